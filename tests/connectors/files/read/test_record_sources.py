@@ -25,7 +25,7 @@ from streamweave_lab.connectors.files.read import json_array
 from streamweave_lab.connectors.files.read.columnar.sources import Arrow, Parquet
 from streamweave_lab.connectors.files.read.json_array import JSONArray
 from streamweave_lab.connectors.files.read.xlsx import XLSX
-from streamweave_lab.engine.questions.routing import insight_into
+from streamweave_lab.engine.questions.settings import settings_of
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.testing import check_source
 from tests.connectors.packed_and_served import serving, zipped
@@ -106,7 +106,7 @@ def test_a_live_run_reads_a_signed_address_and_does_not_show_the_signature(kind,
         source = kind("rows", f"http://{host}/a?sig=hunter22", storage_options={"headers": {"A": "hunter22"}})
         run = run_of(source, deterministic=False)
     assert list(run["got"].items) == ROWS
-    arguments = insight_into(run).settings("rows").result().arguments
+    arguments = settings_of(run.graph["rows"], (), run.execution.secrets, redacts=False).arguments
     assert host in arguments["path"]
     assert "hunter22" not in repr((run.status(), run["rows"].snapshot(), arguments))
 
