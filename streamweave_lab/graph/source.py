@@ -48,6 +48,9 @@ class Source(Node, Outlet[O_co]):
 
     It may also return a datetime or ISO text that has a time zone. If it fails for an item, the item leaves by the port
     `error`. In the place of the function you may name a field.
+
+    A source of your own may set `time = "at"` and `lag = "2min"` in its class. A `SplitSource` also takes `zone=`; any
+    other must give its times a zone itself.
     """
 
     lag: Seconds = 0.0
@@ -104,7 +107,12 @@ class Source(Node, Outlet[O_co]):
         """Make event time move on with the clock once this source has had no item for `after` seconds. Return it.
 
         All windows downstream then close without waiting for another item, and items that come for them afterwards are
-        late. A pause, backpressure and downtime do not count as silence. Nothing moves before the first item.
+        late. The watermark stays `lag` behind, and is updated about once a second or more often.
+
+        A pause, backpressure, a restart of the source and downtime do not count as silence. After them, the source
+        waits `after` seconds again. Nothing moves before the first item, so give the source `idle_after=` too if it
+        must not hold back others. On shards, each part of a source counts its own silence; the parts of a folder or
+        of another source in splits also follow each other's progress.
 
         Raises: GraphError if the source has no `time`, or `after` is not a duration above 0.
         """

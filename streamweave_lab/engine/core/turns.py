@@ -304,6 +304,8 @@ class Core(BarrierTracker):
             if activity is BLOCKED or was is BLOCKED:
                 for channel in runner.out_channels:
                     channel.account_blocked(now, is_sender_blocked=activity is BLOCKED)
+            # A node that works between its turns can be busy and still have no use for a turn, so it is asked.
+            # This is one expression because it runs several times for each batch.
             if (
                 activity is BUSY
                 and not bit & (self.restarting | self.withheld)

@@ -44,6 +44,11 @@ class Lateness:
 
     The advised `lag` is the smallest round one that keeps 99.9 % of the items; if the present one does, the smallest
     that keeps all. It does not wait for outliers. Without late items it is the present lag.
+
+    A new run on the same items keeps at least the advised share. For sessions, on workers, and behind nodes that hold
+    items back, a smaller lag may be enough. With several sources, each is raised by what its own late items need;
+    sources whose items cannot be told apart, as behind a join, are raised alike. Where streams meet, timing has a part
+    in which items are late, and the sentence says "about".
     """
 
     node: str
@@ -64,7 +69,7 @@ class Lateness:
     choices: tuple[LagChoice, ...]
     """The histogram: each round lag that would keep more than the one before it."""
     samples: tuple[LateItem, ...]
-    """A few late items, newest first."""
+    """A few late items, newest first, after the graph's `redact`: the first five, and then at most one a second."""
     rows: tuple[LateRow, ...] = ()
     """The histogram in at most ten bars, for people."""
     partly_late: int = 0

@@ -6,6 +6,10 @@ class does with arrays what its base class does with lists, so that the same ite
 - It cuts a batch wherever the watermark passes a possible end of a window (a multiple of `_grid`), and sends a
   watermark there.
 - Some windows (those of `_row_grid`) need no cuts. For them, the times carry the watermark before each row.
+
+From the base class come `newest` (the newest time so far), `time_cap` (a slower split of the source keeps event time
+below it), `_next_cut` and `_next_row_cut` (no window ends before these watermarks), and `_cut_batch`, which yields the
+parts with their watermarks.
 """
 
 from __future__ import annotations
@@ -70,7 +74,7 @@ class ColumnWatermarker(Watermarker):
             self._next_cut = self._next_multiple(grid, batch_newest)
             newest = self._newest_up_to(seconds)
             return self._cut_batch(items, times, Times(newest), list(self._cuts_of_columns(grid, newest)), batch_newest)
-        return self._cut_batch(items, times, (), [], batch_newest)
+        return self._cut_batch(items, times, capped_times=(), cuts=[], batch_newest=batch_newest)
 
     def _newest_up_to(self, seconds: Array) -> Array:
         """Return for each row the newest time up to it, but at most `time_cap`."""

@@ -8,6 +8,10 @@ Watermarks (promises about event time) and barriers (checkpoints, configurations
 must not overtake items, so they wait in `slots` too. After a barrier nothing is taken in until it has passed. The
 exception is a checkpoint at a node without state: new calls begin meanwhile, so that frequent checkpoints do not leave
 the workers idle, and only their results wait.
+
+The base class `NodeRunner` reads the inputs in `step`, gives each batch to `process`, and acts on marks in `mark`. The
+scheduler calls `assess` and `can_run` to decide who gets a turn. Admission, which rations the sources, reads
+`unfinished`, `done`, `latency` and `under_way`.
 """
 
 from __future__ import annotations
@@ -437,7 +441,7 @@ class AsyncRunner(NodeRunner):
             for timed, slots in groupby(good, lambda slot: slot.time is not None):
                 results, times = zip(*((slot.result, slot.time) for slot in slots), strict=True)
                 self.send("out", list(results), list(times) if timed else None)
-        self.taken = len(refused)
+        self.taken = len(refused)  # if a rejection fails the run, these count as lost
         for slot in refused:
             assert slot.error is not None  # noqa: S101 - that is what `refused` means
             self.reject(slot.item, slot.error, slot.time)

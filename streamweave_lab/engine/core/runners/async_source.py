@@ -4,6 +4,10 @@ An asyncio task reads the stream, one list at a time. If the run is idle, the ta
 once, for low latency. Otherwise it leaves the list with the runner, and waits until the scheduler has given the runner
 a turn to send it. The task also waits while the source is "held": it has used up its credit, the number of items that
 it may bring in. That is how backpressure reaches the stream.
+
+The base class `SourceRunner` keeps the credit (`held_by`), gives items their event times and sends them (`deliver`).
+`core` is the scheduler: `mark_changed(self.bit)` asks it for a turn, and its `clean_ups` cancels tasks and waits for
+them.
 """
 
 from __future__ import annotations
@@ -111,7 +115,8 @@ class AsyncSourceRunner(SourceRunner):
 
     def send_some(self, limit: int) -> int:
         """Send at most `limit` of the items that are ready. The task waits until the rest has been sent too."""
-        items, remaining = self._unsent[:limit], self._unsent[limit:]
+        items = self._unsent[:limit]
+        remaining = self._unsent[limit:]
         if not remaining:
             return self._send_unsent()
         self._unsent = remaining

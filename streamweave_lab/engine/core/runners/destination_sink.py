@@ -7,6 +7,9 @@ it has made progress.
 
 Some drivers write only after a checkpoint was committed. If the input of such a sink has ended, no edge brings it the
 barrier of the next checkpoint, so the runner acts on that barrier by itself.
+
+The underscored methods mostly override hooks of the base runners. `core` is the scheduler: its `awaited` is the barrier
+under way, `missing` has the nodes that have not passed it, and barriers are numbered by their `epoch`.
 """
 
 from __future__ import annotations
@@ -91,7 +94,7 @@ class DestinationRunner(SelectiveRunner):
     def has_input(self) -> bool:
         """Return whether there is an entry to accept, or a barrier that no edge will bring."""
         if self._waiting_barrier is not None and self._must_join_checkpoint():
-            self.wakeup_due = True
+            self.wakeup_due = True  # gives the sink a turn, in which `_handle_wakeup` is called
         return super().has_input()
 
     @property
@@ -141,7 +144,7 @@ class DestinationRunner(SelectiveRunner):
         if self._waiting_barrier is not None and not self.long_work:
             self._forward_barrier(self._waiting_barrier)
         if self._waiting_barrier is not None and not self.long_work and self._must_join_checkpoint():
-            self.marking = True
+            self.marking = True  # as for any barrier, a failure from here on ends the run
             barrier = self.core.awaited
             self._met_epoch = barrier.epoch
             if barrier.config is not None:

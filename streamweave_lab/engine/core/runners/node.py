@@ -10,6 +10,8 @@ The core calls `assess` to learn whether the node can work, and `step` to give i
 
 A hook may begin "long work" that takes several turns. Watermarks and barriers then wait behind that work. The fields,
 the counters and the sending of items are in the base class.
+
+`core` is the run's scheduler. Setting a node's bit in `core.changed` has it call that node's `assess` again.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 An asyncio task reads one item ahead, and then waits. The source is polled for that item like a synchronous source, and
 gives it when it is due. So pauses, single steps and checkpoints work as for any paced source.
+
+The base class supplies the task. That waits on the future `_may_read`, which `_ask_for_more` resolves.
 """
 
 from __future__ import annotations
@@ -42,7 +44,7 @@ class PacedAsyncRunner(AsyncSourceRunner):
             async for _ in reads:
                 while self.source.has_item and not self._is_task_obsolete():  # barriers wake the task too
                     self._may_read = asyncio.get_running_loop().create_future()
-                    self.core.mark_changed(self.bit)
+                    self.core.mark_changed(self.bit)  # asks the scheduler for a turn
                     await self._may_read
                 if self._is_task_obsolete():
                     return

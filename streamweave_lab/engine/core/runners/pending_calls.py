@@ -195,6 +195,7 @@ class CallWatch:
         remedy = "give it timeout=" if self.timeout is None else "its function must end when it is cancelled"
         sentence = f"{name} hangs: a call has not returned for more than {duration(patience)}; {remedy}"
         others = f" or one of the {len(items) - 1:,} after it" if len(items) > 1 else ""
-        self._hanging_call, self.hang = call, Hang(sentence, self.write(f"{name}.in", items[0], 80) + others)
+        self._hanging_call = call
+        self.hang = Hang(sentence, self.write(f"{name}.in", items[0], 80) + others)
         if is_first:
             self.report("node.hanging", sentence, level="warning", node=name, item=items[0])

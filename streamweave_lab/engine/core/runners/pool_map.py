@@ -4,6 +4,9 @@ The runner lives on the event loop. Each batch that it takes in gets a `_Slot`. 
 `WorkBatch` of about `BATCH_SECONDS` of work for the least busy worker. The results are unpacked into the slots again,
 and the base class sends them on in order. It also makes watermarks and barriers (checkpoints, the end) wait for the
 slots before them.
+
+From the base class come `slots` (everything inside the node, in order), `todo` (the slots that no worker has yet),
+`in_flight` (the batches with workers) and `calls`, which watches for timeouts and calls `_time_out`.
 """
 
 from __future__ import annotations

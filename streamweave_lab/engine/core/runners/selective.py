@@ -3,6 +3,9 @@
 Before each batch the node's `accepts(port)` is asked. What it does not accept stays on its edge, so that the sender has
 to wait. But a barrier, the marker for a checkpoint or for the end, queues behind those items and must get through. So
 the node has to accept everything while a barrier is on its way, and after an input has ended.
+
+The base class reads the inputs. It calls `mark` for each watermark or barrier, and `meet` when a barrier has arrived on
+all inputs. Barriers are numbered, and `core.epoch` is the number of the newest one that the sources have sent.
 """
 
 from __future__ import annotations

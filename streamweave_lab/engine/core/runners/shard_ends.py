@@ -3,6 +3,9 @@
 On the sending shard the edge ends in a sink, and on the receiving shard it begins with a source. Batches keep their
 event times on the way, and watermarks (promises that no earlier item follows) travel with them. So this sink must get
 every watermark, and this source makes none of its own.
+
+Both classes override hooks of the ordinary runners. There, `_mark_all` sends a watermark or a barrier (the marker for a
+checkpoint or the end) on all outputs, and a watermark without a time means that the sender is idle.
 """
 
 from __future__ import annotations
@@ -27,7 +30,7 @@ class SendingEndRunner(NodeRunner):
 
     def __init__(self, core: Turns, index: int, node: Node) -> None:
         super().__init__(core, index, node)
-        self._ignores_watermarks = False
+        self._ignores_watermarks = False  # so batches are never joined across a watermark
 
     def _mark_all(self, mark: Watermark | Barrier) -> None:
         super()._mark_all(mark)
@@ -68,6 +71,7 @@ class ReceivingEndRunner(SourceRunner):
     def deliver(self, items: list[Batch | Watermark]) -> None:
         """Send batches and watermarks as they are."""
         core, out = self.core, self.outs["out"]
+        # Uses up the source's credit, by which the run limits the items in flight.
         self._spend(sum(len(entry) for entry in items if not isinstance(entry, Watermark)))
         for entry in items:
             if isinstance(entry, Watermark):
@@ -79,4 +83,4 @@ class ReceivingEndRunner(SourceRunner):
                 for channel in out:
                     channel.put(entry)
         for channel in out:
-            core.changed |= channel.receiver_bit
+            core.changed |= channel.receiver_bit  # tells the scheduler that the receiver has input

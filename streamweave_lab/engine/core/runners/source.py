@@ -8,6 +8,9 @@ configuration or the end of the input; the core has each source `inject` it betw
 - Idleness (`idle_after=`): a source that has had nothing for long tells the nodes after it not to wait for its
   watermarks.
 - Silence (`advance_when_silent`): such a source moves its watermark on with the clock instead.
+
+The base class has the channels and the counters. Its `_mark_all` sends a watermark or barrier on all outputs, and
+setting the source's `bit` in `core.changed` has the scheduler check whether it can take a turn.
 """
 
 from __future__ import annotations

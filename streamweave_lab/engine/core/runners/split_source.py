@@ -6,6 +6,9 @@ the slowest split ends or falls idle. In a cluster the splits are divided among 
 each other how far they have come.
 
 The runner also describes the splits for the Status.
+
+The base class `SourceRunner` polls the source and sends the items. The underscored methods here override its hooks. It
+makes watermarks with `watermarker`, from the newest event time that counts, and `_promise` sends one.
 """
 
 from __future__ import annotations
@@ -62,7 +65,7 @@ class SplitsRunner(SourceRunner):
     def opened(self) -> None:
         """Start, and check the source's server regularly, also while the source is not polled."""
         super().opened()
-        if self.source._is_watched:
+        if self.source._is_watched:  # its reader may hang, or its server become unreachable
             self._watch()
 
     def _watch(self) -> None:
@@ -105,6 +108,7 @@ class SplitsRunner(SourceRunner):
     def deliver(self, items: list[Any]) -> None:
         """Send items, and note from which splits they are."""
         if (splits := self.source._splits) is not None and self.source._has_several:
+            # `splits.merge` interleaves the splits by event time. Its `splits` are those of the last poll.
             now, sends = self.core.held_clock.now(), self._recent_sends
             if sends and sends[-1][1] is splits.merge.splits:  # the same splits again: only the time is new
                 sends.pop()
@@ -139,7 +143,7 @@ class SplitsRunner(SourceRunner):
         is_reading = not self.finished and not self.core.paused and self.reopening is None
         if splits is not None and is_reading:
             self._advance_without_items()
-        if self.source._is_away:
+        if self.source._is_away:  # its server is unreachable, so items may be piling up there
             self._cease_idling()
         elif splits is None or (splits.has_nothing and not self.source._has_backlog()):
             super()._check_idleness()
@@ -162,6 +166,7 @@ class SplitsRunner(SourceRunner):
         splits = self._timed_splits
         if splits is None or (reached := splits.progress) <= self.watermarker.newest:
             return
+        # `reached` is the event time that all splits of this shard have come to.
         self.advanced_at = self.core.clock.now()
         self.sent_when_advanced = self.items_out["out"]
         if reached > splits.high:  # the source has items, though not on this shard

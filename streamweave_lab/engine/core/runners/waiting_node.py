@@ -6,6 +6,9 @@ While such a node holds items, its runner holds back what would overtake them:
 - the last barrier, which ends the input, unless the node may send its items early at the end (`cut_short_at_end`).
 
 After each turn the runner checks whether these can go on now.
+
+The methods override hooks of the base runners: `promise` sends the watermark, and `meet` acts on a barrier that has
+arrived on all inputs. `node.holds` is the number of items that wait in the node.
 """
 
 from __future__ import annotations
@@ -90,12 +93,12 @@ class WaitingRunner(SelectiveRunner):
     def has_input(self) -> bool:
         """Return whether there is an entry to accept, or an end that waited for items which supervision dropped."""
         if self._pending_end is not None and not self._has_items():
-            self.wakeup_due = True
+            self.wakeup_due = True  # gives the node a turn although no input has anything
         return super().has_input()
 
     def _must_take(self) -> bool:
         """Return whether the node must accept items although it is full: it was stopped, or a barrier is on its way."""
-        return self.discard or self._met_epoch < self.core.epoch
+        return self.discard or self._met_epoch < self.core.epoch  # barriers are numbered
 
 
 class AsyncRetryRunner(AsyncRunner, WaitingRunner):
@@ -109,6 +112,7 @@ class AsyncRetryRunner(AsyncRunner, WaitingRunner):
         return self.slots[-1]
 
     def _has_items(self) -> bool:
+        # `_in_flight` of the Retry has the items whose repeated attempts are under way.
         return bool(self.node._in_flight) or super()._has_items()
 
     def _send_results(self) -> None:

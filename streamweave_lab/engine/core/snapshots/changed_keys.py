@@ -149,7 +149,9 @@ class StateLog:
         """Return a LoggedState, or a plain copy if the state is small. Yield often, so that the caller can pause."""
         assert isinstance(self._node, HasTables)  # noqa: S101 - see `suits`
         tables = self._node._state_tables()
-        log, self._log = self._log, None  # if this work is dropped halfway, some changes are in no log
+        log = self._log
+        self._log = None  # if this work is dropped halfway, some changes are in no log
+        # `parts` are the containers in which a table keeps its keys and values.
         parts = (part for table in tables for part in table.parts())
         if self._store_takes_pieces() and not is_lighter(parts, SMALL_STATE):
             if log is None or log.should_be_replaced(tables):
@@ -183,7 +185,7 @@ class StateLog:
 
 def _add_table(log: _Log, table: Table, frames: deque[Frame]) -> Generator[None, None, int]:
     """Add the frames for what has changed in a table, and return its number in the log."""
-    name, number = table.stored_as or ("", 0)
+    name, number = table.stored_as or ("", 0)  # the log that the table was last written to, and its number there
     if name == log.pieces.log and (changes := table.changes()) is not None:
         try:
             yield from _encode_changes(table, number, _checked(changes), frames)
