@@ -7,6 +7,7 @@ a *driver*, which buffers the rows, writes them and retries. There are two drive
 - `AtOnce` writes them as they come. It is used without checkpoints, and for built-in sinks on one event loop that have
   an `Undoable`, with which a resumed run removes the rows from after its checkpoint.
 
+The mixin `Committing` gives the sink `_link`, its connection to the run. `_placement` is None unless it is on a shard.
 If a run resumes on other shards than before, a `Handover` first finishes the work of the sink's earlier copies.
 """
 
@@ -44,7 +45,7 @@ class DestinationSink(Sink[Any], Committing):
 
     guarantee = "effectively once"
     choosy = True  # the run asks `accepts` before each batch
-    _can_time_out = True
+    _can_time_out = True  # it accepts `timeout=`
 
     _can_undo: ClassVar[bool] = False
     """Whether this sink has an `Undoable`."""
@@ -83,7 +84,7 @@ class DestinationSink(Sink[Any], Committing):
     def woken(self, now: float) -> None:
         """Forget the rows that were written, reject those that were refused, and write the next."""
         if self._handover is not None:
-            self._handover.reject()
+            self._handover.reject()  # the rows of earlier copies of this sink that the destination has refused
         self._driver.woken(now)
 
     def snapshot(self) -> dict[str, Any]:
@@ -160,7 +161,7 @@ class DestinationSink(Sink[Any], Committing):
             self._driver.close()
             self._driver = self._new_driver()
         else:
-            self._driver.follow_others()
+            self._driver.follow_others()  # so that the destination is not prepared anew
         if own_state := {name: value for name, value in state.items() if name != MOVED}:
             self._driver.restore(own_state)
 
@@ -169,7 +170,7 @@ class DestinationSink(Sink[Any], Committing):
     def _as_it_was_on(self, shard: int | None) -> Self:
         """Return a copy of this open sink as it ran on one of several shards; with None, as the only writer."""
         former = copy(self)
-        former._placement = Placement(shard or 0, frozenset(), 0)
+        former._placement = Placement(shard or 0, frozenset(), 0)  # the other shards and the epoch do not matter
         return former
 
     def _was_continued(self, writer: str) -> bool:
@@ -227,9 +228,11 @@ class DestinationSink(Sink[Any], Committing):
         return is_on_shard or (has_store and not self._can_undo)
 
     def _is_commit_due(self) -> bool:
+        """Return whether the destination needs a checkpoint although no row has come."""
         return self._driver.is_commit_due()
 
     def _may_pass(self, error: BaseException) -> bool:
+        """Return whether an error is temporary, so that the run should try again."""
         return self._driver.may_pass(error)
 
 

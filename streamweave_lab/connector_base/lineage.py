@@ -51,13 +51,15 @@ def next_line(writers: Sequence[str], given_up: Iterable[str] = ()) -> str:
 
 def new_writer(sink: DestinationSink) -> str:
     """Return the name for a writer of `sink` that has no checkpoint yet."""
+    # A sink has a handover if it continues the work of other writers.
     line = "" if sink._handover is None else sink._handover.line
     return f"{uuid4().hex[:12]}_{line}" if line else uuid4().hex
 
 
 def may_go_back(sink: DestinationSink) -> bool:
     """Return whether the sink's run saves checkpoints that outlast it, so that it may be rolled back one day."""
-    return sink._link is not None and sink._link.has_store and not sink._link.is_temporary
+    run = sink._link  # None outside a run
+    return run is not None and run.has_store and not run.is_temporary
 
 
 class GivenUp(NamedTuple):

@@ -8,6 +8,9 @@ the process that took it, the next one, or one that hung and wakes up.
                                _secured_end            _snapshot_end   _waiting.end
 
 The driver asks the run for a checkpoint when enough rows are new, or when they have waited for about a second.
+
+From the base class `Driver` come `_waiting`, the buffer of numbered rows; `_size`, which adapts the rows per write;
+`_write`; and `_link`, the connection to the run. A snapshot is a `Pending`: the buffered rows, with their numbers.
 """
 
 from __future__ import annotations
@@ -37,6 +40,7 @@ class AfterCommit(Driver):
     """Asks for checkpoints, and writes their rows when the run calls `committed`."""
 
     def __init__(self, sink: DestinationSink, destination: Destination) -> None:
+        # At most half of the buffer goes into a write, so that the other half can fill meanwhile.
         size = WriteSize(first_rows=1_000, max_rows=common.MOST_KEPT // 2, target_seconds=1.0, max_growth=50)
         super().__init__(sink, destination, size, is_quick=False)
         self._waiting.writer = new_writer(sink)
@@ -53,7 +57,7 @@ class AfterCommit(Driver):
 
     def write_anew(self) -> None:
         """Number the rows from 0 under a new name, so that none is skipped after a return to an old checkpoint."""
-        if self._sink._can_write_anew():
+        if self._sink._can_write_anew():  # not if the destination places rows by their numbers
             self._waiting.writer = uuid4().hex
             self._waiting.first = 0
             self._secured_end = self._snapshot_end = self._waiting.end
@@ -67,7 +71,7 @@ class AfterCommit(Driver):
     def snapshot(self) -> dict[str, Any]:
         """Return the rows that are not known to be written."""
         if not self._is_closed:
-            self._start_if_standalone()
+            self._start_if_standalone()  # outside a run, no engine starts the driver
         self._snapshot_end = self._waiting.end
         self._request_checkpoint_at = inf
         self._has_requested_checkpoint = False
@@ -122,7 +126,8 @@ class AfterCommit(Driver):
     @property
     def is_busy(self) -> bool:
         """Whether rows are being written, or the sink is full."""
-        return self._write_began_at < inf or not self.has_room
+        is_writing = self._write_began_at < inf
+        return is_writing or not self.has_room
 
     @property
     def room_needed(self) -> int:

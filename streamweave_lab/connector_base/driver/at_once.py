@@ -8,6 +8,9 @@ The work is done in *jobs*, one at a time: a write, the destination's upkeep, or
 because the destination is locked or unreachable is tried again later. Jobs run in the sink's thread, unless the
 destination is *quick*, which means that it never waits. Then they run on the event loop, except for its *chores*: slow
 work that a quick destination hands over. A checkpoint waits until no job is left.
+
+From the base class `Driver` come `_waiting`, the buffer of numbered rows; `_size`, which adapts the rows per write;
+`_write`; and `_outage`, which chooses the pauses between failed attempts, and shows the user why the sink waits.
 """
 
 from __future__ import annotations
@@ -48,6 +51,7 @@ class AtOnce(Driver):
 
     def __init__(self, sink: DestinationSink, destination: Destination, undoable: Undoable | None) -> None:
         is_quick = undoable is not None and undoable.is_quick
+        # A quick destination writes on the event loop, so its writes must be short.
         size = WriteSize(first_rows=1, max_rows=20_000, target_seconds=0.005 if is_quick else 0.2, max_growth=4)
         super().__init__(sink, destination, size, is_quick=is_quick)
         self._undoable = undoable
@@ -71,7 +75,7 @@ class AtOnce(Driver):
     # --- The start ---
 
     def _restore(self, state: dict[str, Any]) -> None:
-        is_mark = "first" not in state
+        is_mark = "first" not in state  # otherwise it has numbered rows, and "first" is the number of the first
         if self._undoable is not None and is_mark:
             self._mark = state
         else:  # numbered rows, as a shard saves them; only the plain destination can continue from those
@@ -145,7 +149,7 @@ class AtOnce(Driver):
         if self._undoable is not None:
             self._final_jobs.append(self._undoable.finish)
         elif (end := optional_method(self._destination, "end")) is not None:
-            end()
+            end()  # tells the destination that the next write, even without rows, is the last
             self._final_jobs.append(lambda: self._write(self._waiting.pending()))
         if self.is_apart:  # so that the run does not end before the destination is closed
             self._final_jobs.append(self._close)
@@ -235,6 +239,7 @@ class AtOnce(Driver):
             if (chore := undoable.next_chore()) is not None:
                 self._chore = chore
                 return chore
+            # `look` is the destination's upkeep, and `due` the time for which it has asked.
             if self._must_look or (undoable.due is not None and undoable.due <= self._sink.clock.now()):
                 self._must_look = False
                 return undoable.look
@@ -276,7 +281,7 @@ class AtOnce(Driver):
             if self.may_pass(error):
                 return False
             raise
-        if waiting.can_refuse:
+        if waiting.can_refuse:  # drop the rows, and send the items of refused ones to the port `error`
             waiting.written(waiting.end, written.refused)
         else:
             waiting.first = waiting.end
@@ -304,6 +309,7 @@ class AtOnce(Driver):
         if self._undoable is None:
             return super()._write_to_destination(pending)
         try:
+            # The destination calls this function just before its commit, and writes nothing if the run has stopped.
             return self._undoable.append(pending, partial(self._count_as_written, pending.end))
         except BaseException:  # the rows may have been counted as written just before their commit failed
             self._secured_end = pending.first

@@ -64,6 +64,7 @@ class Driver(ABC):
     def __init__(self, sink: DestinationSink, destination: Destination, size: WriteSize, *, is_quick: bool) -> None:
         self._sink = sink
         self._link = sink._link
+        """The connection to the run; None outside a run."""
         self._destination = destination
         self._size = size
         self._waiting = WaitingRows(destination, lambda *failure: sink.reject(*failure))

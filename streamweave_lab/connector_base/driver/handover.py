@@ -10,6 +10,9 @@ checkpoint must be removed, rows in its checkpoint written, and its last file co
 
 2. When that run starts, a `Handover` does this work. That can be repeated, until a checkpoint without it is saved. Only
    then do the new writers add rows. They append, whatever the sink's `mode` says.
+
+A sink with `_can_undo`, such as a file or a table, has an `Undoable`: an object that can remove rows again. Its
+writers' names end in a *line* with a rising generation number, by which a rollback knows who wrote after a state.
 """
 
 from __future__ import annotations
@@ -61,7 +64,8 @@ def handed_over(
     own_states = {shard: _without_handover(state) for shard, state in states.items()}
     writers = writers_in(states.values()) if sink._can_undo else []
 
-    # A writer continues if its files keep their names, and it still writes in the same way.
+    # A writer continues if its files keep their names, and it still writes in the same way. "begun" says that it has
+    # numbered rows, and has written some.
     continuing = [
         shard for shard, own in own_states.items() if old_labels[shard] in new_shard_by_label and own.get("begun")
     ]
@@ -126,6 +130,7 @@ def taken_back(
         refused += _refused_in(state)
     writers = writers_in(states.values())
     line = next_line(writers, writers_in(newest))
+    # These three values are the fields of a `GivenUp`.
     rollbacks = [_rollback({_GIVEN_UP: [saved, writers, line]}), *unfinished_rollbacks]
     shards = after or (0,)
     return {
@@ -197,7 +202,7 @@ class Handover:
         self.line: str = state.get("line", "")
         """How the name of a new writer ends."""
         if sink._can_undo:
-            vars(sink)["mode"] = "append"
+            vars(sink)["mode"] = "append"  # only sinks that can undo have a mode
 
     @property
     def goes_back(self) -> bool:
@@ -221,7 +226,7 @@ class Handover:
                 continue
             if (undoable := sink._undoable(sink.destination())) is not None:
                 with closing(undoable):
-                    undoable.check(state)
+                    undoable.check(state)  # raises an exception if `go_back` would fail
 
     def finish(self) -> None:
         """Finish the work of the former writers. After an error, the next call does the rest."""
@@ -231,13 +236,14 @@ class Handover:
             if _GIVEN_UP in state:
                 self._take_back(GivenUp(*state[_GIVEN_UP]))
             elif _LENGTHS in state:
-                self._sink._cut_back(state[_LENGTHS])
+                self._sink._cut_back(state[_LENGTHS])  # truncates the files
             elif sink._was_continued(state.get("writer", "")):
                 pass  # an earlier start has finished this writer already
             elif _has_numbered_rows(state):
                 self._refused += _write_last_rows(sink, Pending(**state))
             elif (undoable := sink._undoable(sink.destination())) is not None:
                 with closing(undoable):
+                    # Remove the rows from after its checkpoint, unless some could not come again.
                     later_rows = undoable.go_back(state, keep=bool(former["lost"]))
                     tell_of_later_rows(sink, later_rows, former["lost"])
             del self._former[0]

@@ -54,6 +54,7 @@ def seen(
     all_splits = splits.all.copy()
     just_sent = splits.merge.taken_by_split()
     due = splits._due.intersection(all_splits)
+    # An ended split whose last items were just sent is no longer due.
     due -= {split for split, count in just_sent.items() if split.has_ended and count >= len(split.items)}
     by_state = _group_by_state(splits, all_splits, due, just_sent, recent_senders)
     keys = _keys_of_slowest(splits, due, by_state, just_sent)
@@ -68,7 +69,7 @@ def seen(
 
     listing = _slowest_first(by_state, keys)
     holder = None
-    if listing and splits.timing is not None:
+    if listing and splits.timing is not None:  # without event times, no split holds anything back
         holder = listing[0][0].name
     listing += islice(_idle_and_ended(all_splits, by_state), MOST_LISTED - len(listing))
     backlogs = {} if wall is None else _known_backlogs(all_splits.keys() - by_state["ended"], just_sent, wall)
@@ -95,13 +96,13 @@ def _group_by_state(
     empty = not_due - ended
 
     # A busy split is empty between two reads, and should still be shown as reading, unless it has become idle.
-    not_idle = empty if splits.timing is None else empty & splits.quiet
+    not_idle = empty if splits.timing is None else empty & splits.quiet  # `quiet`: empty, but not idle yet
     between_reads = not_idle.intersection(recent_senders)
     between_reads.update(filter(attrgetter("backlog"), empty))
     silent = empty - between_reads
     quiet = silent & splits.quiet
 
-    ahead = due if splits.is_waiting else set()
+    ahead = due if splits.is_waiting else set()  # all due splits are too far ahead of a quiet one
     begun = due.intersection(split for split, count in just_sent.items() if count)
     begun.update(filter(attrgetter("sent"), due))
     return {
@@ -118,7 +119,9 @@ def _keys_of_slowest(
     splits: Splits, due: set[Split], by_state: _ByState, just_sent: Mapping[Split, int]
 ) -> dict[Split, float]:
     """Return the keys of the candidates for the listing: the slowest few of each state that holds event time back."""
-    heap, split_of_entry = splits._due_heap.copy(), itemgetter(-1)
+    # The heap has (key, ..., split) for each due split, except those that are being merged right now.
+    heap = splits._due_heap.copy()
+    split_of_entry = itemgetter(-1)
     being_merged = due.difference(map(split_of_entry, heap))
     next_in_turn = due.intersection(map(split_of_entry, nsmallest(MOST_LISTED, heap)))
     keys = {split: _key_after(split, just_sent.get(split, 0)) for split in being_merged | next_in_turn}

@@ -6,6 +6,9 @@ A split is one timeline of a source, such as a file or a partition. When a subcl
 - `_steps`, a generator that does the reading. Each short step yields how many seconds to wait before the next.
 
 The engine calls `poll` on the event loop, which runs steps until `_splits.merge` has items, and returns these.
+
+From `Source` come the user's options `time`, `lag` and `idle_after`, the count `position` of sent items, the estimate
+`backlog` of waiting items, and the answers `Wait(seconds)` and `END` of `poll`.
 """
 
 from __future__ import annotations
@@ -44,7 +47,7 @@ def part_of(name: str, part_count: int) -> int:
 class InSplits(Source[T]):
     """A source that sends the merged items of its splits. In a cluster, each shard runs one of its `parts`."""
 
-    makes_lists = True
+    makes_lists = True  # `poll` returns a new list each time, so the engine need not copy it
 
     _splits: Splits | None = None
     _steps: Steps[None] | None = None
@@ -114,7 +117,7 @@ class InSplits(Source[T]):
         self.position += len(taken)
         if self.backlog:
             self.backlog = max(0, self.backlog - len(taken))
-        if splits.merge.is_clean or not isinstance(taken, list):
+        if splits.merge.is_clean or not isinstance(taken, list):  # columns never contain a Refused
             return taken
         for each in taken:
             if type(each) is Refused:
@@ -124,6 +127,7 @@ class InSplits(Source[T]):
     def _new_splits(self, max_lead_seconds: float = MAX_LEAD_SECONDS) -> Splits:
         """Set `_splits` and return it. A fast split may be `max_lead_seconds` of event time ahead of a slow one."""
         is_merged = self.time is not None and self._has_several
+        # A function from items to their event times. `ahead_of` is how far these may lie in the future.
         timing = partial(event_times, self.time, ahead_of(self)) if is_merged else None
         if self.lag == inf:  # event time never advances, so it is no use to wait for a slow split
             max_lead_seconds = inf
@@ -132,7 +136,7 @@ class InSplits(Source[T]):
 
     def _column_work(self) -> ColumnWork | None:
         """Return the helper that merges columns; None if this source sends only rows. Its module loads NumPy."""
-        if not isinstance(self, GivesColumns) or self._columns_wanted is None:
+        if not isinstance(self, GivesColumns) or self._columns_wanted is None:  # no later node can use columns
             return None
         from streamweave_lab.connector_base.splits.on_columns import ColumnWork
 
@@ -144,7 +148,7 @@ class InSplits(Source[T]):
         if steps is not None:
             steps.close()
         if self._splits is not None:
-            self._splits.settle()
+            self._splits.settle()  # removes the items that were sent from the buffers
             self._splits.close()
 
     @property

@@ -69,8 +69,8 @@ class ColumnWork:
         Return None if the event times can only be found from rows.
         """
         try:
-            times = keep_event_seconds(columns, self._time, self._ahead)
-            if previous_key >= EXACT:
+            times = keep_event_seconds(columns, self._time, self._ahead)  # an array, which the columns also cache
+            if previous_key >= EXACT:  # 2**53, from where floats skip whole numbers
                 raise NeedsRows("an event time is too large for a float")
         except NeedsRows as problem:
             self._source._columns_problem = str(problem)
@@ -99,15 +99,17 @@ class ColumnWork:
             self._source._columns_problem = "the files overlap in time, and many of their items are needed as rows"
         elif len(columns) == len(pieces) and _keys_fit_floats(nonempty):
             self._interleaved_count += sum(map(len, columns))
+            # The block joins the columns without making rows, and calls back whenever somebody does make some.
             return _Interleaved(parts, JoinedBlock(columns, self._count_needed_rows))
         yield from _convert_to_rows(nonempty)
         return Merge(parts)
 
     def _are_rows_needed(self, split_count: int) -> bool:
         """Return whether later nodes need so many rows that interleaving columns would be slower than merging rows."""
-        wanted = self._source._columns_wanted
+        wanted = self._source._columns_wanted  # what the later nodes do with columns, as planned at the start
         if wanted is not None and wanted.becomes_rows and split_count > _MAX_INTERLEAVED_IF_ROWS_NEEDED:
             return True
+        # Otherwise go by experience: more than a quarter so far, after an allowance of one block.
         return self._needed_as_rows_count > BLOCK_ROWS + self._interleaved_count // 4
 
     def _count_needed_rows(self, rows: int) -> None:
@@ -139,7 +141,10 @@ def _convert_to_rows(parts: _Parts) -> Steps[None]:
 
 
 class _PieceByPiece(Merge):
-    """A merge of lists and Columns that are in the right order already. `take` returns a slice of one of them."""
+    """A merge of lists and Columns that are in the right order already. `take` returns a slice of one of them.
+
+    As in the base class, `_taken_count` and `left` count the items, and `_pick_last` finds the last ones' event times.
+    """
 
     def __init__(self, parts: _Parts, pieces: Sequence[Sequence[Any]]) -> None:
         super().__init__(parts)
@@ -166,7 +171,7 @@ class _Interleaved(_PieceByPiece):
 
     def __init__(self, parts: _Parts, block: JoinedBlock) -> None:
         super().__init__(parts, ())
-        self._pieces.append(Columns(block, np.asarray(self._order)))
+        self._pieces.append(Columns(block, np.asarray(self._order)))  # `_order`: the indexes, sorted by key
 
     def _indexes_by_key(self) -> Any:
         return np.fromiter(self._keys, float, len(self._keys)).argsort(kind="stable")

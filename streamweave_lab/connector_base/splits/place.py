@@ -34,7 +34,7 @@ class Place:
 
     def snapshot(self) -> list[Any]:
         """Return the place after the items that were sent, as [position, skip, is_over, the split's own state]."""
-        unsent = self.split.unsent()
+        unsent = self.split.unsent()  # None if the buffer is empty
         if unsent is None:
             return [self.position, self.skip, self.is_over, self.split.marks()]
         chunk_start, sent_of_chunk = unsent
@@ -65,7 +65,7 @@ class Place:
             self.position = chunk.position
             self.skip -= skipped
         if chunk.written_at is not None:
-            _, split.caught_up_at = chunk.written_at
+            _, split.caught_up_at = chunk.written_at  # when the chunk's last item reached the server
         self.is_over = self.is_over or chunk.ended
         split.has_ended = self.is_over
 

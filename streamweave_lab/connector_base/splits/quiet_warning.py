@@ -3,6 +3,9 @@
 A split is one timeline of a source, such as a partition. The source's event time is that of its slowest split. Without
 `idle_after=`, a split that gets no items therefore keeps all later windows open, and the user sees no output and no
 error. `SplitSource` calls `QuietSplitWatch.warning` after each read, and reports the text as an event.
+
+Of a `Split`, this uses `first` and `newest` (the first and the newest event time that it has sent), the count `sent`,
+and `backlog`. Of `Splits` and of its `peers`, the other shards, `low` is the slowest event time and `high` the newest.
 """
 
 from __future__ import annotations
@@ -54,7 +57,7 @@ class QuietSplitWatch:
 
     def _split_far_behind(self, splits: Splits) -> Split | None:
         """Return the slowest of the splits that have nothing to read, if it is unusually far behind the newest item."""
-        split = min(splits.quiet, key=attrgetter("newest", "rank"), default=None)
+        split = min(splits.quiet, key=attrgetter("newest", "rank"), default=None)  # the rank breaks ties
         if split is None or split.backlog:
             return None
         if split.newest > splits.peers.low:  # another shard has a slower split, and warns about that one

@@ -89,13 +89,15 @@ class ReaderCalls:
             try:
                 return call()
             except BaseException:  # nobody knows how far the reader has come
-                with suppress(*user_failure()):
+                with suppress(*user_failure()):  # whatever the user's `close` raises, the first error is reported
                     self._close()
                 raise
             finally:
                 self.busy_since = inf
 
-        return outcome_of(guarded) if self._thread is None else self._thread.submit(guarded)
+        if self._thread is None:
+            return outcome_of(guarded)  # calls it now, and returns a finished future
+        return self._thread.submit(guarded)
 
     def _list_names(self) -> list[str]:
         answer, kind = self._source.splits(), self._source.kind

@@ -7,8 +7,10 @@ Users and the built-in live sources subclass it. The work is divided like this:
   blocks. It asks the reader for chunks of items, and gives each to its split.
 - A `Place` for each split keeps its position for checkpoints. `Splits` merges the items by event time.
 
-While the server cannot be reached ("is away"), the source tries again with backoff. `_link` is its connection to the
-run, and is None outside a run.
+The base class `InSplits` has `poll`, which advances the generator in `_steps`, and sends what `_splits` has merged.
+`Committing` brings `committed`, and `_link`: the connection to the run, or None outside a run. While the server cannot
+be reached ("is away"), `_link.outage` chooses the pauses between attempts, and shows the user why the source waits.
+`Divisible` lets a run resume on another number of shards, which are the copies of the graph in a cluster.
 """
 
 from __future__ import annotations
@@ -164,6 +166,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         self._stop_steps()
         if (calls := self._calls) is None:
             return
+        # The wait is long enough for a read that is under way. A reader that hangs is left behind.
         if calls.acknowledges and self._link is not None:
             self._link.at_end(lambda: wait([calls.close()], 2 * _READ_TIMEOUT))
         else:
@@ -175,7 +178,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
     def snapshot(self) -> dict[str, Any]:
         """Return the position of each split after the items that were sent."""
         if self._splits is not None:
-            self._splits.settle()
+            self._splits.settle()  # removes the items that were sent from the buffers
         places = {name: place.snapshot() for name, place in self._places.items()}
         return {"position": self.position, "splits": places}
 
@@ -208,7 +211,9 @@ class SplitSource(InSplits[T], Committing, Divisible):
         def shard_for(name: str) -> int:
             return shards[self._checked_shard_of(name, len(shards))] if len(shards) > 1 else shards[0]
 
+        # The count of sent items belongs to no split: the first shard gets the sum, and the others get 0.
         positions = deal.to_first(sum(state["position"] for state in states), 0)
+        # Merge the dicts of splits, and divide them again with `shard_for`.
         splits = Deal(shards, shard_for).dicts(state["splits"] for state in states)
         return {shard: {"position": positions[shard], "splits": splits[shard]} for shard in shards}
 
@@ -221,9 +226,11 @@ class SplitSource(InSplits[T], Committing, Divisible):
                 acknowledged.result()
 
     def _has_backlog(self) -> bool:
+        """Return whether items wait or may wait, so that the source must not count as idle."""
         return self._is_away or super()._has_backlog() or any(each.split.backlog for each in self._places.values())
 
     def _reach(self) -> Reach:
+        """Return how far this shard has come, for the other shards."""
         return super()._reach()._replace(has_ended=self._have_splits_ended)
 
     def _report(self) -> None:
@@ -234,12 +241,14 @@ class SplitSource(InSplits[T], Committing, Divisible):
         if self._splits is None or not is_known or not self._splits.has_scanned:
             self.backlog = None
         else:
-            self.backlog = sum((split.backlog or 0) + len(split.items) for split in splits) - self._splits.merge.sent
+            waiting = sum((split.backlog or 0) + len(split.items) for split in splits)
+            self.backlog = waiting - self._splits.merge.sent  # those were sent, but are still in the buffers
 
     # --- Backlogs and outages ---
 
     @property
     def _is_watched(self) -> bool:
+        """Whether the run calls `_watch`. With a simulated clock there is no thread to watch."""
         return not isinstance(self.clock, VirtualClock)
 
     def _watch(self) -> None:
@@ -260,7 +269,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
             self._totals_future = None
             if (error := answered.exception()) is None:
                 self._take_totals(answered.result())
-            elif self._may_pass(error):
+            elif self._may_pass(error):  # it is temporary
                 self._note_away(error)
             else:
                 self._totals_error = error
@@ -271,7 +280,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         for name, total in totals.items():
             if (place := self._places.get(name)) is not None:
                 place.note_backlog(max(0, total - place.taken))
-                if place.split.backlog or place.split.idle_at == inf:
+                if place.split.backlog or place.split.idle_at == inf:  # it has a backlog, or had one until now
                     self._restart_idle_timer(place.split)
         self._report()
 
@@ -314,7 +323,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
             try:
                 yield from self._read_loop(splits, calls)
             except Exception as error:
-                if not self._may_pass(error):
+                if not self._may_pass(error):  # it is not temporary
                     raise
                 self._note_away(error)
                 while (seconds := self._retry_at - self.clock.now()) > 0:
@@ -347,6 +356,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
             got_items = self._buffer_chunks(splits, chunks)
             prefetch = self._request_chunks(calls) if got_items and now < listed_at + self._list_seconds else None
 
+            # Work out which splits hold event time back. Then merge; `poll` sends the items between these steps.
             splits.looked(peers, self._listening_time, has_arrivals=has_arrivals)
             yield from splits.merged()
             self._warn_of_quiet_split(splits)
@@ -358,8 +368,9 @@ class SplitSource(InSplits[T], Committing, Divisible):
                     listed_at = -inf
                     prefetch = None
                     continue
-                if splits.hear().has_ended:
+                if splits.hear().has_ended:  # the other shards have ended too
                     return
+            # If the reader has returned nothing without waiting, wait here instead.
             yield 0 if got_items else max(0.001, _READ_TIMEOUT - (now - round_began))
 
     def _warn_of_quiet_split(self, splits: Splits) -> None:
@@ -372,6 +383,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         for name in self._places.keys() - unfinished.keys():
             self._places[name].taken = 0  # `calls` also counts from 0 if such a split comes back
         limit = self._limit_for(max(1, len(unfinished)))
+        # A split with two reads in its buffer is far ahead of the others, and must wait.
         wanted = [name for name, place in unfinished.items() if len(place.split.items) < 2 * limit]
         positions = {name: place.position for name, place in unfinished.items()}
         return calls.read(positions, wanted, limit, _READ_TIMEOUT)
@@ -390,12 +402,13 @@ class SplitSource(InSplits[T], Committing, Divisible):
         return future.result()
 
     def _add_place(self, name: str, marks: list[Any] | None = None) -> None:
+        """Begin a split. `marks` is its saved progress, if it comes from a checkpoint."""
         assert self._splits is not None  # noqa: S101 - the source is open
-        self._places[name] = Place(self._splits.add(name, len(self._places), marks))
+        self._places[name] = Place(self._splits.add(name, rank=len(self._places), marks=marks))
 
     def _update_split_list(self, names: list[str]) -> bool:
         """Begin this shard's new splits, and end those that are gone. Return whether any is new."""
-        part, parts = self._part or (0, 1)
+        part, parts = self._part or (0, 1)  # this shard's index, and the number of shards
         own_names = dict.fromkeys(name for name in names if parts == 1 or self._checked_shard_of(name, parts) == part)
         new_names = [name for name in own_names if name not in self._places]
         for name in new_names:
@@ -437,10 +450,10 @@ class SplitSource(InSplits[T], Committing, Divisible):
             if backlog is None and split.backlog is not None and gets_totals:  # count down until the next total comes
                 backlog = max(0, split.backlog - len(chunk.items))
             place.note_backlog(backlog)
-            if chunk.items or backlog or split.idle_at == inf:
+            if chunk.items or backlog or split.idle_at == inf:  # infinity: it had a backlog until now
                 self._restart_idle_timer(split)
             if split.items:
-                splits.wake(split)
+                splits.wake(split)  # makes it take part in the next merge
         return any(chunk.items for chunk in chunks)
 
     def _restart_idle_timer(self, split: Split) -> None:

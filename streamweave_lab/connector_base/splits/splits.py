@@ -286,9 +286,10 @@ class Splits:
                     continue
             chosen.append(split)
             split.portion = self._memory_share(split, overlap)
+            # `room` items fit in the split's share of the memory. The minimum stays well below that.
             min_items = min(_MIN_ITEMS_PER_SPLIT, split.room // 2)
             if len(split.items) < min_items and key > -inf:
-                yield from self._read_until(split, len(split.items) + 1)
+                yield from self._read_until(split, len(split.items) + 1)  # one more chunk
             # Columns come in large blocks. If each of many splits offered a whole one, the merge would block the loop.
             sharers = self._overlap if self._columns is None else max(self._overlap, overlap)
             offered = min(max(min_items, self._merge_size // sharers), len(split.keys))
@@ -332,7 +333,7 @@ class Splits:
         yield from self._read_until(split, 1)
         self._record_times(split)
         if only_peek and split.key > -inf and split.put_aside is not None:
-            split.put_aside()
+            split.put_aside()  # lets the reader free its memory until then
 
     def _read_until(self, split: Split, item_count: int) -> Steps[None]:
         """Run the steps of a split until it has this many items, or they end."""

@@ -36,7 +36,7 @@ class MessageSink(Served[S], DestinationSink):
 
     guarantee = "at least once"
 
-    _checks_each_start = True
+    _checks_each_start = True  # the destination's `check` tests the connection also in a resumed run
     _has_place_for: tuple[str, ...] = ()
     """Which of "keys", "headers" and "tombstones" the system supports. Other parts of a Message are left out."""
 
@@ -57,14 +57,14 @@ class MessageSink(Served[S], DestinationSink):
     @property
     def _is_away(self) -> bool:
         """Whether the sink waits for its server. From any thread."""
-        return self._link is not None and bool(self._link.outage.why)
+        return self._link is not None and bool(self._link.outage.why)  # the run has a reason to show for the wait
 
     @property
     def _is_reachable(self) -> bool | None:
         """Whether the last check or write reached the server; None before the first. From any thread."""
         if self._is_away:
             return False
-        driver = getattr(self, "_driver", None)  # there is none before the sink is opened
+        driver = getattr(self, "_driver", None)  # DestinationSink makes it when opened, and starts it after the check
         return True if driver is not None and driver._is_started else None
 
     def _context(self, item: Any) -> Any:
@@ -128,6 +128,7 @@ class MessageSink(Served[S], DestinationSink):
         return self.guarantee == "effectively once"
 
     def _needs_commits(self, *, has_store: bool) -> bool:
+        """Return whether rows must wait for the commit of a checkpoint before they are written."""
         return self._counts_rows() and super()._needs_commits(has_store=has_store)
 
 

@@ -77,7 +77,7 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
         check_format(self, format)
         if types is not None and format in ("text", "bytes"):
             raise GraphError(f'{self!r}: types= needs messages with fields, and format="{format}" has none')
-        if types not in (list, dict):
+        if types not in (list, dict):  # any other class must have fields to convert to
             check_types(self, types)
         if on_gap not in ("fail", "continue"):
             raise GraphError(f'{self!r}: on_gap must be "fail" or "continue", not {show(on_gap)}')
@@ -87,13 +87,14 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
         self.envelope = envelope
         self.max_bytes = max_bytes
         self.on_gap = on_gap
-        self.types = None if types is dict else types
+        self.types = None if types is dict else types  # JSON objects are dicts anyway
         self.ahead = seconds_if_duration(self, "ahead", ahead)
 
     def opened(self) -> None:
         """Begin without a connection. The reader makes one in its thread."""
         types = self.types if isinstance(self.types, type) else None
         self._decoder = Decoder(self.format, types, self._context, envelope=self.envelope, max_bytes=self.max_bytes)
+        # Only `run_to_end()` has a simulated clock. `_link` is None outside a run.
         is_run_to_end = self._link is not None and isinstance(self.clock, VirtualClock)
         waits_for_ever = is_run_to_end and self._is_endless
         self._warn_of_no_end_at = SYSTEM_CLOCK.now() + _ENDLESS_AFTER if waits_for_ever else inf
@@ -101,10 +102,11 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
 
     def closed(self) -> None:
         """Close the reader, and warn if messages were received that never entered the graph and will not come again."""
-        was_open = self._steps is not None
+        was_open = self._steps is not None  # the base class's reading generator
         super().closed()
         is_in_run = self._outbox is not None
         if was_open and is_in_run and self._loses_unread():
+            # Each split has a buffer of decoded `items`, and a `backlog` that its reader has not returned yet.
             splits = (place.split for place in self._places.values())
             if lost := sum(len(split.items) + (split.backlog or 0) for split in splits):
                 problem = f"{how_many(lost, 'message')} had arrived and not entered the graph when the run ended"
@@ -187,7 +189,7 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
 
     def _note_beginning(self) -> None:
         """Save the position at which a new split begins, as soon as the reader reports it."""
-        if self._link is not None and self._link.has_store:
+        if self._link is not None and self._link.has_store:  # the run saves checkpoints
             self.ask_for_checkpoint()  # after a crash, "begin at the latest message" would skip some
 
     def _note_gap(self, sentence: str) -> None:

@@ -69,7 +69,7 @@ class Recorded(Source[O_co]):
         self.speed = speed if callable(speed) else self._checked_speed(speed)
         self.limit = limit
         self.start = None if start is None else self._parse_start_day(start)
-        self.total = self.rows_there if start is None else None
+        self.total = self.rows_there if start is None else None  # for the progress bar; None if unknown
         if limit is not None:
             self.total = limit if self.total is None else min(limit, self.total)
         self._path = self._find()
@@ -138,7 +138,7 @@ class Recorded(Source[O_co]):
                 return END
         self._read_ahead(limit)
         if self._next == len(self._rows):
-            return END if self._table is None else Wait(0.0)
+            return END if self._table is None else Wait(0.0)  # ask again at once, to read more
         return self._take_due_rows(limit)
 
     @property
@@ -166,7 +166,7 @@ class Recorded(Source[O_co]):
         if end == self._next:
             return Wait(self._pace.wait(first, now))
         rows = self._rows[self._next : end]
-        self._pace.sent(self._times[end - 1], now)
+        self._pace.sent(self._times[end - 1], now)  # without a speed, this is what advances the replay's time
         self._next = end
         self.position += len(rows)
         return rows
