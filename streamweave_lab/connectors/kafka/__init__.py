@@ -1,1 +1,4 @@
-"""Apache Kafka, through confluent-kafka."""
+"""Connectors for Apache Kafka, through the library confluent-kafka. Read `clients.py` first.
+
+`reading/` has the source Kafka, and `writing/` the sink KafkaTopic. The files beside them are shared.
+"""

@@ -1,4 +1,11 @@
-"""Clients: makes the clients of one connection to Kafka, and says what their errors mean."""
+"""Clients: makes the consumers, producers and admin clients of confluent-kafka, and translates their errors.
+
+librdkafka, the C library underneath, retries for ever, and tells only a callback why it fails. `Clients` installs that
+callback and remembers what it reports. So a mere timeout can be raised with its real cause, as one of two errors:
+
+- AwayError: the failure may be temporary. The run waits, and tries again with new clients.
+- ServerError: another try would not help, as with a wrong password. The run fails.
+"""
 
 from __future__ import annotations
 
@@ -11,18 +18,19 @@ from typing import Any, TypeVar
 from confluent_kafka import KafkaError, KafkaException
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.kafka.server import KafkaServer, settings_of
+from streamweave_lab.connectors.kafka.server import KafkaServer, client_settings
 from streamweave_lab.errors import AwayError, ServerError
 
 C = TypeVar("C")
 R = TypeVar("R")
 
-PATIENCE = 8.0
+REQUEST_TIMEOUT_SECONDS = 8.0
 """Seconds for which a request may go without an answer."""
-_GRACE = 1.0
-"""The same while all brokers are down. A host may have another address, which librdkafka tries next."""
+_ALL_DOWN_GRACE_SECONDS = 1.0
+"""How long to go on waiting once all brokers are down. A host may have another address, which librdkafka tries next."""
 
-_PASSING = {
+# Names of errors. Those with a leading underscore come from librdkafka itself, and the others from a broker.
+_TEMPORARY_ERRORS = {
     *("_ALL_BROKERS_DOWN", "_TRANSPORT", "_RESOLVE", "_SSL", "_AUTHENTICATION", "_DESTROY", "_DESTROY_BROKER"),
     *("_TIMED_OUT", "_TIMED_OUT_QUEUE", "_MSG_TIMED_OUT", "_WAIT_COORD", "_WAIT_CACHE", "_UNKNOWN_BROKER"),
     *("REQUEST_TIMED_OUT", "NETWORK_EXCEPTION", "BROKER_NOT_AVAILABLE", "KAFKA_STORAGE_ERROR", "NOT_CONTROLLER"),
@@ -31,88 +39,102 @@ _PASSING = {
     *("COORDINATOR_NOT_AVAILABLE", "COORDINATOR_LOAD_IN_PROGRESS", "NOT_COORDINATOR"),
     "_NOENT",  # no partition has a leader yet
 }
-_NO_TOPIC = {"UNKNOWN_TOPIC_OR_PART", "UNKNOWN_TOPIC_ID", "_UNKNOWN_TOPIC", "_UNKNOWN_PARTITION", "TOPIC_EXCEPTION"}
+_MISSING_TOPIC_ERRORS = {
+    "UNKNOWN_TOPIC_OR_PART",
+    "UNKNOWN_TOPIC_ID",
+    "_UNKNOWN_TOPIC",
+    "_UNKNOWN_PARTITION",
+    "TOPIC_EXCEPTION",
+}
 # A broker that goes down during a handshake causes the same codes as one that refuses, so the words must decide.
 _BROKEN_OFF = re.compile(r"Local: (Broker transport failure|Timed out|Broker handle destroyed)|Disconnected")
 _BAD_CERTIFICATE = re.compile(r"certificate|unknown ca", re.IGNORECASE)
-_DETAILS = re.compile(r"^\S+: |SASL authentication error: |error:\w+:SSL routines::|(: broker certif| \(after \d).*")
+_NOISE = re.compile(r"^\S+: |SASL authentication error: |error:\w+:SSL routines::|(: broker certif| \(after \d).*")
+"""The parts of librdkafka's messages that are left out of ours, such as the broker's name and timings."""
 
 
 class Clients:
-    """The clients of one reader or destination. Make a new one for each attempt, and use it in one thread.
-
-    librdkafka tries for ever, and tells only a callback why it fails. That is called while a client is polled.
-    """
+    """The clients of one reader or writer. Make a new one after each outage, and use it in one thread."""
 
     def __init__(self, server: KafkaServer) -> None:
         self.server = server
-        self._refusal: ServerError | None = None
-        self._reason = ""
-        self._down_at = inf
+        self._refusal_error: ServerError | None = None
+        """Set once the login or a certificate was refused."""
+        self._last_problem = ""
+        """The last problem that the callback was told; empty after a request has succeeded."""
+        self._all_down_at = inf
+        """When all brokers were reported to be down; inf if they were not."""
 
-    def make(self, kind: Callable[[dict[str, Any]], C], usual: Mapping[str, Any] = {}, **fixed: Any) -> C:
-        """Return a client. The server's options replace `usual` settings, but not `fixed` ones ("_" stands for ".").
+    def make(self, client_type: Callable[[dict[str, Any]], C], defaults: Mapping[str, Any] = {}, **fixed: Any) -> C:
+        """Return a new client, such as a Consumer. Raises: ServerError.
 
-        Raises: ServerError.
+        The server's `options` override `defaults`, but not the `fixed` settings, in whose names "_" stands for ".".
         """
         if self.server.ca_file or self.server.cert_file:
-            self.server.ssl_context()  # its error names the file
-        named = {name.replace("_", "."): value for name, value in fixed.items()}
+            self.server.ssl_context()  # only a check: unlike librdkafka, this names a file that cannot be used
+        fixed_settings = {name.replace("_", "."): value for name, value in fixed.items()}
         try:
-            return kind({**usual, **settings_of(self.server), **named, "error_cb": self._note})
+            return client_type(
+                {**defaults, **client_settings(self.server), **fixed_settings, "error_cb": self._on_error}
+            )
         except KafkaException as error:
             raise ServerError(f"the settings for Kafka at {self.server} are wrong: {error.args[0].str()}") from None
 
-    def check(self) -> None:
+    def raise_if_refused(self) -> None:
         """Raise ServerError if a broker has refused the login, or its certificate was refused."""
-        if self._refusal is not None:
-            raise self._refusal
+        if self._refusal_error is not None:
+            raise self._refusal_error
 
-    def result(self, client: Any, future: Future[R], topic: str | None = None) -> R:
+    def wait_for(self, client: Any, future: Future[R], topic: str | None = None) -> R:
         """Wait for the answer to a request of an AdminClient. Raises: AwayError; ServerError."""
-        self._down_at = inf
+        self._all_down_at = inf
         while not wait([future], 0.02).done:
-            client.poll(0)
-            self.check()
-            if SYSTEM_CLOCK.now() >= self._down_at + _GRACE:
-                raise self.away()
+            client.poll(0)  # runs the callback
+            self.raise_if_refused()
+            if SYSTEM_CLOCK.now() >= self._all_down_at + _ALL_DOWN_GRACE_SECONDS:
+                raise self.away_error()
         client.poll(0)
         try:
             answer = future.result()
         except KafkaException as error:
-            raise self.error(error.args[0], topic) from None
-        self._reason = ""
+            raise self.translate_error(error.args[0], topic) from None
+        self._last_problem = ""
         return answer
 
-    def error(self, error: KafkaError, topic: str | None = None) -> AwayError | ServerError:
+    def translate_error(self, error: KafkaError, topic: str | None = None) -> AwayError | ServerError:
         """Return what to raise for an error. Poll the client first, so that the reason behind a timeout is known."""
         name = error.name()
-        if self._refusal is not None:
-            return self._refusal
-        if name in _NO_TOPIC and topic is not None:
+        if self._refusal_error is not None:
+            return self._refusal_error
+        if name in _MISSING_TOPIC_ERRORS and topic is not None:
             return ServerError(f"Kafka at {self.server} has no topic {topic!r}; check the name, or make the topic")
         if name == "TOPIC_AUTHORIZATION_FAILED" and topic is not None:
             return ServerError(f"Kafka at {self.server} denies access to the topic {topic!r}; check the user's rights")
-        if name in _PASSING or name in _NO_TOPIC or error.retriable():
-            return self.away("" if name == "_TIMED_OUT" else error.str())
+        if name in _TEMPORARY_ERRORS or name in _MISSING_TOPIC_ERRORS or error.retriable():
+            return self.away_error("" if name == "_TIMED_OUT" else error.str())
         about = "" if topic is None else f" for the topic {topic!r}"
         return ServerError(f"Kafka at {self.server} reports an error{about}: {error.str()}")
 
-    def away(self, reason: str = "") -> AwayError:
+    def away_error(self, reason: str = "") -> AwayError:
         """Return the error for a cluster that does not serve, with the last reason that a client has given."""
-        hangs_up = "it closes the connection; check whether it needs TLS or a login"
-        reason = self._reason or reason or (hangs_up if self._down_at < inf else "it does not answer")
+        if self._all_down_at < inf:
+            default_reason = "it closes the connection; check whether it needs TLS or a login"
+        else:
+            default_reason = "it does not answer"
+        reason = self._last_problem or reason or default_reason
         return AwayError(f"Kafka at {self.server} is away: {reason}")
 
-    def _note(self, error: KafkaError) -> None:
-        name, said = error.name(), _DETAILS.sub("", error.str())
+    def _on_error(self, error: KafkaError) -> None:
+        """Remember an error. This is the clients' callback, which runs while one of them is polled."""
+        name = error.name()
+        sentence = _NOISE.sub("", error.str())
         if name == "_ALL_BROKERS_DOWN":
-            self._down_at = min(self._down_at, SYSTEM_CLOCK.now())
-        elif name == "_AUTHENTICATION" and not _BROKEN_OFF.search(said):
+            self._all_down_at = min(self._all_down_at, SYSTEM_CLOCK.now())
+        elif name == "_AUTHENTICATION" and not _BROKEN_OFF.search(sentence):
             remedy = "check user, password and mechanism"
-            self._refusal = ServerError(f"Kafka at {self.server} refuses the login: {said}; {remedy}")
-        elif name == "_SSL" and _BAD_CERTIFICATE.search(said):
+            self._refusal_error = ServerError(f"Kafka at {self.server} refuses the login: {sentence}; {remedy}")
+        elif name == "_SSL" and _BAD_CERTIFICATE.search(sentence):
             remedy = "check the host's name, ca_file and cert_file"
-            self._refusal = ServerError(f"TLS to Kafka at {self.server} fails: {said}; {remedy}")
+            self._refusal_error = ServerError(f"TLS to Kafka at {self.server} fails: {sentence}; {remedy}")
         else:
-            self._reason = said
+            self._last_problem = sentence

@@ -1,4 +1,7 @@
-"""KafkaServer: where a cluster of Kafka is, and how to log in."""
+"""KafkaServer: where a cluster of Kafka is, and how to log in. Users give one to the source and the sink.
+
+`client_settings` translates it into the settings of librdkafka, the C library that makes the connections.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +14,9 @@ from streamweave_lab.connector_base.server import Server
 
 Option = bool | int | float | str | SecretStr
 
-_SECRET = re.compile(r"password|passphrase|secret|jaas|key\.pem|oauthbearer\.config")
-_BROKER = re.compile(r"(\[[\w:.%]+\]|[\w.-]+)(:\d{1,5})?")
-_RESERVED = {
+_SECRET_OPTION = re.compile(r"password|passphrase|secret|jaas|key\.pem|oauthbearer\.config")
+_BROKER_ADDRESS = re.compile(r"(\[[\w:.%]+\]|[\w.-]+)(:\d{1,5})?")
+_RESERVED_OPTIONS = {
     "bootstrap.servers": "give address=",
     "metadata.broker.list": "give address=",
     "group.id": "give group= to the source",
@@ -24,7 +27,7 @@ _RESERVED = {
     "allow.auto.create.topics": "make the topic first",
     "transactional.id": 'give guarantee="effectively once" to the sink',
 }
-"""The options that the guarantees rest on, and what to do instead."""
+"""The options that users may not set, because the guarantees depend on them, and what to do instead."""
 
 
 class KafkaServer(Server):
@@ -44,7 +47,7 @@ class KafkaServer(Server):
     @classmethod
     def _check_address(cls, address: str) -> str:
         brokers = [each.strip() for each in address.removeprefix("kafka://").split(",")]
-        if not all(map(_BROKER.fullmatch, brokers)):
+        if not all(map(_BROKER_ADDRESS.fullmatch, brokers)):
             raise ValueError('the address must be "host:port", or several with commas; a KafkaServer has the login')
         return ",".join(brokers)
 
@@ -52,34 +55,37 @@ class KafkaServer(Server):
     @classmethod
     def _check_options(cls, options: dict[str, Option]) -> dict[str, Option]:
         for name in options:
-            if name in _RESERVED:
-                raise ValueError(f"the option {name!r} cannot be set: {_RESERVED[name]}")
+            if name in _RESERVED_OPTIONS:
+                raise ValueError(f"the option {name!r} cannot be set: {_RESERVED_OPTIONS[name]}")
         return {
-            name: SecretStr(str(value)) if _SECRET.search(name) and not isinstance(value, SecretStr) else value
+            name: SecretStr(str(value)) if _SECRET_OPTION.search(name) and not isinstance(value, SecretStr) else value
             for name, value in options.items()
         }
 
 
-def settings_of(server: KafkaServer) -> dict[str, Any]:
-    """Return the settings that every client of a server needs, with its `options`. They have bare secrets."""
+def client_settings(server: KafkaServer) -> dict[str, Any]:
+    """Return the settings that every client of a server needs. They hold unmasked secrets, so never show them."""
     has_login = server.user is not None
-    has_tls = bool(has_login or server.ca_file or server.cert_file) if server.tls is None else server.tls
-    protocol = ("sasl_ssl" if has_tls else "sasl_plaintext") if has_login else ("ssl" if has_tls else "plaintext")
+    has_tls = server.tls
+    if has_tls is None:
+        has_tls = bool(has_login or server.ca_file or server.cert_file)
+    transport = "ssl" if has_tls else "plaintext"
+    key_file = server.key_file or server.cert_file
     settings = {
         "bootstrap.servers": server.address,
         "client.id": "streamweave",
-        "security.protocol": protocol,
+        "security.protocol": f"sasl_{transport}" if has_login else transport,
         "sasl.mechanisms": server.mechanism if has_login else None,
         "sasl.username": server.user,
         "sasl.password": server.password,
-        "ssl.ca.location": server.ca_file and str(server.ca_file),
-        "ssl.certificate.location": server.cert_file and str(server.cert_file),
-        "ssl.key.location": (key := server.key_file or server.cert_file) and str(key),
+        "ssl.ca.location": str(server.ca_file) if server.ca_file else None,
+        "ssl.certificate.location": str(server.cert_file) if server.cert_file else None,
+        "ssl.key.location": str(key_file) if key_file else None,
         "allow.auto.create.topics": False,
         "enable.metrics.push": False,
         "socket.keepalive.enable": True,
         "reconnect.backoff.max.ms": 1000,
-        "log_level": 0,  # librdkafka would print
+        "log_level": 0,  # librdkafka would write to stderr
         **server.options,
     }
     return {

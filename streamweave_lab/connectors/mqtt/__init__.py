@@ -1,1 +1,4 @@
-"""MQTT: a source that subscribes to topics, and a sink that publishes."""
+"""The source MQTT, which subscribes to topics, and the sink MQTTTopic, which publishes. Read `source.py` first.
+
+The source reads with `reader.py` and `inbox.py`, and the sink writes with `publisher.py`. Both use `connection.py`.
+"""

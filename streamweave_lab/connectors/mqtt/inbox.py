@@ -1,4 +1,8 @@
-"""Inbox: receives the messages of a connection in a thread, also while the graph takes none."""
+"""Inbox: receives the messages of an MQTT connection in a thread of its own, and queues them for `SessionReader`.
+
+The thread goes on while the graph is paused or slow, because a broker drops messages that have to wait for long, and
+disconnects a client that does not ping. When the queue is full, the thread stops reading, but keeps pinging.
+"""
 
 from __future__ import annotations
 
@@ -8,15 +12,17 @@ from threading import Event, Thread
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.mqtt.connection import WINDOW, Connection
+from streamweave_lab.connectors.mqtt.connection import MAX_UNACKNOWLEDGED, Connection
 
 if TYPE_CHECKING:
     from paho.mqtt.client import MQTTMessage
 
-MOST_MESSAGES, MOST_BYTES = WINDOW, 64 * 2**20
-"""The limits of an inbox. MQTT's window is not enough, because it counts neither bytes nor messages with QoS 0."""
+# The limits of an inbox. MQTT's own limit for unacknowledged messages counts neither bytes nor messages with QoS 0.
+MAX_MESSAGES = MAX_UNACKNOWLEDGED
+MAX_BYTES = 64 * 2**20
 
-_TURN = 0.02
+_POLL_SECONDS = 0.02
+"""The longest that the thread waits for the socket before it checks whether it should end."""
 
 
 class Arrival(NamedTuple):
@@ -25,58 +31,73 @@ class Arrival(NamedTuple):
     payload: bytes
     topic: str
     packet_id: int
-    """By this it is acknowledged; 0 if it has QoS 0."""
+    """The id with which to acknowledge it; 0 if it has QoS 0, and needs no acknowledgement."""
     time: float
     headers: list[tuple[str, str]] | None
     size: int
+    """About how many bytes it takes."""
 
 
 class Inbox:
-    """When it is full, it calls `on_full`, reads no more, and only keeps the connection alive."""
+    """The queue and its thread, which starts at once. `on_full` is called in that thread when the queue fills up."""
 
     def __init__(self, connection: Connection, on_full: Callable[[], None]) -> None:
-        self._connection, self._on_full = connection, on_full
+        self._connection = connection
+        self._on_full = on_full
         self.waiting: deque[Arrival] = deque()
-        self._bytes_in = self._bytes_out = 0  # each thread changes only one
-        self._news, self._is_closed, self._was_full = Event(), False, False
+        # Two totals instead of one size, so that each thread changes only one and no lock is needed.
+        self._bytes_in = 0
+        self._bytes_out = 0
+        self._wake_reader = Event()
+        """Set when a message or an error is there for `take`."""
+        self._is_closed = False
+        self._has_reported_full = False
+        """Whether `on_full` was called since the queue was last empty."""
         self._error: Exception | None = None
-        while connection.early:
-            self._put(None, None, connection.early.pop(0))
-        connection.client.on_message = self._put
-        self._thread = Thread(target=self._receive, name=f"MQTT client {connection.client_id}", daemon=True)
+        """The error that has ended the thread."""
+        while connection.early_messages:
+            self._on_message(None, None, connection.early_messages.pop(0))
+        connection.client.on_message = self._on_message
+        self._thread = Thread(
+            target=self._receive_until_closed, name=f"MQTT client {connection.client_id}", daemon=True
+        )
         self._thread.start()
 
-    def _put(self, _: Any, __: Any, message: MQTTMessage) -> None:
-        topic, headers = message.topic, getattr(message.properties, "UserProperty", None)
+    def _on_message(self, _client: Any, _userdata: Any, message: MQTTMessage) -> None:
+        """Queue a message. This is the callback of paho, the MQTT library."""
+        topic = message.topic
+        headers = getattr(message.properties, "UserProperty", None)
         size = len(message.payload) + len(topic) + (len(str(headers)) if headers else 0)
         self._bytes_in += size
         self.waiting.append(Arrival(bytes(message.payload), topic, message.mid, SYSTEM_CLOCK.wall(), headers, size))
 
-    def _receive(self) -> None:
+    def _receive_until_closed(self) -> None:
         try:
             while not self._is_closed:
-                is_full = len(self.waiting) >= MOST_MESSAGES or self._bytes_in - self._bytes_out >= MOST_BYTES
-                if is_full and not self._was_full:
+                is_full = len(self.waiting) >= MAX_MESSAGES or self._bytes_in - self._bytes_out >= MAX_BYTES
+                if is_full and not self._has_reported_full:
                     self._on_full()
-                self._was_full = is_full or (self._was_full and bool(self.waiting))
-                self._connection.exchange(_TURN, listens=not is_full)
+                    self._has_reported_full = True
+                elif not is_full and not self.waiting:
+                    self._has_reported_full = False
+                self._connection.exchange(_POLL_SECONDS, receives=not is_full)
                 if self.waiting:
-                    self._news.set()
+                    self._wake_reader.set()
         except Exception as error:
             self._error = error
-            self._news.set()
+            self._wake_reader.set()
 
-    def check(self) -> None:
+    def raise_if_failed(self) -> None:
         """Raise the error that has ended the connection, if there is one."""
         if self._error is not None:
             raise self._error
 
     def take(self, limit: int, timeout: float) -> list[Arrival]:
-        """Return the oldest messages, after waiting for the first."""
-        self._news.clear()
+        """Return up to `limit` of the oldest messages, waiting up to `timeout` seconds for the first."""
+        self._wake_reader.clear()
         if not self.waiting and self._error is None:
-            self._news.wait(timeout)
-        self.check()
+            self._wake_reader.wait(timeout)
+        self.raise_if_failed()
         taken = [self.waiting.popleft() for _ in range(min(limit, len(self.waiting)))]
         self._bytes_out += sum(each.size for each in taken)
         return taken

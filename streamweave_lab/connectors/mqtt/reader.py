@@ -1,12 +1,14 @@
-"""SessionReader: reads one session of a broker, and acknowledges its messages after their checkpoint.
+"""SessionReader: reads the session of the source MQTT, and acknowledges each message after its checkpoint.
 
-The broker keeps the real position: the messages that are not acknowledged. A checkpoint keeps these:
+The engine calls it in one thread: `add` to connect, `read` again and again for chunks (batches of items), and
+`acknowledge` when a checkpoint is durable. The broker sends unacknowledged messages again on the next connection, so it
+keeps the real position. The position in a checkpoint is a dict of these:
 
 - `client`: the client id. The source subscribes only after a checkpoint has it, so no session is ever forgotten.
-- `kept`: whether the session belongs to a run with a store. No other run may use it.
+- `kept`: whether the session belongs to a run with a store, and so outlasts the run. No other run may use it.
 - `topics`: the filters that the broker has granted.
 - `count`: how many messages were read.
-- `packet`: the packet id of the last of them; None if it is not known.
+- `packet`: the packet id of the last of them; None if it is not known. A jump in these ids shows a gap.
 """
 
 from __future__ import annotations
@@ -25,15 +27,15 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.messages.message import Origin, headers_of
 from streamweave_lab.connectors.mqtt.connection import (
+    MAX_UNACKNOWLEDGED,
     OVER_QUOTA,
-    WINDOW,
     Connection,
     connect,
     is_mosquitto,
     new_client_id,
 )
 from streamweave_lab.connectors.mqtt.inbox import Arrival, Inbox
-from streamweave_lab.connectors.mqtt.server import is_shared
+from streamweave_lab.connectors.mqtt.server import is_shared_subscription
 from streamweave_lab.errors import AwayError, ServerError
 from streamweave_lab.showing import how_many
 
@@ -42,74 +44,114 @@ if TYPE_CHECKING:
 
 Position = dict[str, Any]
 
-_LOOK_SECONDS = 600
+_TEMPORARY_SESSION_SECONDS = 600
 """For how long the session of a run without a store outlasts an outage, or a process that was killed."""
-_FEWEST, _MOST, _LONGEST = 10, 500, 1.0
-"""For how many messages a checkpoint is asked, and after how many seconds. Mosquitto's window for MQTT 3.1.1 is 20, and
-it queues nothing for a client that is away while 1,000 messages are not acknowledged."""
+
+# A broker sends only so many messages before it gets an acknowledgement (its window), and those need a checkpoint. So
+# the reader asks for one when the window may be full. Mosquitto's window for MQTT 3.1.1 is 20, and it queues nothing
+# for a disconnected client that has 1,000 unacknowledged messages.
+_SMALLEST_WINDOW = 10
+_MAX_MESSAGES_PER_CHECKPOINT = 500
+_MAX_CHECKPOINT_DELAY_SECONDS = 1.0
 
 
 class SessionReader(SplitReader):
     """Each reader makes one connection. The next gets again what this one has not acknowledged."""
 
     def __init__(self, source: MQTT[Any]) -> None:
-        self._source, self._server = source, source.server
-        self._has_store = source._link is not None and source._link.has_store
-        self._is_kept = source._link is not None and self._has_store and not source._link.is_temporary
+        self._source = source
+        self._server = source.server
+        link = source._link  # what the source knows of its run
+        self._has_store = link is not None and link.has_store
+        self._is_session_kept = link is not None and link.has_store and not link.is_temporary
+        """Whether a later run can resume this one, so that the broker must keep the session."""
+
+        # `add` sets these:
+        self._split: str
+        self._connection: Connection
+        self._position: Position
+        """Is replaced and never changed, because checkpoints refer to it."""
+        self._reported_position: Position | None
+        """The last position that the engine knows."""
         self._inbox: Inbox | None = None
+
+        self._has_subscribed = False
+        self._requested_topics: list[str] = []
+        self._subscribe_answer: list[Any] | None = None
+        """The broker's reason code for each of `_requested_topics`, from its answer until that is checked."""
+        self._has_seen_packet_id = False
+        """Whether this connection has delivered a message with a packet id."""
+
         self._unacknowledged: deque[tuple[int, int]] = deque()
-        """The count and the packet id of each message that was read."""
-        self._widest, self._ask_at, self._has_asked = _FEWEST, inf, False
-        self._has_subscribed = self._has_packet = False
-        self._granted: list[Any] | None = None
+        """For each message that was read and needs an acknowledgement: the `count` before it, and its packet id."""
+        self._window_estimate = _SMALLEST_WINDOW
+        """The most unacknowledged messages that the broker has sent so far."""
+        self._checkpoint_due_at = inf
+        """When to ask for a checkpoint at the latest; inf if none is needed."""
+        self._awaits_checkpoint = False
 
     # --- The session ---
 
     def add(self, split: str, position: Position | None) -> None:
         """Connect to the session of a position, or begin one."""
-        source, self._split, self._given = self._source, split, position
-        if position is None or position["kept"] != self._is_kept:
+        source = self._source
+        self._split = split
+        self._reported_position = position
+        if position is None or position["kept"] != self._is_session_kept:
             position = self._new_position(position["count"] if position else 0)
-        keep_for = ceil(source.keep_session) if self._is_kept else _LOOK_SECONDS
+        session_seconds = ceil(source.keep_session) if self._is_session_kept else _TEMPORARY_SESSION_SECONDS
         self._connection = connect(
-            source._takeovers, self._server, position["client"], keep_for=keep_for, must_expire=not self._is_kept
+            source._takeovers,
+            self._server,
+            position["client"],
+            session_seconds=session_seconds,
+            must_expire=not self._is_session_kept,
         )
         self._position = position
         if not source._has_connected:
             source._has_connected = True
             self._report_other_readers()
         if not self._connection.has_session:
-            self._position, source._is_session_new = position | {"topics": [], "packet": 0}, True
-            if position is self._given:
+            self._position = position | {"topics": [], "packet": 0}
+            source._is_session_new = True
+            if position is self._reported_position:  # we meant to continue a session
                 self._report_lost_session()
         self._inbox = Inbox(self._connection, self._report_full)
-        self._keep_subscribed()
+        self._advance_subscription()
 
     def _new_position(self, count: int) -> Position:
-        """Begin a session. That of an earlier run must not stay in a shared subscription, and take its share."""
-        source, earlier = self._source, self._source._earlier
+        """Return the position for a session that no checkpoint of this run has.
+
+        The session of an earlier run must not stay in a shared subscription and take its share of the messages. So it
+        is continued if it fits this run, and else ended.
+        """
+        source = self._source
+        earlier = source._earlier_position
         client = source.client_id or new_client_id()
-        if source.client_id and not self._is_kept:
+        if source.client_id and not self._is_session_kept:  # it must not take the session of a run with a store
             client += f"-{token_hex(4)}"
         if earlier is not None:
-            is_alike = source.client_id is None and set(earlier["topics"]) == set(source.topics)
-            if is_alike or earlier["client"] == client:
+            has_same_topics = source.client_id is None and set(earlier["topics"]) == set(source.topics)
+            if has_same_topics or earlier["client"] == client:
                 source._is_session_new = True
                 return earlier | {"count": count, "packet": None}
-            with suppress(ServerError):  # the broker allows only the present client id
+            # A connection without a session ends the earlier one. The broker may refuse the old client id.
+            with suppress(ServerError):
                 Connection(self._server, earlier["client"]).close()
-            source._earlier = None
-        return {"client": client, "kept": self._is_kept, "topics": [], "count": count, "packet": None}
+            source._earlier_position = None
+        return {"client": client, "kept": self._is_session_kept, "topics": [], "count": count, "packet": None}
 
     def _report_other_readers(self) -> None:
+        """Warn if this run may take messages that are meant for another reader."""
         source = self._source
-        if not self._is_kept and (shared := next(filter(is_shared, source.topics), None)):
+        shared = next(filter(is_shared_subscription, source.topics), None)
+        if shared and not self._is_session_kept:
             source._warn(
                 "source.shared_subscription",
                 f"this run has no store, and takes its share of {shared!r} away from the other members of that group; "
                 f'to only look, leave out "$share/NAME/"',
             )
-        if self._connection.has_session and self._given is None and source._earlier is None:
+        if self._connection.has_session and self._reported_position is None and source._earlier_position is None:
             source._warn(
                 "source.client_id_shared",
                 f"the broker has a session for the client id {self._position['client']!r} that the store does not "
@@ -119,84 +161,106 @@ class SessionReader(SplitReader):
     def _report_lost_session(self) -> None:
         if self._source.on_gap == "fail":  # or the next start would find this new session, and say nothing
             self._connection.close(ends_session=True)
-        said = f"the broker {self._server} has lost the session {self._position['client']}, or let it expire"
-        self._source._note_gap(f"{said}, so the messages since the last connection are missing")
+        sentence = f"the broker {self._server} has lost the session {self._position['client']}, or let it expire"
+        self._source._note_gap(f"{sentence}, so the messages since the last connection are missing")
 
     def _report_full(self) -> None:
-        said = f"{self._source.name} holds as many messages as it can, because the graph is paused or too slow"
-        self._source.tell("source.full", f"{said}; the broker queues some more, and drops the rest", "warning")
+        sentence = f"{self._source.name} holds as many messages as it can, because the graph is paused or too slow"
+        self._source.tell("source.full", f"{sentence}; the broker queues some more, and drops the rest", "warning")
 
-    def _keep_subscribed(self) -> None:
-        """Subscribe once the client id is safe, and look at the broker's answer."""
+    def _advance_subscription(self) -> None:
+        """Subscribe as soon as a checkpoint has the client id, and check the broker's answer when that has come."""
         source = self._source
-        if not self._has_subscribed and (not self._has_store or source._saved_client == self._position["client"]):
+        may_subscribe = not self._has_store or source._saved_client_id == self._position["client"]
+        if may_subscribe and not self._has_subscribed:
             self._subscribe()
-        if self._granted is not None:
-            granted, self._granted = self._granted, None
-            for topic, reason in zip(self._asked_for, granted, strict=True):
+        if self._subscribe_answer is not None:
+            reasons, self._subscribe_answer = self._subscribe_answer, None
+            for topic, reason in zip(self._requested_topics, reasons, strict=True):
                 if reason.value == OVER_QUOTA:
                     raise AwayError(f"the broker {self._server} takes no more subscriptions now", backoff=True)
-                if reason.value != 1:
+                if reason.value != 1:  # the QoS that is granted, or a code of failure
                     why = reason if reason.is_failure else "it grants only QoS 0, and would lose messages"
                     raise ServerError(f"the broker {self._server} refuses the subscription to {topic!r}: {why}")
-            self._position, source._is_session_new = self._position | {"topics": list(source.topics)}, False
+            self._position = self._position | {"topics": list(source.topics)}
+            source._is_session_new = False
 
     def _subscribe(self) -> None:
-        source, connection, had = self._source, self._connection, self._position["topics"]
-        # MQTT 3.1.1 sends the retained messages for each repeated subscription too.
-        repeats = connection.is_version_5 or source._is_session_new
-        self._asked_for = [topic for topic in source.topics if repeats or topic not in had]
-        always, if_new = SubscribeOptions.RETAIN_SEND_ON_SUBSCRIBE, SubscribeOptions.RETAIN_SEND_IF_NEW_SUB
-        retained = always if source._is_session_new else if_new
-        options: Any = SubscribeOptions(1, retainHandling=retained) if connection.is_version_5 else 1
+        """Subscribe to the source's topics, and unsubscribe from others that the session has."""
+        source, connection = self._source, self._connection
+        old_topics = self._position["topics"]
+        # MQTT 3.1.1 would send the retained messages again for a topic that is subscribed to already.
+        asks_for_all = connection.is_version_5 or source._is_session_new
+        self._requested_topics = [topic for topic in source.topics if asks_for_all or topic not in old_topics]
+        options: Any
+        if not connection.is_version_5:
+            options = 1  # only the QoS
+        elif source._is_session_new:
+            options = SubscribeOptions(qos=1, retainHandling=SubscribeOptions.RETAIN_SEND_ON_SUBSCRIBE)
+        else:
+            options = SubscribeOptions(qos=1, retainHandling=SubscribeOptions.RETAIN_SEND_IF_NEW_SUB)
+        dropped_topics = [topic for topic in old_topics if topic not in source.topics]
         with connection.lock:
-            connection.client.on_subscribe = lambda _, __, ___, reasons, ____: setattr(self, "_granted", reasons)
-            if dropped := [topic for topic in had if topic not in source.topics]:
-                connection.client.unsubscribe(dropped)
-            if self._asked_for:
-                connection.client.subscribe([(topic, options) for topic in self._asked_for])
+            connection.client.on_subscribe = self._on_subscribed
+            if dropped_topics:
+                connection.client.unsubscribe(dropped_topics)
+            if self._requested_topics:
+                connection.client.subscribe([(topic, options) for topic in self._requested_topics])
             else:
-                self._granted = []
+                self._subscribe_answer = []
         connection.flush()
         self._has_subscribed = True
+
+    def _on_subscribed(self, _client: Any, _userdata: Any, _packet_id: int, reasons: Any, _properties: Any) -> None:
+        """Keep the broker's answer. paho calls this in the inbox's thread."""
+        self._subscribe_answer = reasons
 
     def close(self) -> None:
         """Disconnect. The session of a run without a store ends with that run."""
         if (inbox := self._inbox) is None:
             return
         inbox.close()
-        if self._connection.was_cut:
-            self._source._takeovers.note_cut()
-        is_last = self._source._steps is None
-        self._connection.close(ends_session=is_last and not self._has_store)
-        if not is_last and (lost := sum(not each.packet_id for each in inbox.waiting)):
-            said = f"{how_many(lost, 'message')} with QoS 0 had arrived and not been read when the connection ended"
-            self._source.tell("source.gap", f"{self._source.name}: {said}", "warning")
+        if self._connection.was_closed_by_broker:
+            self._source._takeovers.note_disconnect()
+        has_run_ended = self._source._steps is None  # else the reader is only replaced, after an outage
+        self._connection.close(ends_session=has_run_ended and not self._has_store)
+        if has_run_ended:
+            return
+        lost_count = sum(1 for each in inbox.waiting if not each.packet_id)
+        if lost_count:
+            count = how_many(lost_count, "message")
+            sentence = f"{count} with QoS 0 had arrived and not been read when the connection ended"
+            self._source.tell("source.gap", f"{self._source.name}: {sentence}", "warning")
 
     # --- Its messages ---
 
     def read(self, splits: Sequence[str], limit: int, timeout: float) -> Iterator[Chunk]:
         """Yield the messages that have arrived. A chunk ends before a gap."""
         assert self._inbox is not None  # noqa: S101 - the split was added
-        self._ask_if_due(len(self._inbox.waiting))
+        self._ask_for_checkpoint_if_due(len(self._inbox.waiting))
         arrivals = self._inbox.take(limit, timeout)
-        self._keep_subscribed()
-        if self._position is not self._given:
+        self._advance_subscription()
+        if (
+            self._position is not self._reported_position
+        ):  # the session or its topics have changed, which must be saved soon
             yield Chunk(self._split, [], self._position)
-            self._ask_at = min(self._ask_at, SYSTEM_CLOCK.now())
-        gaps = dict(self._gaps(arrivals))
+            self._checkpoint_due_at = min(self._checkpoint_due_at, SYSTEM_CLOCK.now())
+        gaps = dict(self._find_gaps(arrivals))
         starts = sorted({0, *gaps}) if arrivals else []
         for start, end in zip(starts, [*starts[1:], len(arrivals)], strict=False):
             if start in gaps:
                 self._position = self._position | {"packet": arrivals[start].packet_id - 1}
                 yield Chunk(self._split, [], self._position, gap=gaps[start])
-            yield self._chunk(arrivals[start:end], len(arrivals) - end + len(self._inbox.waiting))
-        self._given = self._position
+            backlog = len(arrivals) - end + len(self._inbox.waiting)
+            yield self._decode_chunk(arrivals[start:end], backlog)
+        self._reported_position = self._position
         if not self._has_store:  # nothing could resume, so nothing is gained by waiting
             self.acknowledge({self._split: self._position})
 
-    def _chunk(self, arrivals: list[Arrival], backlog: int) -> Chunk:
-        source, before = self._source, self._position
+    def _decode_chunk(self, arrivals: list[Arrival], backlog: int) -> Chunk:
+        """Decode messages, and advance the position past them."""
+        source = self._source
+        before = self._position
 
         def origin(index: int) -> Origin:
             each = arrivals[index]
@@ -204,56 +268,74 @@ class SessionReader(SplitReader):
 
         try:
             items = source._items([each.payload for each in arrivals], origin)
-        except AwayError:  # the server of a function in format= is away; `close` reports those that do not come again
+        except AwayError:
+            # A function in format= has lost its own server. Put the messages back, so that `close` can report those
+            # with QoS 0, which the broker does not send again.
             assert self._inbox is not None  # noqa: S101 - the split was added
             self._inbox.waiting.extendleft(reversed(arrivals))
             raise
-        packets = [each.packet_id for each in arrivals]
-        self._unacknowledged.extend(pair for pair in enumerate(packets, before["count"]) if pair[1])
-        if self._has_store and not all(packets):
-            source._warn_of_qos_0(arrivals[packets.index(0)].topic)
-        after = partial(_position_after, before, packets)
-        self._position, times = after(len(packets)), (arrivals[0].time, arrivals[-1].time)
-        return Chunk(self._split, items, self._position, backlog=backlog, written_at=times, position_after=after)
+        packet_ids = [each.packet_id for each in arrivals]
+        numbered = enumerate(packet_ids, before["count"])
+        self._unacknowledged.extend((count, packet_id) for count, packet_id in numbered if packet_id)
+        if self._has_store and not all(packet_ids):
+            source._warn_of_qos_0(arrivals[packet_ids.index(0)].topic)
+        position_after = partial(_position_after, before, packet_ids)
+        self._position = position_after(len(packet_ids))
+        times = (arrivals[0].time, arrivals[-1].time)
+        return Chunk(
+            self._split, items, self._position, backlog=backlog, written_at=times, position_after=position_after
+        )
 
-    def _gaps(self, arrivals: list[Arrival]) -> Iterator[tuple[int, str]]:
-        """Yield each index before which messages are missing. Mosquitto numbers also those that it drops."""
-        last = self._position["packet"]
+    def _find_gaps(self, arrivals: list[Arrival]) -> Iterator[tuple[int, str]]:
+        """Yield each index before which messages are missing, with a sentence. Mosquitto also numbers dropped ones."""
+        last_id = self._position["packet"]
         for index, each in enumerate(arrivals):
             if not each.packet_id:
                 continue
-            missing = 0 if last is None else (each.packet_id - last - 1) % WINDOW
-            goes_back = not self._has_packet and missing > WINDOW // 2  # to what was not acknowledged
-            last, self._has_packet = each.packet_id, True
-            if missing and not goes_back and self._ids_show_gaps:
-                said = f"the broker {self._server} has left out at least {how_many(missing, 'message')}"
-                yield index, f"{said}: its queue was full (max_queued_messages), they expired, or another run read them"
+            # Packet ids go from 1 to 65,535, and then begin again.
+            missing = 0 if last_id is None else (each.packet_id - last_id - 1) % MAX_UNACKNOWLEDGED
+            # A new connection begins with the unacknowledged messages. That step back looks like a huge step ahead.
+            is_redelivery = not self._has_seen_packet_id and missing > MAX_UNACKNOWLEDGED // 2
+            last_id = each.packet_id
+            self._has_seen_packet_id = True
+            if missing and not is_redelivery and self._ids_show_gaps:
+                sentence = f"the broker {self._server} has left out at least {how_many(missing, 'message')}"
+                causes = "its queue was full (max_queued_messages), they expired, or another run read them"
+                yield index, f"{sentence}: {causes}"
 
     @cached_property
     def _ids_show_gaps(self) -> bool:
-        """With MQTT 3.1.1, Mosquitto also skips an id for a message that fits two filters."""
+        """Whether a jump in the packet ids means lost messages. Only Mosquitto is known to number so.
+
+        With MQTT 3.1.1, it also skips an id for a message that fits two filters.
+        """
         return (self._connection.is_version_5 or len(self._source.topics) == 1) and is_mosquitto(self._server)
 
     def backlogs(self) -> Mapping[str, int]:
         """Return how many messages have arrived and were not read. The broker does not say what it has queued."""
         if self._inbox is None:
             return {}
-        self._inbox.check()
-        self._keep_subscribed()
+        self._inbox.raise_if_failed()
+        self._advance_subscription()
         return {self._split: len(self._inbox.waiting)}
 
     # --- Acknowledging ---
 
-    def _ask_if_due(self, waiting: int) -> None:
-        """The broker does not say how wide its window is. It may be full at the most that it has let out so far."""
-        now, count = SYSTEM_CLOCK.now(), len(self._unacknowledged)
-        self._widest = max(self._widest, count + waiting)
-        is_many = count >= min(self._widest, _MOST) and not self._has_asked
-        if self._has_store and (is_many or now >= self._ask_at):
+    def _ask_for_checkpoint_if_due(self, waiting: int) -> None:
+        """Ask the engine for a checkpoint if the broker's window may be full, or messages have waited for long.
+
+        The broker does not say how wide its window is, so the most that it has sent at once is taken for that.
+        """
+        now = SYSTEM_CLOCK.now()
+        count = len(self._unacknowledged)
+        self._window_estimate = max(self._window_estimate, count + waiting)
+        may_be_full = count >= min(self._window_estimate, _MAX_MESSAGES_PER_CHECKPOINT) and not self._awaits_checkpoint
+        if self._has_store and (may_be_full or now >= self._checkpoint_due_at):
             self._source.ask_for_checkpoint()
-            self._has_asked, self._ask_at = True, inf
+            self._awaits_checkpoint = True
+            self._checkpoint_due_at = inf
         if count or not self._has_subscribed:
-            self._ask_at = min(self._ask_at, now + _LONGEST)
+            self._checkpoint_due_at = min(self._checkpoint_due_at, now + _MAX_CHECKPOINT_DELAY_SECONDS)
 
     def acknowledge(self, positions: Mapping[str, Position]) -> None:
         """Acknowledge the messages of this connection that a checkpoint has, in their order."""
@@ -261,13 +343,16 @@ class SessionReader(SplitReader):
             return
         with self._connection.lock:
             while self._unacknowledged and self._unacknowledged[0][0] < position["count"]:
-                self._connection.client.ack(self._unacknowledged.popleft()[1], 1)
+                _, packet_id = self._unacknowledged.popleft()
+                self._connection.client.ack(packet_id, qos=1)
         self._connection.flush()
-        self._has_asked = False
-        self._ask_at = self._ask_at if self._unacknowledged else inf
-        self._keep_subscribed()
+        self._awaits_checkpoint = False
+        if not self._unacknowledged:
+            self._checkpoint_due_at = inf
+        self._advance_subscription()
 
 
-def _position_after(before: Position, packets: list[int], count: int) -> Position:
-    packet = next(filter(None, reversed(packets[:count])), before["packet"])
+def _position_after(before: Position, packet_ids: list[int], count: int) -> Position:
+    """Return the position after the first `count` messages of a chunk, whose packet ids are given (0 for QoS 0)."""
+    packet = next(filter(None, reversed(packet_ids[:count])), before["packet"])
     return before | {"count": before["count"] + count, "packet": packet}

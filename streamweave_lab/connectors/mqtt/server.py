@@ -1,10 +1,13 @@
-"""MQTTServer: where a broker is. The rules for topics and client ids."""
+"""MQTTServer: where an MQTT broker is. Also the checks of topics, headers and client ids that source and sink share.
+
+A broker may answer a bad topic by ending the connection, which would look like an outage. So these are checked first.
+"""
 
 from __future__ import annotations
 
 import re
 from typing import Literal
-from urllib.parse import urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 from pydantic import field_validator
 
@@ -12,10 +15,12 @@ from streamweave_lab.connector_base.server import Server
 from streamweave_lab.errors import GraphError
 from streamweave_lab.showing import show
 
-_PORTS = {"mqtt": 1883, "mqtts": 8883}
-_FORBIDDEN = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff\ufdd0-\ufdef\ufffe\uffff]")
+_DEFAULT_PORTS = {"mqtt": 1883, "mqtts": 8883}
+_FORBIDDEN_CHARACTER = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff\ufdd0-\ufdef\ufffe\uffff]")
 """A broker may end the connection of a client that sends one of these in a topic."""
-_FILTER = re.compile(r"((\+|[^/+#]*)/)*(\+|#|[^/+#]*)")
+_TOPIC_FILTER = re.compile(r"((\+|[^/+#]*)/)*(\+|#|[^/+#]*)")
+"""Levels with "/" between them. A wildcard must be a whole level, and "#" the last one."""
+_MAX_TEXT_BYTES = 65_535
 
 
 class MQTTServer(Server):
@@ -30,10 +35,10 @@ class MQTTServer(Server):
         address = address if "://" in address else f"mqtt://{address}"
         try:
             parts = urlsplit(address)
-            is_right = parts.scheme in _PORTS and parts.hostname and parts.port != 0
+            has_host = parts.scheme in _DEFAULT_PORTS and parts.hostname and parts.port != 0
         except ValueError:
-            is_right = False
-        if not is_right or parts.path.strip("/") or parts.query or parts.fragment or parts.username:
+            has_host = False
+        if not has_host or _has_more_than_host(parts):
             raise ValueError("its address must be mqtt://host:port, or mqtts://host:port for TLS, without a topic")
         return address
 
@@ -44,38 +49,44 @@ class MQTTServer(Server):
     @property
     def _host_and_port(self) -> tuple[str, int]:
         parts = urlsplit(self.address)
-        return parts.hostname or "", parts.port or _PORTS[parts.scheme]
+        return parts.hostname or "", parts.port or _DEFAULT_PORTS[parts.scheme]
+
+
+def _has_more_than_host(parts: SplitResult) -> bool:
+    return any((parts.path.strip("/"), parts.query, parts.fragment, parts.username))
 
 
 def check_topic(topic: object, *, is_filter: bool = False) -> str:
-    """Return the topic of a message, or a filter with wildcards. Raises: ValueError."""
+    """Return `topic` if it is valid. Only a filter, which is subscribed to, may have wildcards. Raises: ValueError."""
     if not isinstance(topic, str) or not topic:
         raise ValueError(f'a topic must be text such as "plant/7/power", not {show(topic)}')
-    if _FORBIDDEN.search(topic) or len(topic.encode()) > 65_535:
+    if _FORBIDDEN_CHARACTER.search(topic) or len(topic.encode()) > _MAX_TEXT_BYTES:
         raise ValueError(f"the topic {show(topic)} must have no control characters, and at most 65,535 bytes")
-    if is_filter and not _FILTER.fullmatch(topic):
+    if is_filter and not _TOPIC_FILTER.fullmatch(topic):
         raise ValueError(f'in {show(topic)}, + and # must each be a whole level, and # the last, as in "plant/+/x/#"')
     if not is_filter and ("+" in topic or "#" in topic):
         raise ValueError(f"a message cannot be published to {show(topic)}: + and # are only for subscribing")
     return topic
 
 
-def is_shared(topic: str) -> bool:
+def is_shared_subscription(topic: str) -> bool:
     """Return whether a filter divides its messages among a group of sessions. "$queue/" is EMQX's own."""
     return topic.startswith(("$share/", "$queue/"))
 
 
-def as_text(value: object) -> str | None:
+def header_text(value: object) -> str | None:
     """Return the name or value of a header as MQTT can carry it; None if it cannot."""
     text = value.decode(errors="surrogateescape") if isinstance(value, bytes) else value
-    if not isinstance(text, str) or _FORBIDDEN.search(text) or len(text.encode()) > 65_535:
+    if not isinstance(text, str) or _FORBIDDEN_CHARACTER.search(text) or len(text.encode()) > _MAX_TEXT_BYTES:
         return None
     return text
 
 
 def check_client_id(node: object, client_id: object) -> None:
     """Raise GraphError unless this is a client id, or None."""
-    if client_id is not None and not (isinstance(client_id, str) and client_id and client_id.isprintable()):
+    if client_id is None:
+        return
+    if not isinstance(client_id, str) or not client_id or not client_id.isprintable():
         raise GraphError(f"{node!r}: client_id must be printable text, not {show(client_id)}")
 
 

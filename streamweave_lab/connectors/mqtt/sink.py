@@ -1,4 +1,8 @@
-"""MQTTTopic: the sink that publishes items to a broker."""
+"""MQTTTopic: the sink that publishes items to an MQTT broker.
+
+This class only checks and keeps the arguments. For each run, the engine calls `destination()` and gets the `Publisher`
+that connects and sends.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +25,14 @@ class MQTTTopic(MessageSink[MQTTServer]):
     """Publishes each item at least once, with QoS 1. `topic` is a topic, or a function that returns that of an item.
 
     With `retain=True` the broker keeps the last message of each topic for later subscribers. An item that the broker
-    refuses leaves by the port `error`. The headers of a `Message` become user properties.
+    refuses, as too large or not authorized, leaves by the port `error`; with MQTT 3.1.1, the broker may drop an
+    unauthorized one silently. With MQTT 5, the headers of a `Message` become user properties, if they are text.
 
     Give `client_id` only if the broker demands a certain one. Two runs must never share it.
     """
 
-    _server_type, _has_place_for = MQTTServer, ("headers",)
+    _server_type = MQTTServer
+    _has_place_for = ("headers",)  # of a Message; the sink warns that keys and tombstones are left out
 
     def __init__(
         self,
@@ -37,7 +43,7 @@ class MQTTTopic(MessageSink[MQTTServer]):
         retain: bool = False,
         client_id: str | None = None,
         config: type[Config] | None = None,
-        format: Format = "json",  # noqa: A002 - the field's word
+        format: Format = "json",  # noqa: A002 - the usual name for this argument
     ) -> None:
         with needing("MQTTTopic", "mqtt"):
             import paho.mqtt.client  # noqa: F401 - only to say early that it is missing
@@ -49,7 +55,8 @@ class MQTTTopic(MessageSink[MQTTServer]):
         if not isinstance(retain, bool):
             raise GraphError(f"{self!r}: retain must be True or False, not {show(retain)}")
         check_client_id(self, client_id)
-        self.retain, self.client_id = retain, client_id
+        self.retain = retain
+        self.client_id = client_id
 
     def destination(self) -> Destination:
         """Return a publisher that is not connected yet."""

@@ -1,4 +1,12 @@
-"""MQTT: the source that subscribes to topics of a broker."""
+"""MQTT: the source that subscribes to topics of a broker.
+
+The broker keeps a session for each client id: its subscriptions, and the messages that it has not acknowledged. A run
+with a store (for checkpoints) saves its client id, so that a resumed run continues the same session.
+
+This class checks the arguments, and keeps what must outlast a connection. A `SessionReader` does the reading, and the
+engine makes a new one after each outage. The position that a checkpoint keeps is a dict with the "client" id, the
+subscribed "topics", and whether the session is "kept" after the run.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +20,8 @@ from streamweave_lab.connector_base.server import ServerArgument
 from streamweave_lab.connector_base.splits.reader import SplitReader
 from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource, OnGap
-from streamweave_lab.connectors.mqtt.server import MQTTServer, check_client_id, check_topic, is_shared
-from streamweave_lab.connectors.mqtt.takeovers import Takeovers
+from streamweave_lab.connectors.mqtt.server import MQTTServer, check_client_id, check_topic, is_shared_subscription
+from streamweave_lab.connectors.mqtt.takeovers import TakeoverDetector
 from streamweave_lab.durations import Duration, seconds_from_zero
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
@@ -24,8 +32,9 @@ from streamweave_lab.showing import show
 T = TypeVar("T")
 
 _SPLIT = "session"
-"""The only split. Its name has no topic, so that a run with other topics can resume."""
+"""The name under which the position is saved. It has no topic in it, so that a run with other topics can resume."""
 _FOR_EVER = 2**32 - 1
+"""The longest lifetime of a session in seconds, which MQTT takes as "never expires"."""
 
 
 class MQTT(MessageSource[T, MQTTServer]):
@@ -33,7 +42,13 @@ class MQTT(MessageSource[T, MQTTServer]):
 
     With a store, a message is acknowledged after its checkpoint, and the broker keeps the session for `keep_session`
     after each end. So a resumed run gets each message with QoS 1 or 2 at least once, if the broker has queued it.
-    A run without a store has a session of its own, which ends with it.
+    A run without a store has a session of its own, which ends with it. By default `keep_session` is 7 days; with
+    MQTT 3.1.1, the broker keeps a session for ever. Retained messages come once, with a new subscription.
+
+    A shared subscription ("$share/NAME/…") divides the messages among its sessions, also those of runs that have ended.
+    So a run that does not resume continues the last session in its store, or ends it if the topics or the client id
+    differ. If you give up a store, its session takes a share until it expires. A run without a store takes a share too,
+    and warns of that.
 
     Give `client_id` only if the broker demands a certain one. Two runs with a store must never share it.
     """
@@ -41,11 +56,14 @@ class MQTT(MessageSource[T, MQTTServer]):
     _server_type = MQTTServer
     guarantee = "at least once"
 
-    _saved_client: str | None = None
+    _saved_client_id: str | None = None
     """The client id that the last durable checkpoint has."""
-    _earlier: dict[str, Any] | None = None
+    _earlier_position: dict[str, Any] | None = None
     """The position of an earlier run that was not resumed, if its session matters to this one."""
-    _is_session_new = _has_warned = _has_connected = False
+    _is_session_new = False
+    """Whether the next subscription must ask for the retained messages."""
+    _has_connected = False
+    _has_warned_of_qos_0 = False
 
     def __init__(
         self,
@@ -56,7 +74,7 @@ class MQTT(MessageSource[T, MQTTServer]):
         client_id: str | None = None,
         keep_session: Duration = 7 * 86_400,
         config: type[Config] | None = None,
-        format: Format = "json",  # noqa: A002 - the field's word
+        format: Format = "json",  # noqa: A002 - the usual name for this argument
         types: Any = None,
         envelope: bool = False,
         max_bytes: int = MAX_BYTES,
@@ -84,9 +102,10 @@ class MQTT(MessageSource[T, MQTTServer]):
             idle_after=idle_after,
             ahead=ahead,
         )
-        given = [topics] if isinstance(topics, str | bytes) or not isinstance(topics, Iterable) else topics
+        is_list = isinstance(topics, Iterable) and not isinstance(topics, str | bytes)
+        filters: Iterable[Any] = topics if is_list else [topics]
         try:
-            self.topics = tuple(dict.fromkeys(check_topic(topic, is_filter=True) for topic in given))
+            self.topics = tuple(dict.fromkeys(check_topic(topic, is_filter=True) for topic in filters))
         except ValueError as error:
             raise GraphError(f"{self!r}: {error}") from None
         if not self.topics:
@@ -98,7 +117,7 @@ class MQTT(MessageSource[T, MQTTServer]):
             raise GraphError(f"{self!r}: keep_session must be above 0, or each lost connection would lose messages")
 
     def splits(self) -> list[str]:
-        """Return the one split: a session is read by one shard."""
+        """Return the name of the only split (a part of a source with its own position), the session."""
         return [_SPLIT]
 
     def reader(self) -> SplitReader:
@@ -109,45 +128,63 @@ class MQTT(MessageSource[T, MQTTServer]):
 
     def opened(self) -> None:
         """Begin without a connection."""
-        self._takeovers = Takeovers(partial(self._warn, "source.client_id_shared"))
+        self._takeovers = TakeoverDetector(partial(self._warn, "source.client_id_shared"))
         super().opened()
 
     def committed(self, state: dict[str, Any]) -> None:
         """Acknowledge the messages of a durable checkpoint."""
-        if (saved := state["splits"].get(_SPLIT)) and saved[0]:
-            self._saved_client = saved[0]["client"]
+        if position := _position_in(state):
+            self._saved_client_id = position["client"]
         super().committed(state)
 
     def _follow_earlier_runs(self, states: Iterator[Any]) -> None:
-        part, parts = self._part or (0, 1)
-        if self.shard_of(_SPLIT, parts) != part:
+        """Find the session of an earlier run that this run, which does not resume it, must continue or end.
+
+        That is one with our client id, or one that would go on taking its share of a shared subscription.
+        """
+        own_shard, shard_count = self._part or (0, 1)
+        if self.shard_of(_SPLIT, shard_count) != own_shard:  # on workers, only one copy of the source connects
             return
-        places = (state["splits"][_SPLIT] for state in states if _SPLIT in (state.get("splits") or ()))
-        last = next((place[0] for place in places if place[0]), None)
-        if last is None or not last["kept"]:
+        earlier = next(filter(None, map(_position_in, states)), None)
+        if earlier is None or not earlier["kept"]:
             return
         # The earlier run may have ended after it subscribed, and before it saved its topics.
-        if last["client"] == self.client_id or any(map(is_shared, last["topics"] or self.topics)):
-            self._earlier = last
+        earlier_topics = earlier["topics"] or self.topics
+        if earlier["client"] == self.client_id or any(map(is_shared_subscription, earlier_topics)):
+            self._earlier_position = earlier
 
     def _warn(self, event: str, sentence: str) -> None:
         self.tell(event, f"{self.name}: {sentence}", "warning")
 
     def _why_no_hand_over(self) -> str:
+        """Return why a new run cannot take over from a running one that has no store."""
         return "the broker ends the session of a run without a store; give both runs the same store="
 
     def _loses_unread(self) -> bool:
+        """Return whether messages that have arrived and not entered the graph are lost if the run ends now."""
         is_wanted = getattr(self._outbox, "_is_needed", True)  # not after a Take has had enough
         return is_wanted and self._link is not None and not self._link.has_store
 
     def _goes_far_back(self) -> bool:
+        """Return False: an older checkpoint brings no message back, as the broker forgets what was acknowledged."""
         return False
 
     def _warn_of_qos_0(self, topic: str) -> None:
-        if not self._has_warned:
-            self._has_warned = True
-            said = f"{self.name} gets messages that were published with QoS 0, such as on {show(topic)}"
-            self.tell("source.qos_0", f"{said}; those are lost in an outage or restart, so publish with 1", "warning")
+        if not self._has_warned_of_qos_0:
+            self._has_warned_of_qos_0 = True
+            sentence = f"{self.name} gets messages that were published with QoS 0, such as on {show(topic)}"
+            self.tell(
+                "source.qos_0", f"{sentence}; those are lost in an outage or restart, so publish with 1", "warning"
+            )
+
+
+def _position_in(snapshot: dict[str, Any]) -> dict[str, Any] | None:
+    """Return the position that a snapshot of the source has; None if it has none."""
+    splits = snapshot.get("splits") or {}
+    if _SPLIT not in splits:
+        return None
+    position: dict[str, Any] | None = splits[_SPLIT][0]  # the rest is the engine's own bookkeeping
+    return position
 
 
 __all__ = ["MQTT"]

@@ -1,6 +1,8 @@
-"""Takeovers: notices that another client may have the same id.
+"""TakeoverDetector: warns when another MQTT client seems to use the same client id.
 
-A broker gives a session to the client that has connected last, and many do not say why they end the other's connection.
+A broker gives a session to the client that has connected last, and disconnects the other, often without saying why. Two
+clients with one id therefore keep throwing each other out. The source and the sink each report their connections to a
+detector, which looks for that pattern: repeated disconnects by a broker that is reachable all the time.
 """
 
 from __future__ import annotations
@@ -9,28 +11,32 @@ from collections.abc import Callable
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 
-_OFTEN, _SECONDS = 3, 60.0
+# So many disconnects within so many seconds look like a takeover.
+_SUSPICIOUS_DISCONNECTS = 3
+_WINDOW_SECONDS = 60.0
 
 
-class Takeovers:
+class TakeoverDetector:
     """Calls `warn` once, when a broker that stays up has ended several connections in a short time."""
 
     def __init__(self, warn: Callable[[str], None]) -> None:
-        self._warn, self._has_warned = warn, False
-        self._cut_at: list[float] = []
+        self._warn = warn
+        self._has_warned = False
+        self._disconnect_times: list[float] = []
 
-    def note_cut(self) -> None:
+    def note_disconnect(self) -> None:
         """Note that the broker has ended a connection that it had accepted."""
         now = SYSTEM_CLOCK.now()
-        self._cut_at = [each for each in self._cut_at[-_OFTEN:] if each > now - _SECONDS] + [now]
+        recent = [time for time in self._disconnect_times[-_SUSPICIOUS_DISCONNECTS:] if time > now - _WINDOW_SECONDS]
+        self._disconnect_times = [*recent, now]
 
-    def note_away(self) -> None:
+    def note_unreachable(self) -> None:
         """Note that the broker accepts no connection, which explains why the last has ended."""
-        self._cut_at = []
+        self._disconnect_times = []
 
     def note_connected(self, client_id: str) -> None:
-        """Note that the broker has accepted a connection."""
-        if len(self._cut_at) >= _OFTEN and not self._has_warned:
+        """Note that the broker has accepted a connection, and warn if it has often ended one lately."""
+        if len(self._disconnect_times) >= _SUSPICIOUS_DISCONNECTS and not self._has_warned:
             self._has_warned = True
             self._warn(
                 f"the broker ends the connection again and again; if another run or program has the client id "

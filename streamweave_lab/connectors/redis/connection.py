@@ -1,4 +1,9 @@
-"""Connection: sends commands to Redis, and tells an outage from a mistake."""
+"""Connection: sends commands to Redis for the source and the sink, and tells an outage from a mistake.
+
+It uses a bare connection of the library redis-py, which neither retries commands nor converts answers. An error that
+may be temporary becomes an AwayError, after which the run waits and tries again. Any other becomes a ServerError, which
+fails the run.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +19,13 @@ from streamweave_lab.errors import AwayError, ServerError
 if TYPE_CHECKING:
     from streamweave_lab.connectors.redis.server import RedisServer
 
-_TIMEOUT = 5.0
+_TIMEOUT_SECONDS = 5.0
 """Seconds after which a silent server counts as away."""
-_WILL_PASS = (
+_TEMPORARY_CODES = (
     *("LOADING", "READONLY", "OOM", "MISCONF", "BUSY", "NOREPLICAS"),
     *("MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "UNBLOCKED"),
 )
+"""The codes with which Redis turns down a command for now."""
 _DISCARDED = "Transaction discarded because of: "
 _REMEDIES = {
     "NOPERM": "give the user this right",
@@ -42,63 +48,69 @@ class Connection:
 
     def __init__(self, server: RedisServer) -> None:
         self.server = server
-        place = parse_url(server.address)  # type: ignore[no-untyped-call]  # redis-py has not annotated it
-        options: dict[str, Any] = {"socket_timeout": _TIMEOUT, **place, "protocol": 2}
-        kind = options.pop("connection_class", redis.Connection)
-        if kind is redis.SSLConnection:
-            server.ssl_context()  # it names a file that cannot be used
+        url_options = parse_url(server.address)  # type: ignore[no-untyped-call]  # redis-py has not annotated it
+        options: dict[str, Any] = {"socket_timeout": _TIMEOUT_SECONDS, **url_options, "protocol": 2}
+        connection_type = options.pop("connection_class", redis.Connection)
+        if connection_type is redis.SSLConnection:
+            server.ssl_context()  # only a check: its error names a file that cannot be used
             options |= {
                 "ssl_ca_certs": server.ca_file,
                 "ssl_certfile": server.cert_file,
                 "ssl_keyfile": server.key_file,
             }
         password = server.password.get_secret_value() if server.password else None
-        self._connection = kind(username=server.user or None, password=password, **options)
+        self._connection = connection_type(username=server.user or None, password=password, **options)
 
-    def ask(self, *command: str | bytes | int) -> Any:
+    def execute(self, *command: str | bytes | int) -> Any:
         """Return the answer to one command."""
-        return self.ask_all([command])[0]
+        return self.execute_all([command])[0]
 
-    def ask_all(self, commands: Sequence[Command]) -> list[Any]:
-        """Send commands together, and return their answers. These may be exceptions: that of XINFO, and in EXEC's."""
+    def execute_all(self, commands: Sequence[Command]) -> list[Any]:
+        """Send commands together, and return their answers.
+
+        Two kinds of errors are returned and not raised: that of XINFO for a key that is not a stream, and those inside
+        the answer to EXEC.
+        """
         connection = self._connection
         try:
             connection.send_packed_command(connection.pack_commands(commands))
-            return list(map(self._answer_to, commands))
+            return list(map(self._read_answer, commands))
         except redis.RedisError as error:
-            self.close()  # after a failover, the address leads to another server
-            raise self.explained(error) from None
+            self.close()  # so that the next command connects anew: after a failover, that is another server
+            raise self.translate_error(error) from None
 
-    def _answer_to(self, command: Command) -> Any:
+    def _read_answer(self, command: Command) -> Any:
         try:
             return self._connection.read_response()
         except redis.ResponseError as error:
-            if command[0] == "XINFO" and getattr(error, "status_code", None) in ("ERR", "WRONGTYPE"):  # not a stream
+            is_no_stream = getattr(error, "status_code", None) in ("ERR", "WRONGTYPE")
+            if command[0] == "XINFO" and is_no_stream:
                 return error
             raise
 
-    def explained(self, error: Exception) -> Exception:
+    def translate_error(self, error: Exception) -> Exception:
         """Return the exception to raise for an error of the client."""
         code = getattr(error, "status_code", None) or ""
-        behind = error.__cause__ or error.__context__
-        said = str(error).partition(" script: ")[0].rstrip(".")
-        if said.startswith(_DISCARDED):  # the state of the server has changed between MULTI and EXEC
-            code = said.removeprefix(_DISCARDED).lstrip("-").partition(" ")[0]
+        cause = error.__cause__ or error.__context__
+        reason = str(error).partition(" script: ")[0].rstrip(".")  # without the hash and line of a script
+        if reason.startswith(_DISCARDED):  # the state of the server has changed between MULTI and EXEC
+            code = reason.removeprefix(_DISCARDED).lstrip("-").partition(" ")[0]
         if isinstance(error, redis.AuthenticationError):
-            return ServerError(f"{self.server} refuses the user or the password ({said}); correct user and password")
-        if isinstance(behind, SSLCertVerificationError):
-            problem = behind.verify_message
+            return ServerError(f"{self.server} refuses the user or the password ({reason}); correct user and password")
+        if isinstance(cause, SSLCertVerificationError):
+            problem = cause.verify_message
             return ServerError(f"the certificate of {self.server} is not trusted ({problem}); give the right ca_file")
-        if isinstance(behind, SSLError) and any(each in str(behind.reason) for each in _BAD_CERTIFICATES):
+        if isinstance(cause, SSLError) and any(each in str(cause.reason) for each in _BAD_CERTIFICATES):
             return ServerError(f"{self.server} wants a certificate that it trusts; give cert_file and key_file")
-        if isinstance(error, redis.ConnectionError | redis.TimeoutError) or code in _WILL_PASS:
-            kind = FullError if code == "OOM" else AwayError
-            return kind(f"{self.server} cannot serve now: {said}")
+        if isinstance(error, redis.ConnectionError | redis.TimeoutError) or code in _TEMPORARY_CODES:
+            error_type = FullError if code == "OOM" else AwayError
+            return error_type(f"{self.server} cannot serve now: {reason}")
         if isinstance(error, redis.InvalidResponse):
             return ServerError(f"{self.server} does not answer as Redis does; correct the address")
-        return ServerError(f"{self.server} answers: {said}" + (f"; {_REMEDIES[code]}" if code in _REMEDIES else ""))
+        remedy = f"; {_REMEDIES[code]}" if code in _REMEDIES else ""
+        return ServerError(f"{self.server} answers: {reason}{remedy}")
 
-    def no_stream(self, key: str, kind: bytes) -> ServerError:
+    def not_a_stream_error(self, key: str, kind: bytes) -> ServerError:
         """Return the error for a key of another type."""
         return ServerError(f"the key {key!r} on {self.server} is a {kind.decode()}, not a stream; name another key")
 

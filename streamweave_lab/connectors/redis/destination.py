@@ -1,4 +1,9 @@
-"""StreamDestination: adds numbered rows to a stream, each once."""
+"""StreamDestination: adds the rows of the sink RedisStream to a stream, each once.
+
+The sink numbers its rows, and calls `write` in a thread; after an outage or a crash, it calls it again with the same
+rows. So Redis keeps a count of added rows for each "writer" (a run, and the runs that resume it), in a hash beside the
+stream. A Lua script skips the rows below that count, adds the others and raises the count, all in one atomic step.
+"""
 
 from __future__ import annotations
 
@@ -17,15 +22,25 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.redis.sink import RedisStream
 
 # Redis serves nobody else while a script runs. These limits keep one to a few milliseconds.
-_MOST_ROWS, _MOST_BYTES = 1_000, 2**17
-_MOST_FIELDS = 3_900
+_MAX_ROWS_PER_SCRIPT = 1_000
+_MAX_BYTES_PER_SCRIPT = 2**17
+
+_MAX_FIELDS = 3_900
 """Lua cannot give more to one command."""
-_LARGEST_ROW = 512 * 2**20
+_MAX_ROW_BYTES = 512 * 2**20
 """Redis ends the connection if it gets more, which would look like an outage."""
 
+# The script that adds rows.
+#   KEYS: the stream, and the hash of counts. A value in that hash is "<count> <time of the last write>".
+#   ARGV: the writer, the number of the first row, max_length (0 for none), and 1 to go on although rows are lost.
+#         Then, for each row: how many names and values it has, followed by these.
+# It returns the count that it has found. A count below the first row's number means that the server has lost rows.
+# The first write of a new writer also removes some counts that were not used for 30 days, if there are over 100.
+# Each call trims at most 10,000 entries, so that it stays short.
+#
 # Redis does not undo a script that fails. So the count is written before the first row, which shows that this is
 # allowed and that there is memory, and again after the last row that was added, even if the next one has failed.
-_ADD = """
+_ADD_SCRIPT = """
 local stream, counts, writer = KEYS[1], KEYS[2], ARGV[1]
 local first, max_length, skips_gap = tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4] == '1'
 local now, saved = tonumber(redis.call('TIME')[1]), redis.call('HGET', counts, writer)
@@ -62,52 +77,63 @@ if max_length > 0 then
 end
 return found
 """
-_TYPES = "return {redis.call('TYPE', KEYS[1]).ok, redis.call('HLEN', KEYS[2])}"
+_CHECK_SCRIPT = "return {redis.call('TYPE', KEYS[1]).ok, redis.call('HLEN', KEYS[2])}"
+"""Returns the type of the stream's key. HLEN is only there to fail if the counts cannot be used."""
 
 
 def counts_key(stream: str) -> str:
     """Return the key of the hash that has the count of each writer. A cluster keeps it with the stream."""
+    # Redis Cluster places a key by the part in braces, or by its whole name if it has none.
     has_tag = re.match(r"[^{]*\{[^}]+\}", stream)
     return f"{stream}:streamweave" if has_tag else f"{{{stream}}}:streamweave"
 
 
 class StreamDestination:
-    """A row is the list of an entry's names and values in MessagePack, which a checkpoint saves much sooner.
+    """The connection of one RedisStream in one run.
 
-    The counts have no time to live, because a server that is short of memory may evict such keys.
+    A row is the list of an entry's names and values, packed as MessagePack, because a checkpoint saves bytes much
+    faster than lists. The counts have no time to live, because a server that is short of memory may evict such keys.
     """
 
     can_refuse = False
 
     def __init__(self, sink: RedisStream) -> None:
-        self._sink, self._keys = sink, (2, sink.stream, counts_key(sink.stream))
+        self._sink = sink
+        self._counts_key = counts_key(sink.stream)
+        self._keys = (2, sink.stream, self._counts_key)
+        """The arguments of EVAL that name the keys: their number, and the keys."""
         self._connection: Connection | None = None
 
     def row(self, item: Any) -> bytes:
         """Return an item's entry. Raises: ValueError or TypeError."""
         fields = self._sink._entry(item)
-        if len(fields) > 2 * _MOST_FIELDS:
-            raise ValueError(f"an entry may have {_MOST_FIELDS:,} fields; give field= to write the item into one")
-        if len(row := msgpack.encode(fields)) > _LARGEST_ROW:
+        if len(fields) > 2 * _MAX_FIELDS:
+            raise ValueError(f"an entry may have {_MAX_FIELDS:,} fields; give field= to write the item into one")
+        row = msgpack.encode(fields)
+        if len(row) > _MAX_ROW_BYTES:
             raise ValueError("an entry may have 512 MiB; divide the item")
         return row
 
     def check(self) -> None:
         """Raise ServerError if the key is not a stream, or the user may not run a script on it."""
         connection = self._connected()
-        kind, _ = connection.ask("EVAL", _TYPES, *self._keys)
-        if kind not in (b"stream", b"none"):
-            raise connection.no_stream(self._sink.stream, kind)
+        key_type, _ = connection.execute("EVAL", _CHECK_SCRIPT, *self._keys)
+        if key_type not in (b"stream", b"none"):
+            raise connection.not_a_stream_error(self._sink.stream, key_type)
 
     def write(self, pending: Pending) -> None:
         """Add the rows that the count does not cover. Raises: StateError if the count has gone back."""
-        sink, first, connection = self._sink, pending.first, self._connected()
-        options = sink.max_length or 0, int(sink.on_gap == "continue")
-        for rows in _parts(pending.rows):
-            texts = chain.from_iterable((b"%d" % len(fields), *fields) for fields in map(msgpack.decode, rows))
-            found = connection.ask("EVAL", _ADD, *self._keys, pending.writer, first, *options, *texts)
-            if found < first:
-                self._report_loss(found, first)
+        connection = self._connected()
+        max_length = self._sink.max_length or 0
+        skips_gap = 1 if self._sink.on_gap == "continue" else 0
+        first = pending.first
+        for rows in _split_for_scripts(pending.rows):
+            row_arguments = chain.from_iterable((b"%d" % len(fields), *fields) for fields in map(msgpack.decode, rows))
+            stored_count = connection.execute(
+                "EVAL", _ADD_SCRIPT, *self._keys, pending.writer, first, max_length, skips_gap, *row_arguments
+            )
+            if stored_count < first:
+                self._report_loss(stored_count, first)
             first += len(rows)
 
     def close(self) -> None:
@@ -121,22 +147,24 @@ class StreamDestination:
             self._connection = Connection(self._sink.server)
         return self._connection
 
-    def _report_loss(self, found: int, written: int) -> None:
+    def _report_loss(self, stored_count: int, confirmed_count: int) -> None:
+        """Raise StateError because the server has lost rows; with `on_gap="continue"`, only warn."""
         sink = self._sink
-        said = (
-            f"{sink.server} has lost data: it had confirmed {written:,} rows for the stream {sink.stream!r}, and now "
-            f"counts {found:,} in {self._keys[2]!r}"
+        sentence = (
+            f"{sink.server} has lost data: it had confirmed {confirmed_count:,} rows for the stream {sink.stream!r}, "
+            f"and now counts {stored_count:,} in {self._counts_key!r}"
         )
         if sink.on_gap != "continue":
-            raise StateError(f"{sink!r}: {said}; restore its data, or resume with on_gap='continue' to do without them")
-        sink.tell("sink.gap", f"{said}; the run continues with the next rows", "warning")
+            remedy = "restore its data, or resume with on_gap='continue' to do without them"
+            raise StateError(f"{sink!r}: {sentence}; {remedy}")
+        sink.tell("sink.gap", f"{sentence}; the run continues with the next rows", "warning")
 
 
-def _parts(rows: list[bytes]) -> Iterator[list[bytes]]:
-    """Divide rows among scripts."""
+def _split_for_scripts(rows: list[bytes]) -> Iterator[list[bytes]]:
+    """Yield the rows in parts that are small enough for one call of the script."""
     start = size = 0
     for end, row in enumerate(rows, 1):
         size += len(row)
-        if end - start == _MOST_ROWS or size >= _MOST_BYTES or end == len(rows):
+        if end - start == _MAX_ROWS_PER_SCRIPT or size >= _MAX_BYTES_PER_SCRIPT or end == len(rows):
             yield rows[start:end]
             start, size = end, 0

@@ -1,7 +1,13 @@
-"""Turn the entries of a stream into items, and items into entries.
+"""Turn items into the entries of a Redis stream (`entry_of`), and entries back into items (`EntryValues`).
 
-An entry has only names and texts. So that other values come back as they were, the sink writes them as JSON, and lists
-their names in one more field, `_json`. An item without named fields is written as JSON in the only field, `_item`.
+An entry is a flat list of names and values, all bytes. So that other values come back as they were, the sink writes
+them as JSON, and lists their names in a last field, `_json`. An item without named fields is JSON in the field `_item`:
+
+    {"user": "ada", "n": 3}    user ada n 3 _json ["n"]
+    [1, 2]                     _item [1,2]
+
+Entries of other producers have only texts, which are converted like the cells of a CSV file if the user asks for types.
+For speed, entries with the same "layout" (the same names and `_json`) are converted together, column by column.
 """
 
 from __future__ import annotations
@@ -9,7 +15,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import chain
 from math import isfinite
 from typing import Any
@@ -31,47 +37,57 @@ from streamweave_lab.showing import show
 Fields = list[bytes]
 """Names and values in turn."""
 
-_JSON, _ITEM = b"_json", b"_item"
+_JSON = b"_json"
+_ITEM = b"_item"
 _REMEMBERED_LAYOUTS = 256
-_encode, _decode = msgspec.json.Encoder().encode, msgspec.json.Decoder().decode
+_encode = msgspec.json.Encoder().encode
+_decode = msgspec.json.Decoder().decode
 _decode_names = msgspec.json.Decoder(list[str]).decode
 
 
 def entry_of(item: Any) -> Fields:
     """Return the entry that is read back as this item. Raises: ValueError or TypeError if JSON cannot hold a value."""
     try:
-        named: dict[Any, Any] = row_fields(item)
+        value_by_name: dict[Any, Any] = row_fields(item)
     except TypeError:
-        named = {}
+        value_by_name = {}
     entry: Fields = []
-    as_json = []
-    for name, value in named.items():
-        if (kind := type(value)) is str:
+    json_names = []
+    for name, value in value_by_name.items():
+        kind = type(value)
+        if kind is str:
             text = value.encode()
         elif kind is int or (kind is float and isfinite(value)):
             text = _encode(value)
-            as_json.append(name)
+            json_names.append(name)
         elif isinstance(value, bytes | bytearray):
             text = bytes(value)
         elif isinstance(plain := to_jsonable(value), str):  # such as a date
             text = plain.encode()
         else:
             text = to_json_line(plain).encode()
-            as_json.append(name)
-        if not isinstance(name, str) and (type(name) is not bytes or as_json):
+            json_names.append(name)
+        # A name must be text. Bytes will do too, but not beside JSON values, whose names are listed as text.
+        if not isinstance(name, str) and (type(name) is not bytes or json_names):
             break
         entry += (name.encode() if isinstance(name, str) else name, text)
-    is_misread = "_json" in named and bool(as_json or _json_names(*_layout_of(entry or [b"", b""])))
-    if not named or len(entry) < 2 * len(named) or is_misread or (len(named) == 1 and "_item" in named):
+
+    has_all_fields = 0 < len(entry) == 2 * len(value_by_name)
+    # The item's own field "_item" or "_json" must not be taken for ours when the entry is read.
+    clashes_with_item = len(value_by_name) == 1 and "_item" in value_by_name
+    clashes_with_json = has_all_fields and "_json" in value_by_name and (json_names or _json_names(*_layout_of(entry)))
+    if not has_all_fields or clashes_with_item or clashes_with_json:
         return [_ITEM, to_json_line(item).encode()]
-    return [*entry, _JSON, _encode(as_json)] if as_json else entry
+    return [*entry, _JSON, _encode(json_names)] if json_names else entry
 
 
-def value_in(fields: Fields, name: bytes) -> bytes:
+def field_value(fields: Fields, name: bytes) -> bytes:
     """Return the value of one field. Raises: ValueError unless the entry has it once."""
     names = fields[::2]
     if names.count(name) != 1:
-        raise ValueError(f"it must have one field {_text(name)!r}, and has {show([*map(_text, names)])}")
+        raise ValueError(
+            f"it must have one field {_text_or_bytes(name)!r}, and has {show([*map(_text_or_bytes, names)])}"
+        )
     return fields[2 * names.index(name) + 1]
 
 
@@ -79,102 +95,153 @@ def as_dict(fields: Fields) -> dict[str | bytes, Any]:
     """Return an entry for the port `error`. A name that is repeated has the list of its values."""
     values = defaultdict(list)
     for name, value in zip(fields[::2], fields[1::2], strict=True):
-        values[_text(name)].append(_text(value))
-    return {name: each if each[1:] else each[0] for name, each in values.items()}
+        values[_text_or_bytes(name)].append(_text_or_bytes(value))
+    return {name: each if len(each) > 1 else each[0] for name, each in values.items()}
 
 
 class EntryValues:
-    """Makes values of whole entries. `types` is None, "guess" or a class; `given` has types that are not guessed."""
+    """Converts whole entries to items.
+
+    `types` is None (texts stay texts), "guess", or a class for the items. `given` has types for single fields, by name.
+    `uses` says which fields later nodes calculate with; without `types`, only those texts are converted.
+    """
 
     def __init__(self, types: Any, given: Mapping[str, Any], uses: FieldUses = NO_USES) -> None:
-        self._used = UsedTexts(uses) if types is None and any(map(uses.needs_values, uses.by_name)) else None
-        self._layout = lru_cache(_REMEMBERED_LAYOUTS)(lambda *key: _Layout(*key, types=types, given=given))
+        converts_used_texts = types is None and any(map(uses.needs_values, uses.by_name))
+        self._used_texts = UsedTexts(uses) if converts_used_texts else None
+        self._converter_for = lru_cache(_REMEMBERED_LAYOUTS)(partial(_LayoutConverter, types=types, given=given))
 
-    def of(self, entries: Sequence[Fields]) -> list[Any]:
-        """Return a value for each entry. Raises: ValueError or another of ERRORS if one of them does not fit."""
-        if len(set(map(len, entries))) == 1:
-            flat, width = list(chain.from_iterable(entries)), len(entries[0])
-            names, marker = _layout_of(entries[0])
-            columns = [flat[place::width] for place in range(1, width, 2)]
-            if flat[::2] == [*names] * len(entries) and (marker is None or set(columns[-1]) == {marker}):
-                items = self._layout(names, marker).values(columns)
-                return items if self._used is None or marker else list(map(self._used.convert, items))
-        places, values = defaultdict(list), [None] * len(entries)
-        for place, fields in enumerate(entries):
-            places[_layout_of(fields)].append(place)
-        for alike in places.values():
-            for place, value in zip(alike, self.of([entries[place] for place in alike]), strict=True):
-                values[place] = value
-        return values
+    def convert(self, entries: Sequence[Fields]) -> list[Any]:
+        """Return an item for each entry. Raises: ValueError or another of ERRORS if one of them does not fit."""
+        items = self._convert_if_alike(entries)
+        if items is not None:
+            return items
+        indexes_by_layout = defaultdict(list)
+        for index, fields in enumerate(entries):
+            indexes_by_layout[_layout_of(fields)].append(index)
+        items = [None] * len(entries)
+        for indexes in indexes_by_layout.values():
+            group_items = self.convert([entries[index] for index in indexes])
+            for index, item in zip(indexes, group_items, strict=True):
+                items[index] = item
+        return items
+
+    def _convert_if_alike(self, entries: Sequence[Fields]) -> list[Any] | None:
+        """Return the items if all entries have one layout, and else None. For speed, it uses slices and no loop."""
+        if len(set(map(len, entries))) != 1:
+            return None
+        names, json_list = _layout_of(entries[0])
+        width = len(entries[0])
+        flat = list(chain.from_iterable(entries))
+        if flat[::2] != [*names] * len(entries):
+            return None
+        columns = [flat[index::width] for index in range(1, width, 2)]
+        if json_list is not None and set(columns[-1]) != {json_list}:
+            return None
+        items = self._converter_for(names, json_list).convert(columns)
+        if self._used_texts is None or json_list:  # our sink's entries say themselves what is not text
+            return items
+        return list(map(self._used_texts.convert, items))
 
 
 def _layout_of(fields: Fields) -> tuple[tuple[bytes, ...], bytes | None]:
-    return tuple(fields[::2]), fields[-1] if fields[-2] == _JSON else None
+    """Return the names of an entry, and the value of its last field if that is `_json`."""
+    json_list = fields[-1] if fields[-2] == _JSON else None
+    return tuple(fields[::2]), json_list
 
 
-def _json_names(names: tuple[bytes, ...], marker: bytes | None) -> set[str]:
-    """Return the names that the last field lists, unless it is a producer's own."""
+def _json_names(names: tuple[bytes, ...], json_list: bytes | None) -> set[str]:
+    """Return the names that the field `_json` lists. A value that is not a list of the other names is plain data."""
+    if json_list is None:
+        return set()
     with suppress(*ERRORS):
-        if marker is not None and (listed := set(_decode_names(marker))) <= set(map(_text, names[:-1])):
+        listed = set(_decode_names(json_list))
+        if listed <= set(map(_text_or_bytes, names[:-1])):
             return listed
     return set()
 
 
-class _Layout:
+class _LayoutConverter:
     """Converts the entries that have the same names, and JSON in the same fields."""
 
-    def __init__(self, names: tuple[bytes, ...], marker: bytes | None, *, types: Any, given: Mapping[str, Any]) -> None:
+    def __init__(
+        self, names: tuple[bytes, ...], json_list: bytes | None, *, types: Any, given: Mapping[str, Any]
+    ) -> None:
         if len(set(names)) < len(names):
             raise ValueError("it has the same field more than once, so a dict cannot hold it")
-        self._is_item, self._names = names == (_ITEM,), list(map(_text, names))
-        self._as_json = {"_item"} if self._is_item else _json_names(names, marker)
-        if self._as_json and not self._is_item:
-            self._names.pop()
-        self._dicts, self._types = dict_builder(self._names), types
+        self._is_whole_item = names == (_ITEM,)
+        self._names = list(map(_text_or_bytes, names))
+        self._json_fields = {"_item"} if self._is_whole_item else _json_names(names, json_list)
+        if self._json_fields and not self._is_whole_item:
+            self._names.pop()  # `_json` itself is not a field of the item
+        self._build_dicts = dict_builder(self._names)
+        self._types = types
         self._given = {name: kind for name, kind in given.items() if name in self._names}
-        self._typed = TypedRows(types, {}, lambda value: value) if self._as_json and isinstance(types, type) else None
-        self._cells: RowTypes | None = None
+        self._typed_rows = None
+        """Makes objects of the class `types` from values that have their types already."""
+        if self._json_fields and isinstance(types, type):
+            self._typed_rows = TypedRows(types, {}, lambda value: value)
+        self._cell_types: RowTypes | None = None
+        """Converts texts as those of a CSV file. It is made when it is first needed."""
 
-    def values(self, columns: list[list[bytes]]) -> list[Any]:
-        named = dict(zip(self._names, columns, strict=False))
-        if self._types is not None and not self._as_json:
-            return self._from_cells(named)
-        exact = [[*map(_decode, each)] if name in self._as_json else _texts(each) for name, each in named.items()]
-        values = exact[0] if self._is_item else self._dicts(exact)
-        if self._typed is not None:
+    def convert(self, columns: list[list[bytes]]) -> list[Any]:
+        """Return the items, given a list of values for each field."""
+        column_by_name = dict(zip(self._names, columns, strict=False))
+        if self._types is not None and not self._json_fields:
+            return self._convert_as_cells(column_by_name)
+        decoded_columns = [
+            list(map(_decode, column)) if name in self._json_fields else _texts_or_bytes(column)
+            for name, column in column_by_name.items()
+        ]
+        items = decoded_columns[0] if self._is_whole_item else self._build_dicts(decoded_columns)
+        if self._typed_rows is not None:
             try:
-                return list(map(self._typed.convert, values))
+                return list(map(self._typed_rows.convert, items))
             except ValueError:
-                if self._is_item or len(values) > 1:  # no entry is read another way because of its neighbour
+                # The source retries a failed batch entry by entry, so none is read another way for its neighbour.
+                if self._is_whole_item or len(items) > 1:
                     raise
-                return self._from_cells(named)  # its texts may stand for numbers
+                return self._convert_as_cells(column_by_name)  # its texts may stand for numbers
         if self._given:
-            return [*map(dict.__or__, values, self._from_cells({name: named[name] for name in self._given}))]
-        return values
+            given_fields = self._convert_as_cells({name: column_by_name[name] for name in self._given})
+            return list(map(dict.__or__, items, given_fields))  # item | fields, for each item
+        return items
 
-    def _from_cells(self, named: dict[Any, list[bytes]]) -> list[Any]:
-        """Convert texts as those of a CSV file. Each is judged by itself, because a stream has no first rows."""
-        if self._cells is None:
+    def _convert_as_cells(self, column_by_name: dict[Any, list[bytes]]) -> list[Any]:
+        """Convert the values as the cells of a CSV file."""
+        if self._cell_types is None:
+            self._cell_types = self._new_cell_types(list(column_by_name))
+        cell_types = self._cell_types
+        used_indexes = {column.index for column in cell_types.columns}
+        text_columns = []
+        for index, (name, column) in enumerate(column_by_name.items()):
+            if index not in used_indexes:
+                text_columns.append([""] * len(column))
+                continue
+            cells = column
+            if name in self._json_fields:  # CSV writes a missing value as an empty cell
+                cells = [b"" if cell == b"null" else cell for cell in column]
             try:
-                cells = RowTypes(self._types, list(map(str, named)), Spelling(), given=self._given or None)
-            except ValueError:  # its remedy is for files
-                wanted = [field.column for field in fields_of(self._types) if field.required]
-                raise ValueError(
-                    f"it has the fields {show([*named])}, and types= needs each of {wanted} once"
-                ) from None
-            cells.restore({place: [BY_CELL, None, None] for place in range(len(named))})
-            self._cells = cells
-        used, columns = {column.index for column in self._cells.columns}, []
-        for place, (name, each) in enumerate(named.items()):
-            known = [b"" if cell == b"null" else cell for cell in each] if name in self._as_json else each
-            try:
-                columns.append(_decoded(known) if place in used else [""] * len(known))
+                text_columns.append(_decode_utf8(cells))
             except UnicodeDecodeError:
                 raise ValueError(f'the field {name!r} is not UTF-8; give types="text" to get it as bytes') from None
-        return self._cells.convert_columns(columns) or [*map(self._cells.convert, zip(*columns, strict=True))]
+        items = cell_types.convert_columns(text_columns)
+        if not items:  # the fast way does not fit these cells, so convert row by row
+            items = list(map(cell_types.convert, zip(*text_columns, strict=True)))
+        return items
+
+    def _new_cell_types(self, names: list[Any]) -> RowTypes:
+        try:
+            cell_types = RowTypes(self._types, list(map(str, names)), Spelling(), given=self._given or None)
+        except ValueError:  # its message has a remedy for files
+            wanted = [field.column for field in fields_of(self._types) if field.required]
+            raise ValueError(f"it has the fields {show(names)}, and types= needs each of {wanted} once") from None
+        # A file's first rows decide the type of each column. A stream has none, so let each cell be judged by itself.
+        cell_types.restore({index: [BY_CELL, None, None] for index in range(len(names))})
+        return cell_types
 
 
-def _text(value: bytes) -> Any:
+def _text_or_bytes(value: bytes) -> Any:
     """Return the bytes as text, or unchanged if they are not UTF-8."""
     try:
         return value.decode()
@@ -182,13 +249,15 @@ def _text(value: bytes) -> Any:
         return value
 
 
-def _texts(values: list[bytes]) -> list[Any]:
+def _texts_or_bytes(values: list[bytes]) -> list[Any]:
     with suppress(UnicodeDecodeError):
-        return _decoded(values)
-    return list(map(_text, values))
+        return _decode_utf8(values)
+    return list(map(_text_or_bytes, values))
 
 
-def _decoded(values: list[bytes]) -> list[str]:
+def _decode_utf8(values: list[bytes]) -> list[str]:
     """Decode all at once, which is quicker. Raises: UnicodeDecodeError."""
     texts = b"\0".join(values).decode().split("\0")
-    return texts if len(texts) == len(values) else list(map(bytes.decode, values))
+    if len(texts) == len(values):
+        return texts
+    return list(map(bytes.decode, values))  # a value has a zero byte of its own

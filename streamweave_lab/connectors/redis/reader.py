@@ -1,4 +1,11 @@
-"""StreamReader: reads streams from their positions, without a consumer group."""
+"""StreamReader: reads the streams of the source Redis from their saved positions, without a consumer group.
+
+The engine calls it in one thread: `add` for each stream (a "split"), and then `read` again and again for chunks, which
+are batches of items with the new position.
+
+Redis does not say when unread entries were removed. `Position` finds that out by comparing the entries with the counts
+of XINFO, which works only if both are of the same moment. So each query of a stream is a transaction with XINFO in it.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +20,15 @@ from zlib import crc32
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connectors.redis.connection import Command, Connection, FullError
-from streamweave_lab.connectors.redis.position import BEGINNING, Facts, Id, Position, id_of, seconds_of, text_of
+from streamweave_lab.connectors.redis.position import (
+    BEGINNING,
+    EntryId,
+    Position,
+    StreamInfo,
+    format_id,
+    parse_id,
+    seconds_of_id,
+)
 from streamweave_lab.errors import ServerError
 
 if TYPE_CHECKING:
@@ -24,6 +39,7 @@ Entry = list[Any]
 """An id, and the list of names and values."""
 
 _COUNTING_SECONDS = 0.1
+"""How long the unread entries of all streams are counted at a time."""
 
 
 @dataclass
@@ -31,170 +47,234 @@ class _Stream:
     name: str
     position: Position
     is_new: bool = False
-    """Whether the source does not know the position yet."""
-    counted: tuple[Id, int] = (BEGINNING, 0)
-    """While `position.passed` is unknown: an id, and how many entries lie between the position and it."""
+    """Whether the engine has not been told the position yet."""
+    counted_up_to: EntryId = BEGINNING
+    """While `position.passed` is unknown, the unread entries are counted bit by bit. This is how far that has come."""
+    counted: int = 0
+    """How many entries lie between the position and `counted_up_to`."""
 
 
 class StreamReader(SplitReader):
-    """In each look at a stream, its entries and its counts are of the same moment."""
+    """The connection of one source. After an outage, the engine makes a new reader. `values` converts entries."""
 
     def __init__(self, source: Redis[Any], values: EntryValues) -> None:
-        self._source, self._values, self._connection = source, values, Connection(source.server)
+        self._source = source
+        self._values = values
+        self._connection = Connection(source.server)
         self._streams: dict[str, _Stream] = {}
-        self._is_quiet = self._is_full = False
+        self._is_idle = False
+        """Whether the last `read` found no entries, so that the next should wait for one."""
+        self._is_server_full = False
+        """Whether the server is out of memory, and so refuses transactions."""
 
     def add(self, split: str, position: Any) -> None:
-        """See `SplitReader`. Raises: ServerError if there is no such stream, unless it is waited for."""
+        """Begin a stream at a saved position, or with None where the source's `start` says.
+
+        Raises: ServerError if there is no such stream, unless it is waited for.
+        """
         if position is not None:
-            self._streams[split] = _Stream(split, Position.restored(position))
+            self._streams[split] = _Stream(split, Position.from_saved(position))
             return
         source = self._source
-        [(facts,)] = self._look({split: []})
-        if facts is None and not source.wait_for_streams:
+        info, _ = self._query({split: []})[0]
+        if info is None and not source.wait_for_streams:
             raise ServerError(
                 f"{source.server} has no stream {split!r}; correct the name or the database's number, or give "
                 f"wait_for_streams=True if the stream will be made later"
             )
         after, is_exact = source._start
-        start = Position.at_start(facts or Facts(), after, is_exact=is_exact, follow=source.follow)
-        self._streams[split], self._is_quiet = _Stream(split, start, is_new=True), False
+        start = Position.at_start(info or StreamInfo(), after, is_exact=is_exact, follow=source.follow)
+        self._streams[split] = _Stream(split, start, is_new=True)
+        self._is_idle = False
 
     def remove(self, split: str) -> None:
-        """See `SplitReader`."""
+        """Forget a stream that has ended."""
         del self._streams[split]
 
     def read(self, splits: Sequence[str], limit: int, timeout: float) -> Iterator[Chunk]:
-        """See `SplitReader`."""
+        """Yield a chunk of up to `limit` entries for each of these streams, after an empty chunk for any gap."""
         streams = [self._streams[name] for name in splits]
-        places = [text_of(each.position.id) for each in streams]
-        if self._is_quiet and timeout:
-            with suppress(ServerError):  # the look below says better what is wrong
-                self._connection.ask(
-                    "XREAD", "COUNT", 1, "BLOCK", max(1, int(1000 * timeout)), "STREAMS", *splits, *places
-                )
+        last_ids = [format_id(stream.position.id) for stream in streams]
+        if self._is_idle and timeout:
+            # This only waits for an entry. A transaction cannot block, so the entries are read again below.
+            milliseconds = max(1, int(1000 * timeout))
+            with suppress(ServerError):  # the query below says better what is wrong
+                self._connection.execute("XREAD", "COUNT", 1, "BLOCK", milliseconds, "STREAMS", *splits, *last_ids)
+        # Of each stream, get the last entry that was read, to verify it, and the entries after it.
         commands: dict[str, list[Command]] = {
-            name: [("XRANGE", name, place, place), ("XREAD", "COUNT", limit, "STREAMS", name, place)]
-            for name, place in zip(splits, places, strict=True)
+            name: [("XRANGE", name, last_id, last_id), ("XREAD", "COUNT", limit, "STREAMS", name, last_id)]
+            for name, last_id in zip(splits, last_ids, strict=True)
         }
-        self._is_quiet = True
-        for stream, (facts, last, read) in zip(streams, self._look(commands), strict=True):
-            facts, entries = facts or Facts(), read[0][1] if read else []
-            before, ahead = stream.position.id, len(entries) if len(entries) < limit else None
-            stream.position, gap = stream.position.checked(facts, crc32(b"".join(last[0][1])) if last else None, ahead)
-            if gap or stream.is_new:
-                stream.is_new, stream.counted = False, (BEGINNING, 0)
-                yield _empty_chunk(stream, gap)
-            if stream.position.id == before:
-                yield from self._chunks(stream, facts, entries, limit)
+        self._is_idle = True
+        for stream, (info, (xrange_answer, xread_answer)) in zip(streams, self._query(commands), strict=True):
+            yield from self._verify_and_read(
+                stream, info or StreamInfo(), xrange_answer, _entries_in(xread_answer), limit
+            )
+
+    def _verify_and_read(
+        self, stream: _Stream, info: StreamInfo, last_read: list[Entry], entries: list[Entry], limit: int
+    ) -> Iterator[Chunk]:
+        """Check the position for a gap, and yield the entries. `last_read` is empty if that entry is gone."""
+        checksum = None
+        if last_read:
+            _, fields = last_read[0]
+            checksum = crc32(b"".join(fields))
+        entries_ahead = len(entries) if len(entries) < limit else None  # at the limit, there may be more
+        old_id = stream.position.id
+        stream.position, gap = stream.position.compare_with(info, checksum, entries_ahead)
+        if gap or stream.is_new:
+            stream.is_new = False
+            stream.counted_up_to = BEGINNING
+            stream.counted = 0
+            yield _empty_chunk(stream, gap)
+        if stream.position.id == old_id:  # else the entries were read from the wrong place
+            yield from self._chunks(stream, info, entries, limit)
 
     def backlogs(self) -> Mapping[str, int]:
-        """See `SplitReader`."""
-        looks = zip(self._streams.values(), self._look({name: [] for name in self._streams}), strict=True)
-        return {stream.name: self._backlog(stream, facts or Facts()) for stream, (facts,) in looks}
+        """Return how many entries of each stream are unread."""
+        results = self._query({name: [] for name in self._streams})
+        return {
+            stream.name: self._backlog(stream, info or StreamInfo())
+            for stream, (info, _) in zip(self._streams.values(), results, strict=True)
+        }
 
     def close(self) -> None:
         """End the connection."""
         self._connection.close()
 
-    def _chunks(self, stream: _Stream, facts: Facts, entries: list[Entry], limit: int) -> Iterator[Chunk]:
+    def _chunks(self, stream: _Stream, info: StreamInfo, entries: list[Entry], limit: int) -> Iterator[Chunk]:
+        """Advance the position past the entries, and yield them as a chunk; perhaps after one for a gap at the end."""
         start = stream.position
-        if start.end is not None:
-            entries = entries[: bisect_right(entries, start.end[0], key=lambda entry: id_of(entry[0]))]
-        ids, fields = [entry[0] for entry in entries], [entry[1] for entry in entries]
-        contents = list(map(b"".join, fields))  # the chunk keeps these, because the collector need not visit them
-        stream.position, size = _after(start, ids, contents, len(ids)), sum(map(len, contents))
-        up_to, between = stream.counted
-        stream.counted = up_to, between - len(entries)
-        items = self._source._items_of_entries(stream.name, ids, fields, size, self._values)
-        self._is_quiet = self._is_quiet and not entries
-        has_ended = start.end is not None and (len(entries) < limit or stream.position.id >= start.end[0])
-        backlog = 0 if len(entries) < limit or has_ended else self._backlog(stream, facts)
+        end_id = None if start.end is None else start.end[0]
+        if end_id is not None:
+            entries = entries[: bisect_right(entries, end_id, key=lambda entry: parse_id(entry[0]))]
+        ids = [entry[0] for entry in entries]
+        fields = [entry[1] for entry in entries]
+        # The chunk keeps these for its checksums. Unlike lists, bytes give the garbage collector no work.
+        contents = list(map(b"".join, fields))
+        stream.position = _position_after(start, ids, contents, len(ids))
+        stream.counted -= len(entries)
+        items = self._source._items_of_entries(stream.name, ids, fields, sum(map(len, contents)), self._values)
+        if entries:
+            self._is_idle = False
+        has_read_all = len(entries) < limit
+        has_ended = end_id is not None and (has_read_all or stream.position.id >= end_id)
+        backlog = 0 if has_read_all or has_ended else self._backlog(stream, info)
         if has_ended and (gap := stream.position.missing_at_end()):
             yield _empty_chunk(_Stream(stream.name, start), gap)
         yield Chunk(
             stream.name,
             items,
-            stream.position.saved(),
+            stream.position.to_saved(),
             has_ended,
             backlog,
             written_at=_written_at(ids),
-            position_after=lambda sent: _after(start, ids, contents, sent).saved(),
+            position_after=lambda sent: _position_after(start, ids, contents, sent).to_saved(),
         )
 
-    def _backlog(self, stream: _Stream, facts: Facts) -> int:
-        if stream.position.passed is None and stream.position.id < facts.last:
+    def _backlog(self, stream: _Stream, info: StreamInfo) -> int:
+        if stream.position.passed is None and stream.position.id < info.last:
             self._count_ahead(stream)
         position = stream.position
         if position.passed is None:
-            return max(0, stream.counted[1])
-        return max(0, min(facts.length, (position.end[1] if position.end else facts.added) - position.passed))
+            return max(0, stream.counted)
+        passed_at_end = position.end[1] if position.end else info.added
+        return max(0, min(info.length, passed_at_end - position.passed))
 
     def _count_ahead(self, stream: _Stream) -> None:
-        """Count for a moment, and go on with that next time. No command tells how many entries follow an id."""
+        """Count the unread entries for a moment, by reading them: no command tells how many follow an id.
+
+        The next call goes on from there. When the count reaches the end of the stream, `position.passed` is known.
+        """
         name, position = stream.name, stream.position
-        until = SYSTEM_CLOCK.now() + _COUNTING_SECONDS / len(self._streams)
-        up_to, between = stream.counted if stream.counted[0] > position.id else (position.id, 0)
-        count = self._source._limit_for(1)
+        deadline = SYSTEM_CLOCK.now() + _COUNTING_SECONDS / len(self._streams)
+        if stream.counted_up_to > position.id:
+            up_to, counted = stream.counted_up_to, stream.counted
+        else:
+            up_to, counted = position.id, 0
+        limit = self._source._limit_for(1)
         while True:
-            [(facts, read)] = self._look({name: [("XREAD", "COUNT", count, "STREAMS", name, text_of(up_to))]})
-            entries = read[0][1] if read else []
-            up_to, between = id_of(entries[-1][0]) if entries else up_to, between + len(entries)
-            if len(entries) < count and facts is not None and not facts.begins_after(position.id):
-                stream.position = position._replace(passed=facts.added - between)
-            if len(entries) < count or SYSTEM_CLOCK.now() >= until:
+            command = ("XREAD", "COUNT", limit, "STREAMS", name, format_id(up_to))
+            info, (xread_answer,) = self._query({name: [command]})[0]
+            entries = _entries_in(xread_answer)
+            if entries:
+                up_to = parse_id(entries[-1][0])
+                counted += len(entries)
+            is_at_end = len(entries) < limit
+            if is_at_end and info is not None and not info.begins_after(position.id):
+                stream.position = position._replace(passed=info.added - counted)
+            if is_at_end or SYSTEM_CLOCK.now() >= deadline:
                 break
-        stream.counted = up_to, between
+        stream.counted_up_to = up_to
+        stream.counted = counted
 
-    def _look(self, commands: Mapping[str, Sequence[Command]]) -> list[list[Any]]:
-        """Return for each stream its Facts, or None if it does not exist, and the answers to its commands."""
+    def _query(self, commands: Mapping[str, Sequence[Command]]) -> list[tuple[StreamInfo | None, list[Any]]]:
+        """Return for each stream its info (None if it does not exist) and the answers to its commands."""
         groups = [[("TYPE", name), ("XINFO", "STREAM", name), *own] for name, own in commands.items()]
-        looks = []
-        for name, (kind, info, *others) in zip(commands, self._at_one_moment(groups), strict=True):
-            if kind not in (b"stream", b"none"):
-                raise self._connection.no_stream(name, kind)
-            looks.append([None if kind == b"none" else self._facts(info), *others])
-        return looks
+        results = []
+        for name, (key_type, xinfo_answer, *answers) in zip(commands, self._execute_atomically(groups), strict=True):
+            if key_type not in (b"stream", b"none"):
+                raise self._connection.not_a_stream_error(name, key_type)
+            info = None if key_type == b"none" else self._parse_info(xinfo_answer)
+            results.append((info, answers))
+        return results
 
-    def _at_one_moment(self, groups: list[list[Command]]) -> list[list[Any]]:
+    def _execute_atomically(self, groups: list[list[Command]]) -> list[list[Any]]:
         """Return the answers to each group of commands, which begins with TYPE and XINFO.
 
         A full server refuses transactions. But its streams hardly change, and asking twice shows that they did not.
         """
         while True:
-            if self._is_full:
-                answers = self._ask([[*group, *group[:2]] for group in groups])
-                if all(repr(each[:2]) == repr(each[-2:]) for each in answers):  # exceptions are never equal
+            if self._is_server_full:
+                answers = self._execute_groups([[*group, *group[:2]] for group in groups])  # TYPE and XINFO again
+                if all(repr(each[:2]) == repr(each[-2:]) for each in answers):  # repr, as exceptions are never equal
                     return [each[:-2] for each in answers]
             try:
-                self._is_full = False
-                return [each[-1] for each in self._ask([[("MULTI",), *group, ("EXEC",)] for group in groups])]
+                self._is_server_full = False
+                answers = self._execute_groups([[("MULTI",), *group, ("EXEC",)] for group in groups])
+                return [each[-1] for each in answers]  # the answer to EXEC has those of its commands
             except FullError:
-                self._is_full = True
+                self._is_server_full = True
 
-    def _ask(self, groups: list[list[Command]]) -> list[list[Any]]:
-        answers = iter(self._connection.ask_all(list(chain.from_iterable(groups))))
+    def _execute_groups(self, groups: list[list[Command]]) -> list[list[Any]]:
+        """Send all commands in one round trip, and return the answers in the same groups."""
+        answers = iter(self._connection.execute_all(list(chain.from_iterable(groups))))
         return [list(islice(answers, len(group))) for group in groups]
 
-    def _facts(self, answer: list[Any]) -> Facts:
-        info = dict(zip(answer[::2], answer[1::2], strict=True))
-        if b"entries-added" not in info:
+    def _parse_info(self, answer: list[Any]) -> StreamInfo:
+        fields = dict(zip(answer[::2], answer[1::2], strict=True))
+        if b"entries-added" not in fields:
             raise ServerError(
                 f"{self._connection.server} cannot tell whether entries are missing; use Redis 7 or later"
             )
-        first = info[b"first-entry"] and id_of(info[b"first-entry"][0])
-        last, deleted = id_of(info[b"last-generated-id"]), id_of(info[b"max-deleted-entry-id"])
-        return Facts(info[b"entries-added"], info[b"length"], first or None, last, deleted)
+        first_entry = fields[b"first-entry"]
+        return StreamInfo(
+            added=fields[b"entries-added"],
+            length=fields[b"length"],
+            first=parse_id(first_entry[0]) if first_entry else None,
+            last=parse_id(fields[b"last-generated-id"]),
+            deleted=parse_id(fields[b"max-deleted-entry-id"]),
+        )
+
+
+def _entries_in(xread_answer: Any) -> list[Entry]:
+    """Return the entries in the answer to an XREAD of one stream, which is `[[name, entries]]` or None."""
+    return xread_answer[0][1] if xread_answer else []
 
 
 def _empty_chunk(stream: _Stream, gap: str | None) -> Chunk:
-    return Chunk(stream.name, [], stream.position.saved(), gap=gap and f"the stream {stream.name!r} {gap}")
+    sentence = f"the stream {stream.name!r} {gap}" if gap else None
+    return Chunk(stream.name, [], stream.position.to_saved(), gap=sentence)
 
 
-def _after(start: Position, ids: list[bytes], contents: list[bytes], count: int) -> Position:
-    return start.after(count, id_of(ids[count - 1]), crc32(contents[count - 1])) if count else start
+def _position_after(start: Position, ids: list[bytes], contents: list[bytes], count: int) -> Position:
+    """Return the position after the first `count` entries of a chunk that begins at `start`."""
+    return start.after(count, parse_id(ids[count - 1]), crc32(contents[count - 1])) if count else start
 
 
 def _written_at(ids: list[bytes]) -> tuple[float, float] | None:
-    first, last = (seconds_of(ids[n]) if ids else None for n in (0, -1))
+    """Return when the first and the last entry were added; None if their ids do not tell."""
+    if not ids:
+        return None
+    first, last = seconds_of_id(ids[0]), seconds_of_id(ids[-1])
     return None if first is None or last is None else (first, last)

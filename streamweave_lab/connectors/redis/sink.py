@@ -1,4 +1,8 @@
-"""RedisStream: a sink that adds each item to a stream once."""
+"""RedisStream: the sink that adds each item to a Redis stream once.
+
+This class checks and keeps the arguments, and turns an item into an entry. For each run, the engine calls
+`destination()` and gets the object that writes the entries.
+"""
 
 from __future__ import annotations
 
@@ -20,11 +24,16 @@ from streamweave_lab.showing import show
 class RedisStream(MessageSink[RedisServer]):
     """Adds an entry to a Redis stream for each item, exactly once. The stream is made if it does not exist.
 
-    The entry has the item's fields. Values other than texts and bytes are written as JSON, and named in the field
-    "_json". With `field`, the entry has only that field, with the whole item in `format`.
+    The entry has the item's fields. Texts and bytes are written as they are, and dates as text. Other values are JSON,
+    and one more field names them, so that the source `Redis` reads them back. With `field`, the entry has only that
+    field, with the whole item in `format`:
+
+        {"user": "ada", "n": 3}          user ada n 3 _json ["n"]
+        [1, 2]                           _item [1,2]
+        {"n": 3} with field="data"       data {"n":3}
 
     `max_length` removes the oldest entries, also those that nobody has read. If the server loses rows that it has
-    confirmed, the run fails; with `on_gap="continue"` it warns.
+    confirmed, the next write fails the run; with `on_gap="continue"` it warns.
     """
 
     guarantee = "effectively once"
@@ -39,7 +48,7 @@ class RedisStream(MessageSink[RedisServer]):
         *,
         max_length: int | None = None,
         field: str | None = None,
-        format: Format = "json",  # noqa: A002 - the field's word
+        format: Format = "json",  # noqa: A002 - the usual name for this argument
         on_gap: OnGap = "fail",
         config: type[Config] | None = None,
     ) -> None:
@@ -49,19 +58,24 @@ class RedisStream(MessageSink[RedisServer]):
         check_field(self, field, format)
         if not isinstance(stream, str) or not stream:
             raise GraphError(f"{self!r}: stream must be a name, not {show(stream)}")
+        # Redis's Lua scripts count in floats, which are exact only up to 2**53.
         if max_length is not None and (type(max_length) is not int or not 0 < max_length < 2**53):
             raise GraphError(f"{self!r}: max_length must be a whole number above 0, not {show(max_length)}")
         if on_gap not in ("fail", "continue"):
             raise GraphError(f'{self!r}: on_gap must be "fail" or "continue", not {show(on_gap)}')
-        self.stream, self.max_length, self.field, self.on_gap = stream, max_length, field, on_gap
+        self.stream = stream
+        self.max_length = max_length
+        self.field = field
+        self.on_gap = on_gap
 
     def destination(self) -> Destination:
-        """See `DestinationSink`."""
+        """Return the object that writes for one run. It does not connect yet."""
         from streamweave_lab.connectors.redis.destination import StreamDestination  # it needs the extra
 
         return StreamDestination(self)
 
     def _entry(self, item: Any) -> Fields:
+        """Return the names and values of an item's entry, in turn."""
         if self.field is not None:
             return [self.field.encode(), self._payload(item)]
         return entry_of(self._value_of(item))

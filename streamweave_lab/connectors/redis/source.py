@@ -1,4 +1,11 @@
-"""Redis: a source that reads streams."""
+"""Redis: the source that reads Redis streams.
+
+This class checks the arguments, and turns entries into items. A `StreamReader` fetches the entries in a thread, and
+calls `_items_of_entries` there. An entry is a flat list of names and values, and becomes an item in one of two ways:
+
+- By default, all its fields become a dict or an object (`EntryValues` does that).
+- With `field=`, the content of that one field is decoded like a message of any other system, by default as JSON.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +25,8 @@ from streamweave_lab.connectors.formats.guessing import given_types_problem
 from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.message import Origin
 from streamweave_lab.connectors.messages.source import MAX_BYTES, MessageSource, OnGap
-from streamweave_lab.connectors.redis.entries import EntryValues, Fields, as_dict, value_in
-from streamweave_lab.connectors.redis.position import BEGINNING, LARGEST, Id, id_of, seconds_of
+from streamweave_lab.connectors.redis.entries import EntryValues, Fields, as_dict, field_value
+from streamweave_lab.connectors.redis.position import BEGINNING, MAX_ID_PART, EntryId, parse_id, seconds_of_id
 from streamweave_lab.connectors.redis.server import RedisServer, check_field
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
@@ -39,7 +46,8 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
     """Reads the entries of Redis streams. Checkpoints keep its place; it changes nothing on the server.
 
     An item is a dict of an entry's texts, which `types` converts as for CSV. Without `types`, texts that the graph
-    calculates with by name are converted. With `field`, the item is the content of that one field, in `format`.
+    calculates with by name are converted; a name as `time` converts all. With `field`, the item is the content of that
+    one field, in `format`.
 
     `start` is "earliest", "latest", a time, or an id such as "1700000000000-0", after which to begin. With
     `follow=False`, the source ends at the entries that were the last when it began. A stream that does not exist fails
@@ -48,7 +56,8 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
 
     guarantee = "effectively once"
 
-    _server_type, _can_be_bounded = RedisServer, True
+    _server_type = RedisServer
+    _can_be_bounded = True
 
     def __init__(
         self,
@@ -60,7 +69,7 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
         follow: bool = True,
         wait_for_streams: bool = False,
         field: str | None = None,
-        format: Format = "json",  # noqa: A002 - the field's word
+        format: Format = "json",  # noqa: A002 - the usual name for this argument
         types: type[Any] | Literal["guess", "text"] | Mapping[str, Any] | None = None,
         envelope: bool = False,
         max_bytes: int = MAX_BYTES,
@@ -74,13 +83,14 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
     ) -> None:
         with needing("Redis", "redis"):
             import redis  # noqa: F401 - only to say at once that it is missing
-        is_for_texts = field is None and (types == "text" or isinstance(types, Mapping))
+        # The base class does not know these two forms of `types`, which are as for CSV. They are handled below.
+        is_own_kind_of_types = field is None and (types == "text" or isinstance(types, Mapping))
         super().__init__(
             name,
             server,
             config=config,
             format=format,
-            types=None if is_for_texts else types,
+            types=None if is_own_kind_of_types else types,
             envelope=envelope,
             max_bytes=max_bytes,
             on_gap=on_gap,
@@ -97,44 +107,60 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
         if wait_for_streams and not follow:
             raise GraphError(f"{self!r}: with follow=False it cannot wait for streams; leave one of the two out")
         self._given = dict(types) if isinstance(types, Mapping) else {}
+        """The types that the user has given for single fields, by name."""
         if problem := given_types_problem(self._given):
             raise GraphError(f"{self!r}: {problem}")
         if types is list and field is None:
             raise GraphError(f"{self!r}: types=list is for the JSON in one field; add field=")
+        # If a field is the event time, it cannot stay text. And beside given types, the others are guessed.
         if field is None and (isinstance(types, Mapping) or (types is None and named_time_of(self.time))):
             self.types = "guess"
         self._types_by_use = types is None and self.types is None and field is None
-        self.streams, self.start, self.field = list(dict.fromkeys(names)), start, field
-        self.follow, self.wait_for_streams, self._start = follow, wait_for_streams, self._place_of(start, zone)
+        """Whether only those texts are converted that later nodes use as numbers or as true and false."""
+        self.streams = list(dict.fromkeys(names))
+        self.start = start
+        self.field = field
+        self.follow = follow
+        self.wait_for_streams = wait_for_streams
+        self._start = self._parse_start(start, zone)
 
     def splits(self) -> list[str]:
-        """Return the names of the streams."""
+        """Return the names of the streams. Each is a split: a part of the source with its own position."""
         return self.streams
 
     def reader(self) -> SplitReader:
-        """See `SplitSource`."""
+        """Return a reader with a connection of its own."""
         from streamweave_lab.connectors.redis.reader import StreamReader  # it needs the extra
 
-        # Not those that are only ordered: a checkpoint may hold the greatest of their texts.
-        needed = {name: use for name, use in self._uses.by_name.items() if use & (Use.CALCULATED | Use.TRUTH)}
-        uses = FieldUses(needed if self._types_by_use else {})
+        # `_uses` says what later nodes do with each field. A field that they only compare, as for a maximum, stays
+        # text, because a checkpoint may already hold such a maximum as text.
+        converted_uses = {name: use for name, use in self._uses.by_name.items() if use & (Use.CALCULATED | Use.TRUTH)}
+        uses = FieldUses(converted_uses if self._types_by_use else {})
         return StreamReader(self, EntryValues(self.types, self._given, uses))
 
     def _keeps_text(self, name: str) -> bool | None:
+        """Return whether a field stays text whatever it holds; None if that depends on how later nodes use it."""
         return None if self._types_by_use else self.types != "guess"
 
-    def _place_of(self, start: Any, zone: Zone | None) -> tuple[Id | None, bool]:
-        """Return the id after which to begin, None for the end, and whether the user has named this very id."""
-        if start in ("earliest", "latest", "0", "0-0"):
-            return None if start == "latest" else BEGINNING, False
-        if isinstance(start, str) and re.fullmatch(r"\d{1,20}-\d{1,20}", start) and max(id_of(start)) <= LARGEST:
-            return id_of(start), True
+    def _parse_start(self, start: Any, zone: Zone | None) -> tuple[EntryId | None, bool]:
+        """Return the id after which to begin (None for the end), and whether the user has named this very id."""
+        if start == "latest":
+            return None, False
+        if start in ("earliest", "0", "0-0"):
+            return BEGINNING, False
+        if isinstance(start, str) and re.fullmatch(r"\d{1,20}-\d{1,20}", start):
+            entry_id = parse_id(start)
+            if max(entry_id) <= MAX_ID_PART:
+                return entry_id, True
         problem = ""
         try:
-            seconds = time_function(self, "start", zone)({"start": start})  # type: ignore[misc]  # a name gives one
+            # Read it as `time=` would read a field of an item, so that the same spellings of a time work.
+            read_time = time_function(self, "start", zone)
+            seconds = read_time({"start": start})  # type: ignore[misc]  # for a field's name, it is never None
             if 0 <= seconds < _LATEST_SECONDS and not isinstance(start, bool):
                 milliseconds = floor(round(seconds * 1000, 3))
-                return (milliseconds - 1, LARGEST) if milliseconds else BEGINNING, False
+                last_id_before = (milliseconds - 1, MAX_ID_PART) if milliseconds else BEGINNING
+                return last_id_before, False
         except (ValueError, TypeError) as error:
             problem = f" ({error})" if isinstance(start, datetime) else ""
         raise GraphError(
@@ -147,33 +173,36 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
     ) -> list[Any]:
         """Return the items for entries that have `size` bytes together."""
 
-        def origin(place: int) -> Origin:
-            return Origin(stream, ids[place].decode(), time=seconds_of(ids[place]))
+        def origin(index: int) -> Origin:
+            return Origin(stream, ids[index].decode(), time=seconds_of_id(ids[index]))
 
-        if ids:
+        if ids:  # this estimate limits the next read; it rises at once, and falls only gradually
             self._decoder.usual_bytes = max(1, size // len(ids), self._decoder.usual_bytes // 8)
         if self.field is not None:
             return self._items_in_field(fields, self.field.encode(), origin)
         if size <= self.max_bytes:
-            with suppress(Exception):  # the entry that fails is found below
-                return self._decoder.wrapped(values.of(fields), origin)
+            with suppress(Exception):  # try all at once first; the entry that fails is found below
+                return self._decoder.wrapped(values.convert(fields), origin)
 
-        def value_at(place: int) -> Any:
-            if (own := sum(map(len, fields[place]))) > self.max_bytes:
-                raise ValueError(f"it has {own:,} bytes; raise max_bytes={self.max_bytes:_} to read it")
-            return values.of([fields[place]])[0]
+        def value_at(index: int) -> Any:
+            entry_bytes = sum(map(len, fields[index]))
+            if entry_bytes > self.max_bytes:
+                raise ValueError(f"it has {entry_bytes:,} bytes; raise max_bytes={self.max_bytes:_} to read it")
+            return values.convert([fields[index]])[0]
 
         return self._decoder.one_by_one(list(map(as_dict, fields)), origin, value_at)
 
     def _items_in_field(self, entries: list[Fields], name: bytes, origin: Callable[[int], Origin]) -> list[Any]:
+        """Decode the field `name` of each entry: all at once, or one by one if some entry lacks it."""
         with suppress(ValueError):
-            payloads = [each[1] if len(each) == 2 and each[0] == name else value_in(each, name) for each in entries]
+            # For speed, the usual entry with only this field needs no call.
+            payloads = [each[1] if len(each) == 2 and each[0] == name else field_value(each, name) for each in entries]
             return self._items(payloads, origin)
-        return [self._item_in_field(fields, name, origin(place)) for place, fields in enumerate(entries)]
+        return [self._item_in_field(fields, name, origin(index)) for index, fields in enumerate(entries)]
 
     def _item_in_field(self, fields: Fields, name: bytes, origin: Origin) -> Any:
         try:
-            payload = value_in(fields, name)
+            payload = field_value(fields, name)
         except ValueError as error:
             return self._refused(as_dict(fields), ValueError(f"the message of {origin}: {error}"), origin)
         return self._items([payload], lambda _: origin)[0]

@@ -1,4 +1,11 @@
-"""Send requests to a WebServer: keep its credentials at its origin, bound its answers, and say why one has failed."""
+"""The HTTP client of the connectors for web APIs (HTTP, SSE, HTTPEndpoint). Its calls block, and use httpx.
+
+It follows redirects itself, so that the credentials of a WebServer go only to "home": the scheme, host and port of that
+server's address. It limits the size of answers, and sorts each failure into one of two errors:
+
+- AwayError: the failure may be temporary. The run waits, and tries again.
+- ServerError: another try would not help. The run fails with a message that names a remedy.
+"""
 
 from __future__ import annotations
 
@@ -29,24 +36,28 @@ from streamweave_lab.errors import AwayError, ServerError
 if TYPE_CHECKING:
     from streamweave_lab.connectors.web.server import WebServer
 
-LONGEST_RETRY_AFTER = 3600.0
+MAX_RETRY_AFTER_SECONDS = 3600.0
 """Seconds after which a server is asked again, however long it has asked to wait."""
 _CONNECT_SECONDS = 10.0
-_KEEP_THE_BODY = (307, 308)
-_LARGEST_PIECE, _LONGEST_EXCERPT = 2**16, 300
+_REDIRECTS_WITH_BODY = (307, 308)
+"""After any other redirect, a POST would become a GET without its body."""
+_MAX_BLOCK_BYTES = 2**16
+_MAX_EXCERPT_CHARACTERS = 300
 _GZIP_OR_ZLIB = 32 + zlib.MAX_WBITS
-_USUAL_HEADERS = {"Accept": "*/*", "Accept-Encoding": "gzip", "User-Agent": "streamweave-lab"}
-_CREDENTIALS = "check the token, headers, user and password of the WebServer"
-_REMEDIES = {
-    401: _CREDENTIALS,
-    403: _CREDENTIALS,
+"""Makes zlib recognise either of the two headers."""
+_DEFAULT_HEADERS = {"Accept": "*/*", "Accept-Encoding": "gzip", "User-Agent": "streamweave-lab"}
+_CHECK_CREDENTIALS = "check the token, headers, user and password of the WebServer"
+_REMEDY_BY_STATUS = {
+    401: _CHECK_CREDENTIALS,
+    403: _CHECK_CREDENTIALS,
     409: "the request conflicts with what the server has; leave such items out, or let it accept them again",
     407: "check the user and password in HTTP_PROXY",
     **dict.fromkeys((404, 405, 410, 501), "check the address"),
 }
-_OF_GATEWAYS = (502, 504, 524)
+_GATEWAY_STATUSES = (502, 504, 524)
 """With these a proxy says that it has given up on the server behind it. The last is Cloudflare's."""
 _BROKEN_TLS = (ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError)
+"""These errors of TLS only mean that the connection was cut."""
 
 
 class TooLargeError(ValueError):
@@ -60,13 +71,15 @@ class UnansweredError(AwayError):
 class Answer:
     """The headers of a response, and its body as it arrives. Close it, or use it in `with`."""
 
-    def __init__(self, response: httpx.Response, url: httpx.URL, who: str, server: WebServer) -> None:
-        self.status, self.headers = response.status_code, response.headers
+    def __init__(self, response: httpx.Response, url: httpx.URL, server_name: str, server: WebServer) -> None:
+        self.status = response.status_code
+        self.headers = response.headers
         self.url = url
         """The address that has answered, after all redirects. Its query may be secret."""
-        self.who = who
+        self.server_name = server_name
         """The server's name in messages."""
-        self._response, self._server = response, server
+        self._response = response
+        self._server = server
 
     def __enter__(self) -> Self:
         return self
@@ -74,63 +87,67 @@ class Answer:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def pieces(self) -> Iterator[bytes]:
-        """Yield the unpacked body as it arrives, at most 64 KiB at a time. Raises: AwayError; ServerError."""
+    def blocks(self) -> Iterator[bytes]:
+        """Yield the decompressed body as it arrives, at most 64 KiB at a time. Raises: AwayError; ServerError."""
         encoding = self.headers.get("Content-Encoding", "").strip().lower()
         if encoding not in ("", "identity", "gzip", "x-gzip", "deflate"):
-            raise ServerError(f"{self.who} has packed its answer as {encoding[:40]!r}; only gzip can be read")
-        with _explained(self.who):
+            raise ServerError(f"{self.server_name} has packed its answer as {encoding[:40]!r}; only gzip can be read")
+        with _translating_errors(self.server_name):
             raw = self._response.iter_raw()
-            yield from raw if encoding in ("", "identity") else self._unpacked(raw)
+            yield from raw if encoding in ("", "identity") else self._decompress(raw)
 
-    def read(self, most: int) -> bytes:
-        """Return the whole body. Raises: TooLargeError beyond `most` unpacked bytes; AwayError; ServerError."""
+    def read(self, max_bytes: int) -> bytes:
+        """Return the whole decompressed body. Raises: TooLargeError beyond `max_bytes`; AwayError; ServerError."""
         body = bytearray()
-        for piece in self.pieces():
-            body += piece
-            if len(body) > most:
-                raise TooLargeError(f"the answer of {self.who} has more than {most:,} bytes")
+        for block in self.blocks():
+            body += block
+            if len(body) > max_bytes:
+                raise TooLargeError(f"the answer of {self.server_name} has more than {max_bytes:,} bytes")
         return bytes(body)
 
-    def sentence(self) -> str:
-        """Read the beginning of the body, and return it with the status, without secrets."""
+    def describe(self) -> str:
+        """Return a sentence with the status and the beginning of the body, without secrets. This reads the body."""
         body = b""
         with suppress(AwayError, ServerError):
-            for piece in self.pieces():
-                if len(body := body + piece) >= _LARGEST_PIECE:
+            for block in self.blocks():
+                body += block
+                if len(body) >= _MAX_BLOCK_BYTES:
                     break
         text = " ".join(self._server.hide(body.decode(errors="replace")).split())
-        text = "".join(filter(str.isprintable, text[:_LONGEST_EXCERPT]))
-        is_for_people = "html" in self.headers.get("Content-Type", "")
-        return f"{self.who} answered {_named(self.status)}" + (f" ({text})" if text and not is_for_people else "")
+        excerpt = "".join(filter(str.isprintable, text[:_MAX_EXCERPT_CHARACTERS]))
+        sentence = f"{self.server_name} answered {_status_text(self.status)}"
+        is_html = "html" in self.headers.get("Content-Type", "")
+        return f"{sentence} ({excerpt})" if excerpt and not is_html else sentence
 
     def interrupt(self) -> None:
-        """Make a thread that waits in `pieces` return or raise AwayError. Any thread may call this, before `close`."""
+        """Make a thread that waits in `blocks` return or raise AwayError. Any thread may call this, before `close`."""
         if (stream := self._response.extensions.get("network_stream")) is not None:
-            with suppress(OSError):  # not the method of an SSLSocket, which takes its TLS state from the other thread
+            with suppress(OSError):
+                # Not SSLSocket.shutdown, which would remove the TLS state that the other thread is using.
                 socket.socket.shutdown(stream.get_extra_info("socket"), socket.SHUT_RDWR)
 
     def close(self) -> None:
         """Release the connection."""
         self._response.close()
 
-    def _unpacked(self, raw: Iterator[bytes]) -> Iterator[bytes]:
-        """Unpack in small steps. httpx unpacks all that has arrived at once, which may be a thousand times as much."""
-        member = None
-        for packed in raw:
-            rest, piece = packed, b""
-            while rest or (len(piece) == _LARGEST_PIECE and member is not None and not member.eof):
-                if member is None or member.eof:
-                    member = zlib.decompressobj(_GZIP_OR_ZLIB)
+    def _decompress(self, raw: Iterator[bytes]) -> Iterator[bytes]:
+        """Decompress in small steps. httpx would expand all that has arrived at once, perhaps a thousandfold."""
+        decompressor = None
+        for compressed in raw:
+            has_more_output = False
+            while compressed or has_more_output:
+                if decompressor is None or decompressor.eof:  # a body may be several gzip streams in a row
+                    decompressor = zlib.decompressobj(_GZIP_OR_ZLIB)
                 try:
-                    piece = member.decompress(rest, _LARGEST_PIECE)
+                    block = decompressor.decompress(compressed, _MAX_BLOCK_BYTES)
                 except zlib.error:
-                    raise ServerError(f"{self.who} has sent an answer that cannot be unpacked") from None
-                rest = member.unused_data if member.eof else member.unconsumed_tail
-                if piece:
-                    yield piece
-        if member is not None and not member.eof:
-            raise AwayError(f"the answer of {self.who} ends too early", backoff=True)
+                    raise ServerError(f"{self.server_name} has sent an answer that cannot be unpacked") from None
+                compressed = decompressor.unused_data if decompressor.eof else decompressor.unconsumed_tail
+                has_more_output = len(block) == _MAX_BLOCK_BYTES and not decompressor.eof
+                if block:
+                    yield block
+        if decompressor is not None and not decompressor.eof:
+            raise AwayError(f"the answer of {self.server_name} ends too early", backoff=True)
 
 
 class WebClient:
@@ -158,32 +175,35 @@ class WebClient:
         body: bytes | None = None,
         expected: Collection[int] = (),
     ) -> Answer:
-        """Send a request, by default to the server's address, and follow redirects. Its own headers beat `headers`.
+        """Send a request, by default to the server's address, and follow redirects.
 
-        Return an answer whose status is 2xx or `expected`.
+        The headers of the WebServer replace those of the same name in `headers`. The answer has a status that is 2xx or
+        in `expected`.
 
         Raises: AwayError if trying again may help; otherwise ServerError.
         """
         url = url or self.home
         for _ in range(MAX_REDIRECTS + 1):
             answer = self._send_once(method, url, headers or {}, body)
-            if answer.status // 100 == 2 or answer.status in expected:
+            if 200 <= answer.status < 300 or answer.status in expected:
                 return answer
             with answer:
                 if not is_redirect(answer.status, answer.headers):
-                    raise error_for(answer.status, answer.headers, answer.sentence())
-                if body is not None and answer.status not in _KEEP_THE_BODY:
-                    said = f"{answer.who} answered {_named(answer.status)}, which would drop the body of the {method}"
-                    raise ServerError(f"{said}; give the address to which it redirects, or check the login")
-                url = self.joined(url, answer.headers["Location"])
+                    raise error_for_status(answer.status, answer.headers, answer.describe())
+                if body is not None and answer.status not in _REDIRECTS_WITH_BODY:
+                    raise ServerError(
+                        f"{answer.server_name} answered {_status_text(answer.status)}, which would drop the body of "
+                        f"the {method}; give the address to which it redirects, or check the login"
+                    )
+                url = self.resolve_link(url, answer.headers["Location"])
         raise ServerError(f"{self.server} redirects more than {MAX_REDIRECTS} times; it may want a login")
 
-    def joined(self, base: httpx.URL, link: str) -> httpx.URL:
+    def resolve_link(self, base: httpx.URL, link: str) -> httpx.URL:
         """Return the address to which a link at `base` leads. Raises: ServerError if it must not be followed."""
         try:
             url = base.join(link)
         except (httpx.InvalidURL, ValueError):
-            url = httpx.URL()
+            url = httpx.URL()  # empty, and so refused below
         if not is_web_address(url.scheme, url.host):
             raise ServerError(f"{self.server} points to something that is not a web address")
         if not may_follow(base.scheme, url.scheme, allows_downgrade=False):
@@ -199,28 +219,31 @@ class WebClient:
         while self._transports:
             self._transports.popitem()[1].close()
 
-    def _send_once(self, method: str, url: httpx.URL, more: Mapping[str, str], body: bytes | None) -> Answer:
+    def _send_once(self, method: str, url: httpx.URL, extra_headers: Mapping[str, str], body: bytes | None) -> Answer:
         is_home = self.is_home(url)
-        who = str(self.server) if is_home else f"{url.host} (to which {self.server} points; it gets no credentials)"
-        headers = httpx.Headers(_USUAL_HEADERS)
-        headers.update(httpx.Headers(more, encoding="utf-8"))
-        headers.update(self.server.request_headers() if is_home else {})
+        server_name = str(self.server)
+        if not is_home:
+            server_name = f"{url.host} (to which {self.server} points; it gets no credentials)"
+        headers = httpx.Headers(_DEFAULT_HEADERS)
+        headers.update(httpx.Headers(extra_headers, encoding="utf-8"))
+        if is_home:
+            headers.update(self.server.request_headers())
         seconds = self.server.timeout
         timeout = httpx.Timeout(seconds, connect=min(seconds, _CONNECT_SECONDS)).as_dict()
         request = httpx.Request(method, url, headers=headers, content=body, extensions={"timeout": timeout})
-        with _explained(who):
-            return Answer(self._transport(url).handle_request(request), url, who, self.server)
+        with _translating_errors(server_name):
+            return Answer(self._transport(url).handle_request(request), url, server_name, self.server)
 
     def _transport(self, url: httpx.URL) -> httpx.HTTPTransport:
         if (origin := _origin(url)) not in self._transports:
-            if len(self._transports) > MAX_REDIRECTS:
+            if len(self._transports) > MAX_REDIRECTS:  # links to ever new hosts must not pile up connections
                 self.close()
             proxy = proxy_for(url.scheme, url.netloc.decode())
-            self._transports[origin] = httpx.HTTPTransport(verify=self._tls_for(url), proxy=proxy)
+            self._transports[origin] = httpx.HTTPTransport(verify=self._tls_context_for(url), proxy=proxy)
         return self._transports[origin]
 
-    def _tls_for(self, url: httpx.URL) -> ssl.SSLContext:
-        if url.scheme == "http":  # it is not used, and loading the system's certificates is slow
+    def _tls_context_for(self, url: httpx.URL) -> ssl.SSLContext:
+        if url.scheme == "http":  # the context is not used, and loading the system's certificates is slow
             return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         if self.is_home(url):
             return self.server.ssl_context()
@@ -230,69 +253,75 @@ class WebClient:
         return context
 
 
-def error_for(status: int, headers: Mapping[str, str], sentence: str) -> Exception:
-    """Return AwayError for a status that may pass, and ServerError for any other. `sentence` says who answered what."""
-    asked = retry_after(headers)
-    is_limited = status == HTTPStatus.FORBIDDEN and (asked or headers.get("X-RateLimit-Remaining") == "0")
-    if not (is_temporary_status(status, includes_rare=True) or is_limited):
-        return ServerError(f"{sentence}; {_REMEDIES.get(status, 'check the address and its parameters')}")
-    return waiting_for(sentence, asked, UnansweredError if status in _OF_GATEWAYS else AwayError)
+def error_for_status(status: int, headers: Mapping[str, str], sentence: str) -> Exception:
+    """Return AwayError for a status that may be temporary, and else ServerError. `sentence` describes the answer."""
+    wait_seconds = retry_after(headers)
+    # Some APIs report their rate limit with 403 instead of 429.
+    has_limit_headers = wait_seconds > 0 or headers.get("X-RateLimit-Remaining") == "0"
+    is_rate_limited = status == HTTPStatus.FORBIDDEN and has_limit_headers
+    if is_rate_limited or is_temporary_status(status, includes_rare=True):
+        error_type = UnansweredError if status in _GATEWAY_STATUSES else AwayError
+        return retry_error(sentence, wait_seconds, error_type)
+    return ServerError(f"{sentence}; {_REMEDY_BY_STATUS.get(status, 'check the address and its parameters')}")
 
 
-def waiting_for(sentence: str, asked: float, kind: type[AwayError] = AwayError) -> AwayError:
-    """Return the error for an answer that may pass. The server has `asked` to wait so many seconds, or 0."""
-    if asked > LONGEST_RETRY_AFTER:
-        return kind(f"{sentence} and asks for a very long wait; it is asked hourly", retry_after=LONGEST_RETRY_AFTER)
-    if asked:
-        return kind(f"{sentence} and asks to wait {asked:,.0f} s", retry_after=asked, backoff=True)
-    return kind(sentence, backoff=True)
+def retry_error(sentence: str, wait_seconds: float, error_type: type[AwayError] = AwayError) -> AwayError:
+    """Return the error that makes the run try again. `wait_seconds` is the server's Retry-After, or 0."""
+    if wait_seconds > MAX_RETRY_AFTER_SECONDS:
+        message = f"{sentence} and asks for a very long wait; it is asked hourly"
+        return error_type(message, retry_after=MAX_RETRY_AFTER_SECONDS)
+    if wait_seconds:
+        return error_type(f"{sentence} and asks to wait {wait_seconds:,.0f} s", retry_after=wait_seconds, backoff=True)
+    return error_type(sentence, backoff=True)
 
 
 @contextmanager
-def _explained(who: str) -> Iterator[None]:
-    """Raise httpx's errors in words of our own, because some of them quote headers."""
+def _translating_errors(server_name: str) -> Iterator[None]:
+    """Turn httpx's errors into AwayError or ServerError. Its own messages are not used, because some quote headers."""
     try:
         yield
     except httpx.TransportError as error:
-        raise _failure(error, who) from None
+        raise _translate_error(error, server_name) from None
 
 
-def tls_error(cause: BaseException | None, who: str) -> ServerError | None:
-    """Return the error for a failure of TLS that will not pass; None for any other failure."""
+def tls_error(cause: BaseException | None, server_name: str) -> ServerError | None:
+    """Return the error for a permanent failure of TLS; None for any other failure."""
     if isinstance(cause, ssl.SSLCertVerificationError):
-        said = f"the certificate of {who} is not trusted ({cause.verify_message})"
-        return ServerError(f"{said}; for a certificate of your own, give the WebServer a ca_file")
+        message = f"the certificate of {server_name} is not trusted ({cause.verify_message})"
+        return ServerError(f"{message}; for a certificate of your own, give the WebServer a ca_file")
     if isinstance(cause, ssl.SSLError) and not isinstance(cause, _BROKEN_TLS):
-        said = f"there is no secure connection to {who} ({cause.reason})"
-        return ServerError(f"{said}; check that it speaks https, and whether it wants a cert_file")
+        message = f"there is no secure connection to {server_name} ({cause.reason})"
+        return ServerError(f"{message}; check that it speaks https, and whether it wants a cert_file")
     return None
 
 
-def _failure(error: httpx.TransportError, who: str) -> Exception:
+def _translate_error(error: httpx.TransportError, server_name: str) -> Exception:
     cause: BaseException | None = error
     while cause is not None and not isinstance(cause, OSError):
         cause = cause.__cause__ or cause.__context__
-    if (refusal := tls_error(cause, who)) is not None:
+    if (refusal := tls_error(cause, server_name)) is not None:
         return refusal
     if isinstance(error, httpx.LocalProtocolError | httpx.UnsupportedProtocol):
-        return ServerError(f"the request to {who} is not valid HTTP; check its headers")
+        return ServerError(f"the request to {server_name} is not valid HTTP; check its headers")
     if isinstance(error, httpx.ProxyError):
-        said = f"the proxy does not connect to {who} ({error}); check HTTPS_PROXY and NO_PROXY"
-        return ServerError(said) if str(error).startswith(("403", "407")) else AwayError(said, backoff=True)
+        message = f"the proxy does not connect to {server_name} ({error}); check HTTPS_PROXY and NO_PROXY"
+        is_refused = str(error).startswith(("403", "407"))
+        return ServerError(message) if is_refused else AwayError(message, backoff=True)
     if isinstance(error, httpx.TimeoutException):
-        kind = AwayError if isinstance(error, httpx.ConnectTimeout) else UnansweredError
-        return kind(f"{who} did not answer in time", backoff=True)
+        error_type = AwayError if isinstance(error, httpx.ConnectTimeout) else UnansweredError
+        return error_type(f"{server_name} did not answer in time", backoff=True)
     if isinstance(error, httpx.ConnectError):
-        return AwayError(f"there is no connection to {who} ({cause or error})", backoff=True)
-    return UnansweredError(f"the connection to {who} was lost", backoff=True)
+        return AwayError(f"there is no connection to {server_name} ({cause or error})", backoff=True)
+    return UnansweredError(f"the connection to {server_name} was lost", backoff=True)
 
 
 def _origin(url: httpx.URL) -> WebOrigin:
     return web_origin(url.scheme, url.host, url.port)
 
 
-def _named(status: int) -> str:
+def _status_text(status: int) -> str:
+    """Return a status with its name, such as "404 Not Found"."""
     return f"{status} {httpx.codes.get_reason_phrase(status)}".strip()
 
 
-__all__ = ["Answer", "TooLargeError", "UnansweredError", "WebClient", "error_for", "tls_error", "waiting_for"]
+__all__ = ["Answer", "TooLargeError", "UnansweredError", "WebClient", "error_for_status", "retry_error", "tls_error"]

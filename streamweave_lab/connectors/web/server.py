@@ -1,4 +1,8 @@
-"""WebServer: the address of a web API, and its credentials."""
+"""WebServer: the address of a web API and its credentials, for all web connectors.
+
+Users may paste a whole URL with secrets in it. The validators move each secret part (login, query, a key in the path)
+out of `address` into a field of type SecretStr, so `address` is safe to show. `url()` puts them together again.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +22,11 @@ from streamweave_lab.durations import seconds_if_duration
 _HEADER_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
 _HEADER_VALUE = re.compile(r"[ -~\t]*")
 _KEY_IN_PATH = re.compile(r"(\w+://[^/]+/(?:[^/]*/)*?)((?=[^/]*\d)(?=[^/]*[A-Za-z])[\w:=-]{20,}(?:/.*)?)")
-"""An address with a long word of letters and digits in its path, as webhooks have."""
-_SHORTEST_KEY = 8
+"""Matches an address whose path has a segment of 20 or more characters with letters and digits, as webhooks have.
+
+The first group is the address before that segment, and the second is the secret remainder.
+"""
+_MIN_SECRET_LENGTH = 8
 """A shorter part of a query or header, such as the 100 of limit=100, is not masked by itself."""
 
 
@@ -43,24 +50,28 @@ class WebServer(Server):
 
     @field_validator("timeout", mode="before")
     @classmethod
-    def _read_duration(cls, given: Any) -> Any:
+    def _read_duration(cls, value: Any) -> Any:
         with suppress(ValueError, TypeError):  # environment variables give numbers as text
-            return float(given)
-        return seconds_if_duration("WebServer", "timeout", given)
+            return float(value)
+        return seconds_if_duration("WebServer", "timeout", value)
 
     @model_validator(mode="before")
     @classmethod
     def _take_login(cls, given: Any) -> Any:
+        """Move the query and a key in the path out of the address, as the base class does with user and password."""
         values = super()._take_login(given)  # type: ignore[operator]  # pydantic makes it a class method again
         if not isinstance(values, dict) or not isinstance(values.get("address"), str):
             return values
         address, _, query = values["address"].partition("#")[0].partition("?")
-        if keyed := _KEY_IN_PATH.fullmatch(address):
-            address, values = keyed[1], values | {"path_key": keyed[2]}
-        return values | {"address": address} | ({"query": query} if query else {})
+        parts = {"address": address}
+        if match := _KEY_IN_PATH.fullmatch(address):
+            parts["address"], parts["path_key"] = match.groups()
+        if query:
+            parts["query"] = query
+        return values | parts
 
     @model_validator(mode="after")
-    def _check(self) -> Self:
+    def _check_address_and_headers(self) -> Self:
         try:
             parts = urlsplit(self.address)
             is_web = parts.scheme in ("http", "https", "ws", "wss") and parts.hostname and parts.port != 0
@@ -68,8 +79,9 @@ class WebServer(Server):
             is_web = False
         if not is_web:
             raise ValueError("the address must look like https://host/path, or wss://host/path for a WebSocket")
-        logins = (self.token, self.user or self.password, "authorization" in map(str.lower, self.headers))
-        if sum(map(bool, logins)) > 1:
+        has_header = "authorization" in map(str.lower, self.headers)
+        logins = [bool(self.token), bool(self.user or self.password), has_header]
+        if logins.count(True) > 1:
             raise ValueError("give only one of a token, a user with a password, and the header Authorization")
         for name, value in self.request_headers().items():
             if not _HEADER_NAME.fullmatch(name):
@@ -83,8 +95,8 @@ class WebServer(Server):
 
     def url(self) -> str:
         """Return the address with its query. Never show it."""
-        place = self.address + (self.path_key.get_secret_value() if self.path_key else "")
-        return f"{place}?{self.query.get_secret_value()}" if self.query else place
+        address = self.address + (self.path_key.get_secret_value() if self.path_key else "")
+        return f"{address}?{self.query.get_secret_value()}" if self.query else address
 
     def request_headers(self) -> dict[str, str]:
         """Return the headers for a request to this server, with its credentials. Never show them."""
@@ -97,13 +109,16 @@ class WebServer(Server):
         return headers
 
     def hide(self, text: str) -> str:
-        """Return a text of the server without the secrets that it may quote, also one value of the query alone."""
-        (secrets := Secrets()).learn(self)
+        """Return a text from the server with our secrets masked, also single values of the query or of headers."""
+        secrets = Secrets()
+        secrets.learn(self)
         text = secrets.hide(text)
-        values = re.findall("=([^&]+)", self.query.get_secret_value()) if self.query else []
-        words = [*values, *map(unquote_plus, values), *" ".join(self.request_headers().values()).split()]
-        for word in sorted(words, key=len, reverse=True):
-            text = text.replace(word, MASK) if len(word) >= _SHORTEST_KEY else text
+        query_values = re.findall("=([^&]+)", self.query.get_secret_value()) if self.query else []
+        header_words = " ".join(self.request_headers().values()).split()
+        words = [*query_values, *map(unquote_plus, query_values), *header_words]
+        for word in sorted(words, key=len, reverse=True):  # the longest first, because one may contain another
+            if len(word) >= _MIN_SECRET_LENGTH:
+                text = text.replace(word, MASK)
         return text
 
 

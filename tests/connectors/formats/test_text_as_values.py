@@ -197,7 +197,7 @@ def test_the_texts_of_a_log_are_calculated_with(saved):
 
 def test_the_texts_of_a_redis_entry_are_calculated_with():
     entries = EntryValues(None, {}, FieldUses({"n": Use.CALCULATED}))
-    assert entries.of([[b"id", b"7", b"n", b"10"]]) == [{"id": "7", "n": 10}]
+    assert entries.convert([[b"id", b"7", b"n", b"10"]]) == [{"id": "7", "n": 10}]
 
 
 # --- Stray cells ---

@@ -95,19 +95,19 @@ def test_only_committed_messages_are_read_and_a_bounded_source_ends_before_an_op
 
 
 def test_partitions_that_wait_are_not_fetched_without_bound_and_lose_nothing(kafka, monkeypatch):
-    monkeypatch.setattr(reader, "_HELD_BYTES", 200_000)
+    monkeypatch.setattr(reader, "_MAX_BUFFER_BYTES", 200_000)
     topic = kafka.create_topic(partitions=2)
     kafka.produce(topic, range(30_000), partition=0)
     source = source_of(kafka, topic)
     source.opened()
     reading, got = source.reader(), []
-    for name in reading.names():
+    for name in reading.fetch_split_names():
         reading.add(name, None)
     waiting = None
-    while waiting is None or not waiting.held or waiting.is_fetching:
+    while waiting is None or not waiting.buffer or waiting.is_fetching:
         reading.read([f"{topic}/1"], 1000, 0.02)
         waiting = reading._partitions[topic, 0]
-    assert len(waiting.held) < 10_000
+    assert len(waiting.buffer) < 10_000
     while len(got) < 30_000:
         got += [item for chunk in reading.read([f"{topic}/0"], 1000, 0.05) for item in chunk.items]
     assert got == list(range(30_000))

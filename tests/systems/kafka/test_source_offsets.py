@@ -251,7 +251,7 @@ def test_our_own_group_is_no_alarm_in_a_later_run_until_another_reader_uses_it(k
 def test_a_group_that_an_earlier_release_has_written_is_ours(kafka, store, monkeypatch, resume):
     topic, snapshot = spread(kafka, range(4), 2), c.Kafka.snapshot
     with monkeypatch.context() as earlier:
-        earlier.setattr(group, "_MARK", "")
+        earlier.setattr(group, "_OWN_METADATA", "")
         earlier.setattr(c.Kafka, "snapshot", lambda self: dict(list(snapshot(self).items())[:-1]))
         followed(graph_of(kafka, topic, group=topic), 4, store=store)
     kafka.produce(topic, [4], partition=1)

@@ -99,7 +99,7 @@ def test_an_option_that_would_break_a_guarantee_is_refused_with_the_remedy(optio
 @pytest.mark.parametrize("name", ["_NOENT", "LEADER_NOT_AVAILABLE", "NOT_LEADER_FOR_PARTITION", "_UNKNOWN_PARTITION"])
 def test_a_broker_that_has_just_started_and_leads_no_partition_yet_is_only_away(name):
     clients = Clients(c.KafkaServer(address="localhost:9092"))
-    assert isinstance(clients.error(KafkaError(getattr(KafkaError, name))), AwayError)
+    assert isinstance(clients.translate_error(KafkaError(getattr(KafkaError, name))), AwayError)
 
 
 def is_away(run):

@@ -11,7 +11,7 @@ import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.connector_base.driver import common as driver
 from streamweave_lab.connectors.kafka.writing import at_least_once, once
-from streamweave_lab.connectors.kafka.writing.rows import Rules
+from streamweave_lab.connectors.kafka.writing.rows import TopicLimits
 from streamweave_lab.errors import GraphError, RunFailedError, ServerError
 from tests.ledger import numbered
 from tests.systems.servers.kafka import KafkaBroker
@@ -35,7 +35,7 @@ def store(tmp_path):
 def unknown_rules(monkeypatch):
     """The sink does not learn what the topic takes, so that the broker must refuse."""
     for module in (at_least_once, once):
-        monkeypatch.setattr(module, "rules_of", lambda _: Rules())
+        monkeypatch.setattr(module, "fetch_topic_limits", lambda _: TopicLimits())
 
 
 def graph_of(items, server, topic, **options):

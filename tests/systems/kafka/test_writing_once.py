@@ -13,8 +13,8 @@ import streamweave_lab as sw
 from streamweave_lab import connectors as c
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.kafka.writing import once
-from streamweave_lab.connectors.kafka.writing.count import UNKNOWN, Count
-from streamweave_lab.connectors.kafka.writing.rows import Rules
+from streamweave_lab.connectors.kafka.writing.count import UNKNOWN, RowCount
+from streamweave_lab.connectors.kafka.writing.rows import TopicLimits
 from streamweave_lab.connectors.kafka.writing.transactions import Transactions
 from streamweave_lab.errors import AwayError, RunFailedError, StateError
 from streamweave_lab.testing.loop import run_virtual
@@ -104,7 +104,7 @@ def test_a_write_that_is_repeated_adds_nothing(kafka, topic, process, rows):
 
 
 def test_a_resume_ends_the_open_transaction_of_a_killed_process(kafka, topic, sink, process, rows):
-    killed = Transactions(sink(), Rules(), f"streamweave-{topic}", patience=60)
+    killed = Transactions(sink(), TopicLimits(), f"streamweave-{topic}", timeout_seconds=60)
     with closing(killed):
         killed.take_over()
         killed._producer.begin_transaction()
@@ -128,7 +128,7 @@ def test_a_commit_with_an_unknown_error_is_tried_again_and_its_rows_are_written_
 
     writer = process()
     with monkeypatch.context() as patch:
-        patch.setattr(Transactions, "_in_time", fail_at_the_commit)
+        patch.setattr(Transactions, "_call_with_timeout", fail_at_the_commit)
         with pytest.raises(AwayError, match="Unknown broker error"):
             writer.write(rows(0, 3))
     writer.write(rows(0, 3))
@@ -152,7 +152,7 @@ def test_a_call_that_ignores_its_timeout_is_left_behind_and_its_rows_are_written
     is_over, destination = Event(), process()
     destination.write(rows(0, 2))
     transactions = destination._transactions
-    transactions._producer, transactions.patience = Hanging(transactions._producer), 2
+    transactions._producer, transactions.timeout_seconds = Hanging(transactions._producer), 2
     try:
         with pytest.raises(AwayError, match="committing has taken more than 2 s"):
             destination.write(rows(2, 4))
@@ -164,9 +164,9 @@ def test_a_call_that_ignores_its_timeout_is_left_behind_and_its_rows_are_written
 
 def test_the_long_patience_from_an_outage_ends_with_the_first_quick_commit(process, rows):
     destination = process()
-    destination._patience = 64.0
+    destination._timeout_seconds = 64.0
     destination.write(rows(0, 2))
-    assert destination._transactions.patience < 64
+    assert destination._transactions.timeout_seconds < 64
 
 
 def test_a_transaction_that_hangs_on_the_count_is_named_and_the_sink_goes_on_after_its_abort(
@@ -179,7 +179,7 @@ def test_a_transaction_that_hangs_on_the_count_is_named_and_the_sink_goes_on_aft
     with closing(Consumer(kafka.settings(group_id=f"streamweave-{topic}"))) as group:
         hanging.send_offsets_to_transaction([TopicPartition(topic, 0, 4)], group.consumer_group_metadata(), 60)
     destination = process(rows(2, 4))
-    destination._patience = 3.0
+    destination._timeout_seconds = 3.0
     with pytest.raises(AwayError, match=rf"not ended a transaction in the group 'streamweave-{topic}'.*find-hanging"):
         destination.write(rows(2, 4))
     hanging.abort_transaction(60)
@@ -230,8 +230,8 @@ def test_another_process_reports_a_refused_row_again(kafka, topic, process, rows
 
 def test_refusals_that_do_not_fit_into_the_count_become_a_range_in_doubt():
     refused = {10**15 + 2 * n: "_INVALID_DIFFERENT_RECORD" for n in range(1000)}
-    metadata = Count(10**16, refused, "f" * 32).metadata()
-    stored = Count.of(10**16, metadata)
+    metadata = RowCount(10**16, refused, "f" * 32).metadata()
+    stored = RowCount.parse(10**16, metadata)
     assert len(metadata) <= 4096
     assert stored.refused.keys() >= refused.keys()
     assert all(why == UNKNOWN for number, why in stored.refused.items() if number not in refused)
@@ -239,7 +239,7 @@ def test_refusals_that_do_not_fit_into_the_count_become_a_range_in_doubt():
 
 @pytest.mark.parametrize("metadata", [None, "", "[]", "3", '{"streamweave":2}', '{"streamweave":1,"refused":[1]}'])
 def test_an_offset_that_another_program_has_set_is_no_count(metadata):
-    assert Count.of(5, metadata) is None
+    assert RowCount.parse(5, metadata) is None
 
 
 def test_a_resume_with_rows_whose_count_is_gone_is_refused_and_the_remedy_works(kafka, topic, sink, store, monkeypatch):

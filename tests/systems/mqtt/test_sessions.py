@@ -66,7 +66,7 @@ def test_3000_messages_between_two_checkpoints_all_arrive(broker, topic, store, 
 
 
 def test_a_small_window_is_emptied_by_checkpoints_that_the_source_asks_for(broker, topic, store, monkeypatch):
-    monkeypatch.setattr(reader, "_LONGEST", 3600)
+    monkeypatch.setattr(reader, "_MAX_CHECKPOINT_DELAY_SECONDS", 3600)
     with running(reading(at(broker, "3.1.1"), topic), store=store, checkpoint_every=3600) as run:
         broker.wait_for_subscriber(topic)
         broker.publish(topic, range(100))
@@ -185,8 +185,8 @@ def test_the_run_waits_for_a_broker_that_is_away_at_the_start_or_later(store, ha
 
 
 def test_a_frozen_broker_counts_as_away(monkeypatch):
-    monkeypatch.setattr(connection, "_PING_EVERY", 0.05)
-    monkeypatch.setattr(connection, "PATIENCE", 0.2)
+    monkeypatch.setattr(connection, "_PING_SECONDS", 0.05)
+    monkeypatch.setattr(connection, "ANSWER_TIMEOUT_SECONDS", 0.2)
     with Mosquitto() as broker, running(reading(broker.address, "t", on_gap="continue")) as run:
         broker.wait_for_subscriber("t")
         broker.process.send_signal(signal.SIGSTOP)

@@ -78,10 +78,10 @@ def test_a_slow_step_loses_nothing(broker, topic, store):
         assert got(run, 2500) == list(range(2500))
 
 
-@pytest.mark.parametrize("limit", ["MOST_MESSAGES", "MOST_BYTES"])
+@pytest.mark.parametrize("limit", ["MAX_MESSAGES", "MAX_BYTES"])
 def test_a_paused_run_holds_only_so_much_says_so_and_stays_connected(topic, monkeypatch, limit):
-    monkeypatch.setattr(inbox, limit, {"MOST_MESSAGES": 20, "MOST_BYTES": 200_000}[limit])
-    monkeypatch.setattr(connection, "_PING_EVERY", 0.01)
+    monkeypatch.setattr(inbox, limit, {"MAX_MESSAGES": 20, "MAX_BYTES": 200_000}[limit])
+    monkeypatch.setattr(connection, "_PING_SECONDS", 0.01)
     values = [f"{n:10000}" for n in range(200)]
     with Mosquitto("log_type debug") as broker, running(reading(broker.address, topic)) as run:
         broker.wait_for_subscriber(topic)

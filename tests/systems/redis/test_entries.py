@@ -129,7 +129,7 @@ VALUES = st.recursive(PLAIN | TEXTS, lambda inner: st.lists(inner) | st.dictiona
 @seed(1)
 @given(st.lists(VALUES | st.dictionaries(NAMES, PLAIN | TEXTS), min_size=1, max_size=20))
 def test_any_values_of_json_come_back(items):
-    assert repr(EntryValues(None, {}).of([entry_of(item) for item in items])) == repr(items)
+    assert repr(EntryValues(None, {}).convert([entry_of(item) for item in items])) == repr(items)
 
 
 def test_an_item_that_cannot_be_an_entry_leaves_by_error(server, stream):

@@ -149,11 +149,11 @@ def test_a_packed_answer_is_bounded_while_it_is_unpacked(serve):
 def test_another_thread_can_interrupt_an_answer(serve):
     site = serve(in_turn(Reply(b"more to come", headers={"Content-Length": 99})))
     with closing(WebClient(WebServer(address=site.address))) as client, client.send() as answer:
-        pieces = answer.pieces()
-        assert next(pieces) == b"more to come"
+        blocks = answer.blocks()
+        assert next(blocks) == b"more to come"
         Thread(target=answer.interrupt).start()
         with pytest.raises(AwayError, match="was lost"):
-            next(pieces)
+            next(blocks)
 
 
 @pytest.mark.systems

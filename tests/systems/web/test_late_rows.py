@@ -26,9 +26,9 @@ class Polls:
 
     def __call__(self, *values):
         rows = NewRows(itemgetter(0), self.key, *self.position, start=self.start)
-        found = [row.value for row in (*rows.among(list(values)), *rows.recent.rest())]
+        found = [row.value for row in (*rows.select_new(list(values)), *rows.recent.resolve_ambiguous())]
         self.position = json.loads(json.dumps(rows.result()))
-        self.unsent += rows.recent.unknown + rows.recent.changed
+        self.unsent += rows.recent.unrecognised_count + rows.recent.skipped_changes
         return found
 
     @property
@@ -39,7 +39,7 @@ class Polls:
 @each_key
 @pytest.mark.parametrize("back", [5, 1000])
 def test_each_row_comes_once_although_rows_are_committed_out_of_order(key, back, monkeypatch):
-    monkeypatch.setattr(recent, "MOST_ROWS", 40)
+    monkeypatch.setattr(recent, "MAX_ROWS", 40)
     monkeypatch.setattr(recent, "_SPARE_ROWS", 10)
     dice, poll, table, sent = Random(back), Polls(key), [], []
     for now in range(100):
@@ -52,7 +52,7 @@ def test_each_row_comes_once_although_rows_are_committed_out_of_order(key, back,
 
 @each_key
 def test_a_row_below_all_that_is_remembered_is_counted(key, monkeypatch):
-    monkeypatch.setattr(recent, "MOST_ROWS", 3)
+    monkeypatch.setattr(recent, "MAX_ROWS", 3)
     poll, table = Polls(key), [(n, n) for n in range(20)]
     assert (poll(*table), poll(), poll(*table), poll.unsent) == (table, [], [], 0)
     assert (poll(*table, (2, 99)), poll(*table, (2, 99)), poll.unsent) == ([], [], 1)

@@ -124,7 +124,7 @@ def test_pages_without_end_are_noticed(serve, monkeypatch):
     assert (rows, "leads back to a page" in str(bad.error)) == ([0, 1, 2], True)
     site.answer = in_turn({"rows": [0], "next": "/last"}, {"rows": [], "next": "/last"})
     assert once(site.address, items="rows", next_page="next") == ([0], [])
-    monkeypatch.setattr(pages, "MOST_EMPTY_PAGES", 5)
+    monkeypatch.setattr(pages, "MAX_EMPTY_PAGES", 5)
     site.answer = lambda _: {"rows": [], "next": f"/{len(site.requests)}"}
     assert "5 pages in a row" in str(once(site.address, items="rows", next_page="next")[1][0].error)
 
@@ -187,7 +187,7 @@ def polled(polls, cursor=None, key=None):
     position, found = (None, {}), []
     for values in polls:
         rows = NewRows(cursor, key, *position)
-        found.append([row.value for row in (*rows.among(values), *rows.recent.rest())])
+        found.append([row.value for row in (*rows.select_new(values), *rows.recent.resolve_ambiguous())])
         position = json.loads(json.dumps(rows.result()))
     return found
 

@@ -159,7 +159,7 @@ def test_a_connection_that_has_gone_silent_is_replaced(serve):
 
 
 def test_behind_a_slow_step_the_buffer_is_bounded_and_a_resume_continues_with_the_next_event(tmp_path, monkeypatch):
-    monkeypatch.setattr(listener, "MOST_MESSAGES", 100)
+    monkeypatch.setattr(listener, "MAX_MESSAGES", 100)
     store, clock = sw.FolderStore(tmp_path), VirtualClock()
 
     async def main(feed):

@@ -97,7 +97,7 @@ def test_one_line_subscribes_and_reads_text_binary_and_fragments(sockets):
 
 
 def test_undecodable_and_oversize_messages_leave_by_error_even_beyond_what_can_be_received(sockets, monkeypatch):
-    monkeypatch.setattr(socket_client, "_LEAST_CEILING", 1000)
+    monkeypatch.setattr(socket_client, "_MIN_RECEIVE_LIMIT", 1000)
     scripts = [sending("{", b'"\xff"', "1" * 500, "1", "1" * 5000), sending("2")]
     server = sockets(lambda connection: scripts.pop(0)(connection))
     run = read(c.WebSocket("in", server.address, max_bytes=100), 2)
@@ -229,8 +229,8 @@ def test_a_quiet_server_is_kept_and_one_that_answers_no_ping_is_replaced(sockets
 
 
 def test_behind_a_slow_step_a_full_queue_is_reported_and_closes_with_a_proper_goodbye(sockets, monkeypatch):
-    monkeypatch.setattr(listener, "MOST_MESSAGES", 100)
-    monkeypatch.setattr(listener, "_LONGEST_FULL", 0.1)
+    monkeypatch.setattr(listener, "MAX_MESSAGES", 100)
+    monkeypatch.setattr(listener, "_MAX_FULL_SECONDS", 0.1)
     monkeypatch.setattr(socket_client, "_CLOSE_SECONDS", 600)  # so a close that waits for its timeout fails the test
     server = sockets(sending(*map(str, range(8000))))
 

@@ -1,1 +1,4 @@
-"""Read files from web servers. Only `client` and the modules that use it need the extra `files`."""
+"""Download files from http:// and https:// addresses for the file sources. Read `download.py` first.
+
+Only `client.py`, and the modules that import it, need the extra `files`.
+"""

@@ -1,4 +1,10 @@
-"""Send GET requests from a thread: follow redirects byte for byte, use proxies, and keep credentials at their host."""
+"""The HTTP client of downloads: blocking GET requests for a reader's thread, made with aiohttp.
+
+`Download` is its only user. It takes the user's `storage_options=`, which are those of fsspec's HTTPFileSystem, and
+runs each request on fsspec's event loop. It follows redirects itself, for two reasons: the user's credentials must not
+reach another host, and a signed address must be sent byte for byte. The origin (scheme, host and port) of the user's
+address is called "home". Errors of aiohttp become DownloadError, or OutageError if a retry may help.
+"""
 
 from __future__ import annotations
 
@@ -31,29 +37,40 @@ from streamweave_lab.connectors.files.web.errors import DownloadError, OutageErr
 
 T = TypeVar("T")
 
-_SILENCE = 60
+_SILENCE_SECONDS = 60
 """After how many seconds without an answer a connection counts as lost."""
-_LOOK_FOR_STOP = 0.02
-_LARGEST_READ = 2**20
+_STOP_POLL_SECONDS = 0.02
+_MAX_READ_BYTES = 2**20
 _PUBLIC_HEADERS = ("accept", "accept-encoding", "accept-language", "range", "user-agent")
 """The headers of the user that another host gets. Any other may be a credential, such as X-Api-Key."""
 _PUBLIC_OPTIONS = ("proxy", "proxy_auth", "proxy_headers", "ssl", "ssl_context", "timeout", "trust_env", "verify_ssl")
+"""The options of the user that apply to another host too. Any other may be a credential, such as auth."""
 
 
 class Answer:
     """The headers of a successful response, and its body as it was sent."""
 
-    def __init__(self, client: Client, response: aiohttp.ClientResponse, first: bytes, redirected: str | None) -> None:
-        self.status, self.headers = response.status, response.headers
-        self.redirected_to = redirected
+    def __init__(
+        self, client: Client, response: aiohttp.ClientResponse, first_bytes: bytes, redirected_to: str | None
+    ) -> None:
+        self.status = response.status
+        self.headers = response.headers
+        self.redirected_to = redirected_to
         """The host and path that have answered, after a redirect. It may be secret."""
-        self._client, self._response, self._first = client, response, first
+        self._client = client
+        self._response = response
+        self._first_bytes = first_bytes
+        """The beginning of the body, which was received already, until `read` has returned it."""
 
     def read(self) -> bytes:
         """Return the next bytes; b"" at the end. Raises: DownloadError; InterruptedError."""
-        first, self._first = self._first, b""
+        if self._first_bytes:
+            data, self._first_bytes = self._first_bytes, b""
+            return data
         content = self._response.content
-        return first or (b"" if content.at_eof() else self._client.wait_for(content.read(_LARGEST_READ)))
+        if content.at_eof():
+            return b""
+        return self._client.wait_for(content.read(_MAX_READ_BYTES))
 
     def close(self) -> None:
         """Release the connection."""
@@ -61,82 +78,97 @@ class Answer:
 
 
 class Client:
-    """Requests on behalf of the address `home`, with the options of fsspec's HTTPFileSystem. `stop` ends each wait.
+    """Sends the requests for the address `home`, with the user's `options`. Setting `stop` interrupts every wait.
 
-    They run on fsspec's event loop, which has a thread of its own, and never on the loop of a run.
+    Requests run on fsspec's event loop, which has a thread of its own, and never on the loop of a run.
     """
 
     def __init__(self, home: str, options: Mapping[str, Any], stop: Event) -> None:
         # By default aiohttp ends a download after five minutes.
-        timeout = aiohttp.ClientTimeout(total=None, sock_connect=_SILENCE, sock_read=_SILENCE)
-        self._system = fsspec.filesystem(
-            "http", **{**options, "client_kwargs": {"timeout": timeout, **options.get("client_kwargs", {})}}
-        )
-        self.loop: asyncio.AbstractEventLoop = self._system.loop
+        timeout = aiohttp.ClientTimeout(total=None, sock_connect=_SILENCE_SECONDS, sock_read=_SILENCE_SECONDS)
+        client_kwargs = {"timeout": timeout, **options.get("client_kwargs", {})}
+        self._file_system = fsspec.filesystem("http", **{**options, "client_kwargs": client_kwargs})
+        self.loop: asyncio.AbstractEventLoop = self._file_system.loop
         self.stop = stop
-        self._home, self._escapes_anew = URL(home), options.get("encoded") is False
-        given = (*_pairs(self._system.client_kwargs.get("headers")), *_pairs(self._system.kwargs.get("headers")))
-        self.headers = {name.lower(): value for name, value in given}
+        self._home = URL(home)
+        self._lets_aiohttp_escape = options.get("encoded") is False
+        session_headers = _header_pairs(self._file_system.client_kwargs.get("headers"))
+        request_headers = _header_pairs(self._file_system.kwargs.get("headers"))
+        self.headers = {name.lower(): value for name, value in session_headers + request_headers}
         """The headers that the user has given, by their names in lower case."""
-        self._abroad: aiohttp.ClientSession | None = None
+        self._other_hosts_session: aiohttp.ClientSession | None = None
+        """A session without the user's credentials, made at the first redirect to another host."""
 
     def get(self, address: str, headers: Mapping[str, str]) -> Answer:
-        """Send one request, with more `headers` in lower case. Raises: DownloadError; InterruptedError."""
-        return self.wait_for(self._follow(address, headers))
+        """GET with the user's headers and these, named in lower case. Raises: DownloadError; InterruptedError."""
+        return self.wait_for(self._get_with_redirects(address, headers))
 
     def close(self) -> None:
         """Release the session for other hosts."""
-        if self._abroad is not None:
-            asyncio.run_coroutine_threadsafe(self._abroad.close(), self.loop)
+        if self._other_hosts_session is not None:
+            asyncio.run_coroutine_threadsafe(self._other_hosts_session.close(), self.loop)
 
     def wait_for(self, work: Coroutine[Any, Any, T]) -> T:
-        """Return the result of `work`. Raises: DownloadError; InterruptedError."""
+        """Run `work` on fsspec's loop, and return its result. Raises: DownloadError; InterruptedError after `stop`."""
         future = asyncio.run_coroutine_threadsafe(work, self.loop)
-        while not wait([future], _LOOK_FOR_STOP).done:
+        while not wait([future], _STOP_POLL_SECONDS).done:
             if self.stop.is_set() and future.cancel():
                 raise InterruptedError("the source was closed")
         try:
             return future.result()
         except (aiohttp.ClientError, TimeoutError) as error:
-            raise _explained(error) from None
+            raise _download_error(error) from None
 
-    async def _follow(self, address: str, headers: Mapping[str, str]) -> Answer:
-        options = dict(self._system.kwargs)
-        follows, most = options.pop("allow_redirects", True), options.pop("max_redirects", 0) or MAX_REDIRECTS
-        url = URL(address) if self._escapes_anew else _exact(address)
-        for redirects in range(most + 1):
+    async def _get_with_redirects(self, address: str, headers: Mapping[str, str]) -> Answer:
+        options = dict(self._file_system.kwargs)
+        follows_redirects = options.pop("allow_redirects", True)
+        max_redirects = options.pop("max_redirects", 0) or MAX_REDIRECTS
+        url = URL(address) if self._lets_aiohttp_escape else _exact_url(address)
+        for redirects in range(max_redirects + 1):
             response = await self._send(url, options, headers)
             try:
-                if not (follows and is_redirect(response.status, response.headers)):
-                    _check_status(response, is_abroad=not self._is_home(url))
-                    # At once, because aiohttp drops the bytes that it holds when the connection is lost.
-                    first = await response.content.read(_LARGEST_READ)
-                    return Answer(self, response, first, f"{url.host}{url.path}" if redirects else None)
+                if not (follows_redirects and is_redirect(response.status, response.headers)):
+                    _check_status(response, is_other_host=not self._is_home(url))
+                    # Read at once, because aiohttp drops the bytes that it holds when the connection is lost.
+                    first_bytes = await response.content.read(_MAX_READ_BYTES)
+                    return Answer(self, response, first_bytes, f"{url.host}{url.path}" if redirects else None)
             except BaseException:
                 response.close()
                 raise
             response.release()
-            options.pop("params", None)
+            options.pop("params", None)  # they belong to the first address only
             url = _redirect_target(url, response.headers["Location"])
-        raise DownloadError(f"the server redirects more than {most} times; it may want a login")
+        raise DownloadError(f"the server redirects more than {max_redirects} times; it may want a login")
 
-    async def _send(self, url: URL, options: Mapping[str, Any], more: Mapping[str, str]) -> aiohttp.ClientResponse:
-        session, headers = await self._system.set_session(), self.headers
+    async def _send(
+        self, url: URL, options: Mapping[str, Any], extra_headers: Mapping[str, str]
+    ) -> aiohttp.ClientResponse:
+        """Send a single request. It has the user's credentials only if it goes home."""
+        session = await self._file_system.set_session()
+        headers = self.headers
         if not self._is_home(url):
-            if self._abroad is None:
-                shared = getattr(session, "connector", None)  # it has the user's certificates
-                public = _only(_PUBLIC_OPTIONS, self._system.client_kwargs)
-                self._abroad = aiohttp.ClientSession(connector=shared, connector_owner=shared is None, **public)
-            session, options, headers = self._abroad, _only(_PUBLIC_OPTIONS, options), _only(_PUBLIC_HEADERS, headers)
-        elif self._home.raw_user is not None and url.raw_user is None:
-            url = URL(str(url).replace("://", f"://{self._home.raw_authority.rpartition('@')[0]}@", 1), encoded=True)
-        own = {"allow_redirects": False, "auto_decompress": False, "raise_for_status": False}
-        settings = {**options, **own, "headers": {**headers, **more}}
-        # Not aiohttp's trust_env, which would also send the passwords of ~/.netrc.
-        if {"proxy", "trust_env"}.isdisjoint({*options, *self._system.client_kwargs}):
+            session = self._session_without_credentials(session)
+            options = _select(_PUBLIC_OPTIONS, options)
+            headers = _select(_PUBLIC_HEADERS, headers)
+        elif self._home.raw_user is not None and url.raw_user is None:  # a redirect has dropped the "user:password@"
+            login = self._home.raw_authority.rpartition("@")[0]
+            url = URL(str(url).replace("://", f"://{login}@", 1), encoded=True)
+        fixed_options = {"allow_redirects": False, "auto_decompress": False, "raise_for_status": False}
+        settings = {**options, **fixed_options, "headers": {**headers, **extra_headers}}
+        # Look up a proxy, unless the user has one. aiohttp's trust_env would also send the passwords of ~/.netrc.
+        if {"proxy", "trust_env"}.isdisjoint({*options, *self._file_system.client_kwargs}):
             settings["proxy"] = proxy_for(url.scheme, f"{url.host}:{url.port}")
         response: aiohttp.ClientResponse = await session.get(url, **settings)
         return response
+
+    def _session_without_credentials(self, home_session: aiohttp.ClientSession) -> aiohttp.ClientSession:
+        if self._other_hosts_session is None:
+            connector = getattr(home_session, "connector", None)  # it has the user's certificates
+            public_options = _select(_PUBLIC_OPTIONS, self._file_system.client_kwargs)
+            self._other_hosts_session = aiohttp.ClientSession(
+                connector=connector, connector_owner=connector is None, **public_options
+            )
+        return self._other_hosts_session
 
     def _is_home(self, url: URL) -> bool:
         """Return whether a request to `url` may carry the user's credentials."""
@@ -144,28 +176,36 @@ class Client:
         return may_get_credentials(web_origin(url.scheme, url.host, url.port), home=home)
 
 
-def _exact(address: str) -> URL:
-    """Escape only what cannot be sent. aiohttp would escape all anew, which breaks a signature. Raises: ValueError."""
+def _exact_url(address: str) -> URL:
+    """Return a URL in which only what cannot be sent is escaped.
+
+    aiohttp would escape everything anew, which breaks the signature of a signed address. Raises: ValueError.
+    """
     parts = urlsplit(address)
     if not is_web_address(parts.scheme, parts.hostname):
         raise ValueError("it is not a web address")
-    target = re.sub("%(?![0-9A-Fa-f]{2})", "%25", parts.path or "/") + (parts.query and f"?{parts.query}")
-    target = re.sub(r"[^!-~]+", lambda found: quote(found[0], errors="surrogateescape"), target)
-    return URL(str(URL(f"{parts.scheme}://{parts.netloc}")).removesuffix("/") + target, encoded=True)
+    target = re.sub("%(?![0-9A-Fa-f]{2})", "%25", parts.path or "/")  # a "%" that begins no escape
+    if parts.query:
+        target += f"?{parts.query}"
+    # Escape spaces, control characters and all beyond ASCII.
+    target = re.sub(r"[^!-~]+", lambda match: quote(match[0], errors="surrogateescape"), target)
+    origin = str(URL(f"{parts.scheme}://{parts.netloc}")).removesuffix("/")
+    return URL(origin + target, encoded=True)
 
 
 def _redirect_target(url: URL, location: str) -> URL:
     """Return where the header Location of an answer from `url` leads. Raises: DownloadError."""
     with suppress(ValueError):
-        target = _exact(urljoin(str(url), location))
+        target = _exact_url(urljoin(str(url), location))
         if may_follow(url.scheme, target.scheme, allows_downgrade=True):
             return target
     raise DownloadError("the server redirects to something that is not a web address")
 
 
-def _check_status(response: aiohttp.ClientResponse, *, is_abroad: bool) -> None:
+def _check_status(response: aiohttp.ClientResponse, *, is_other_host: bool) -> None:
+    """Raise OutageError for a status that is worth a retry, and DownloadError for any other that brings no file."""
     status = response.status
-    who = f"the server redirects to {response.url.host}, which" if is_abroad else "the server"
+    who = f"the server redirects to {response.url.host}, which" if is_other_host else "the server"
     if is_temporary_status(status, includes_rare=False):
         raise OutageError(f"{who} answered {status}", retry_after(response.headers))
     if status == 407:
@@ -174,8 +214,8 @@ def _check_status(response: aiohttp.ClientResponse, *, is_abroad: bool) -> None:
         raise DownloadError(f"{who} answered {status}", status)
 
 
-def _explained(error: Exception) -> DownloadError:
-    """Return the error in words of our own, because aiohttp's quote addresses and headers."""
+def _download_error(error: Exception) -> DownloadError:
+    """Translate an error of aiohttp. Its own message is not used, because that quotes addresses and headers."""
     if isinstance(error, aiohttp.ClientHttpProxyError):
         reason = f"the proxy answered {error.status}; check HTTPS_PROXY and NO_PROXY"
         return OutageError(reason) if is_temporary_status(error.status, includes_rare=False) else DownloadError(reason)
@@ -186,8 +226,8 @@ def _explained(error: Exception) -> DownloadError:
     if isinstance(error, aiohttp.ClientConnectorError):
         proxy = "the proxy " if isinstance(error, aiohttp.ClientProxyConnectionError) else ""
         reason = f"there is no connection to {proxy}{error.host}:{error.port} ({error.strerror})"
-        is_unknown = isinstance(error.os_error, socket.gaierror) and error.errno == socket.EAI_NONAME
-        return DownloadError(f"{reason}; check its spelling") if is_unknown else OutageError(reason)
+        is_unknown_host = isinstance(error.os_error, socket.gaierror) and error.errno == socket.EAI_NONAME
+        return DownloadError(f"{reason}; check its spelling") if is_unknown_host else OutageError(reason)
     if isinstance(error, TimeoutError):
         return OutageError("the server did not answer in time")
     is_lost = isinstance(error, aiohttp.ClientConnectionError | aiohttp.ClientPayloadError)
@@ -196,12 +236,15 @@ def _explained(error: Exception) -> DownloadError:
     return DownloadError(f"the request has failed with {type(error).__name__}")
 
 
-def _only(names: tuple[str, ...], values: Mapping[str, Any]) -> dict[str, Any]:
+def _select(names: tuple[str, ...], values: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in values.items() if name in names}
 
 
-def _pairs(headers: Any) -> list[tuple[str, str]]:
-    return list(headers.items() if isinstance(headers, Mapping) else headers or ())
+def _header_pairs(headers: Any) -> list[tuple[str, str]]:
+    """Return headers as a list of pairs. aiohttp takes a mapping, pairs or None."""
+    if isinstance(headers, Mapping):
+        return list(headers.items())
+    return list(headers or ())
 
 
 __all__ = ["Answer", "Client"]

@@ -1,4 +1,13 @@
-"""Download: the bytes of one version of a file on a web server, however often the connection is lost."""
+"""Download: the bytes of one version of a file on a web server, however often the connection is lost.
+
+The file sources read it in a thread, either once from start to end (`pieces` yields blocks of bytes), or as a seekable
+file (`as_file`). After a lost connection, the download continues in one of two ways:
+
+- If the server has a validator for the file (a strong ETag or a date), it asks for the remaining bytes with a Range.
+- Otherwise it fetches the file again, skips what it has yielded, and checks by a hash that those bytes are the same.
+
+If the file has changed in between, the download fails, so two versions are never mixed.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +16,7 @@ import re
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import closing
 from hashlib import sha256
+from http import HTTPStatus
 from itertools import chain
 from typing import Any, NamedTuple
 
@@ -16,10 +26,12 @@ from streamweave_lab.connectors.files.web.client import Answer, Client
 from streamweave_lab.connectors.files.web.errors import DownloadError, OutageError
 from streamweave_lab.connectors.files.web.retries import Retries
 
-_CHANGED = "it has changed on the server while it was read; read it again from its beginning"
-_SHORT_JUMP = 2**18
+_FILE_HAS_CHANGED = "it has changed on the server while it was read; read it again from its beginning"
+_SHORT_JUMP_BYTES = 2**18
 """Up to so many bytes are quicker to read than to skip with a new request."""
-_CODINGS = {"gzip": "gzip", "x-gzip": "gzip", "deflate": "deflate", "zstd": "zstd"}
+_RANGE_REFUSALS = (400, 412, 416, 501)
+"""The statuses with which servers turn down a request for a range."""
+_COMPRESSION_BY_CODING = {"gzip": "gzip", "x-gzip": "gzip", "deflate": "deflate", "zstd": "zstd"}
 
 
 class _Version(NamedTuple):
@@ -30,29 +42,37 @@ class _Version(NamedTuple):
     size: int | None
 
     def contradicts(self, other: _Version) -> bool:
-        return any(None not in pair and pair[0] != pair[1] for pair in zip(self, other, strict=True))
+        """Return whether a field that both versions know differs."""
+        pairs = zip(self, other, strict=True)
+        return any(ours is not None and theirs is not None and ours != theirs for ours, theirs in pairs)
 
 
 class _NoRangeError(OutageError):
-    """The rest of the file cannot be asked for."""
+    """The download cannot continue by a range, so it has to begin again."""
 
 
 class Download:
-    """The file at `address`. Making this sends the first request. Raises: DownloadError; InterruptedError."""
+    """The file at `address`. The constructor sends the first request. Raises: DownloadError; InterruptedError."""
 
     def __init__(self, client: Client, address: str, retries: Retries) -> None:
-        self._client, self._address, self._retries = client, address, retries
-        # A body that the server packs for each request anew has no ranges.
-        self._asked = {"accept-encoding": "gzip" if "gzip" in client.headers.get("accept-encoding", "") else "identity"}
-        self._reached = 0
-        """The furthest place that an answer has come to. Bytes before it do not end an outage."""
-        self._unread: Answer | None = None
-        self._unread = answer = self._get({})
-        self.headers, self.redirected_to = answer.headers, answer.redirected_to
+        self._client = client
+        self._address = address
+        self._retries = retries
+        # Ask for compression only if the user does: a body that is compressed for each request anew has no ranges.
+        user_wants_gzip = "gzip" in client.headers.get("accept-encoding", "")
+        self._own_headers = {"accept-encoding": "gzip" if user_wants_gzip else "identity"}
+        self._furthest_offset = 0
+        """The highest offset received so far. Only bytes beyond it count as progress, which ends an outage."""
+        answer = self._get({})
+        self._unread_answer: Answer | None = answer
+        """The answer to the first request, until its body is read."""
+        self.headers = answer.headers
+        self.redirected_to = answer.redirected_to
         self.accept = client.headers.get("accept", "")
         """The types of content that the user has asked for."""
         self._version = self._version_of(answer)
         self._validator = None if "range" in client.headers else _validator(answer.headers)
+        """The value for the header If-Range; None if the download cannot continue by ranges."""
 
     @property
     def can_seek(self) -> bool:
@@ -69,52 +89,59 @@ class Download:
 
         Where no range continues it, it is fetched again, and must begin with the bytes that were yielded.
         """
-        sent, digest = 0, sha256()
+        yielded_bytes = 0
+        digest = sha256()
         while True:
             try:
-                answer, self._unread = self._unread or self._get({}), None
-                with closing(answer), closing(self._body(answer, 0)) as body:
+                answer = self._unread_answer or self._get({})
+                self._unread_answer = None
+                with closing(answer), closing(self._read_body(answer, 0)) as body:
                     if self._version.contradicts(self._version_of(answer)):
-                        raise DownloadError(_CHANGED)
-                    for piece in _after(_decoded(body, answer.headers), sent, digest.digest()):
-                        sent += len(piece)
-                        digest.update(piece)
-                        yield piece
+                        raise DownloadError(_FILE_HAS_CHANGED)
+                    for block in _skip_verified(_decompress(body, answer.headers), yielded_bytes, digest.digest()):
+                        yielded_bytes += len(block)
+                        digest.update(block)
+                        yield block
             except _NoRangeError as outage:
                 self._validator = None
                 self._retries.wait_after(outage)
             else:
                 return
 
-    def pieces_from(self, offset: int) -> Generator[bytes, None, None]:
+    def blocks_from(self, offset: int) -> Generator[bytes, None, None]:
         """Yield the file from `offset` on. It needs `can_seek`. Raises: DownloadError; InterruptedError."""
-        first, self._unread, self._reached = self._unread, None, offset
-        if first is not None and offset:
-            first.close()
-        yield from self._body(first if first and not offset else self._range(offset), offset)
+        self._furthest_offset = offset
+        answer, self._unread_answer = self._unread_answer, None
+        if answer is not None and offset > 0:  # the first answer begins at offset 0
+            answer.close()
+            answer = None
+        yield from self._read_body(answer or self._request_range(offset), offset)
 
     def close(self) -> None:
         """Release the connection, if nothing was read."""
-        if self._unread is not None:
-            self._unread.close()
+        if self._unread_answer is not None:
+            self._unread_answer.close()
 
     def _get(self, headers: Mapping[str, str]) -> Answer:
+        """Send a request, and repeat it during an outage."""
         while True:
             try:
-                return self._client.get(self._address, {**self._asked, **headers})
+                return self._client.get(self._address, {**self._own_headers, **headers})
             except OutageError as outage:
                 self._retries.wait_after(outage)
 
-    def _body(self, answer: Answer, offset: int) -> Generator[bytes, None, None]:
-        """Yield the body as it was sent, from `offset` on, and continue it by ranges."""
+    def _read_body(self, answer: Answer, offset: int) -> Generator[bytes, None, None]:
+        """Yield the body of an answer that begins at `offset`, as it was sent. If it breaks off, continue by ranges."""
         while True:
-            began, size, outage = offset, self._version_of(answer).size, None
+            start_offset = offset
+            size = self._version_of(answer).size
+            outage = None
             with closing(answer):
                 try:
                     while data := answer.read():
                         offset += len(data)
-                        if offset > self._reached:
-                            self._reached = offset
+                        if offset > self._furthest_offset:
+                            self._furthest_offset = offset
                             self._retries.succeeded()
                         for at in range(0, len(data), PIECE):
                             yield data[at : at + PIECE]
@@ -122,32 +149,35 @@ class Download:
                     outage = error
             if offset == size or (size is None and outage is None):
                 return
-            if outage is not None or answer.status != 206 or offset == began:  # else the server limits its ranges
+            # A server may send a shorter range than was asked for. That is no failure, so ask for the next at once.
+            is_short_range = outage is None and answer.status == HTTPStatus.PARTIAL_CONTENT and offset > start_offset
+            if not is_short_range:
                 reason = f"{outage or 'the answer ended'} after {offset:,} bytes"
                 if self._validator is None:
                     raise _NoRangeError(reason)
                 self._retries.wait_after(OutageError(reason))
-            answer = self._range(offset)
+            answer = self._request_range(offset)
 
-    def _range(self, offset: int) -> Answer:
-        """Ask for the rest of the same version. Raises: _NoRangeError; DownloadError."""
-        refused = _NoRangeError("the server does not send the rest of the file")
+    def _request_range(self, offset: int) -> Answer:
+        """Ask for the same version of the file from `offset` on. Raises: _NoRangeError; DownloadError."""
+        no_range = _NoRangeError("the server does not send the rest of the file")
         try:
             answer = self._get({"range": f"bytes={offset}-", "if-range": self._validator or ""})
         except DownloadError as error:
-            raise refused if error.status in (400, 412, 416, 501) else error from None
+            raise no_range if error.status in _RANGE_REFUSALS else error from None
         has_changed = self._version.contradicts(self._version_of(answer))
-        is_rest = re.fullmatch(rf"bytes {offset}-\d+/\d+", answer.headers.get("Content-Range", ""))
-        is_coded_alike = answer.headers.get("Content-Encoding") == self.headers.get("Content-Encoding")
-        if answer.status == 206 and is_rest and is_coded_alike and not has_changed:
+        begins_at_offset = re.fullmatch(rf"bytes {offset}-\d+/\d+", answer.headers.get("Content-Range", ""))
+        has_same_encoding = answer.headers.get("Content-Encoding") == self.headers.get("Content-Encoding")
+        if answer.status == HTTPStatus.PARTIAL_CONTENT and begins_at_offset and has_same_encoding and not has_changed:
             return answer
         answer.close()
-        raise DownloadError(_CHANGED) if has_changed else refused
+        raise DownloadError(_FILE_HAS_CHANGED) if has_changed else no_range
 
     def _version_of(self, answer: Answer) -> _Version:
+        """Return what an answer says about the whole file, also if it has only a range of it."""
         headers = answer.headers
         size = headers.get("Content-Length", "")
-        if answer.status == 206 and "range" not in self._client.headers:
+        if answer.status == HTTPStatus.PARTIAL_CONTENT and "range" not in self._client.headers:
             size = headers.get("Content-Range", "").rpartition("/")[2]
         etag = headers.get("ETag")
         modified = None if etag else headers.get("Last-Modified")  # it differs between the mirrors of one file
@@ -160,37 +190,47 @@ def _validator(headers: Mapping[str, str]) -> str | None:
         return None
     if etag := headers.get("ETag"):
         return None if etag.startswith("W/") else etag
-    modified, sent = parse_http_date(headers.get("Last-Modified")), parse_http_date(headers.get("Date"))
-    return headers["Last-Modified"] if modified is not None and sent is not None and sent - modified >= 1 else None
+    modified_at = parse_http_date(headers.get("Last-Modified"))
+    answered_at = parse_http_date(headers.get("Date"))
+    if modified_at is None or answered_at is None:
+        return None
+    # Dates count whole seconds, so a file that is less than a second old could change again under the same date.
+    return headers["Last-Modified"] if answered_at - modified_at >= 1 else None
 
 
-def _decoded(pieces: Iterator[bytes], headers: Mapping[str, str]) -> Iterator[bytes]:
+def _decompress(blocks: Iterator[bytes], headers: Mapping[str, str]) -> Iterator[bytes]:
+    """Undo the answer's Content-Encoding, which may list several codings in the order of their use."""
     for coding in reversed(headers.get("Content-Encoding", "").lower().replace(",", " ").split()):
-        if coding in _CODINGS:
-            pieces = unpack(pieces, _CODINGS[coding], "the server's answer")
+        if coding in _COMPRESSION_BY_CODING:
+            blocks = unpack(blocks, _COMPRESSION_BY_CODING[coding], "the server's answer")
         elif coding in ("br", "compress"):  # other words here, such as "utf-8", are mistakes that change no byte
             raise DownloadError(f"the server packs it with {coding}, unasked; download it with another program")
-    return pieces
+    return blocks
 
 
-def _after(pieces: Iterator[bytes], count: int, digest: bytes) -> Iterator[bytes]:
-    """Return the pieces after the first `count` bytes. Raises: DownloadError unless those have this digest."""
-    found, rest = sha256(), b""
-    while count and (piece := next(pieces, b"")):
-        found.update(piece[:count])
-        rest, count = piece[count:], max(0, count - len(piece))
-    if found.digest() != digest:
-        raise DownloadError(_CHANGED)
-    return chain([rest] if rest else [], pieces)
+def _skip_verified(blocks: Iterator[bytes], count: int, expected_digest: bytes) -> Iterator[bytes]:
+    """Return the blocks without their first `count` bytes. Raises: DownloadError unless those have this digest."""
+    digest = sha256()
+    remainder = b""
+    while count and (block := next(blocks, b"")):
+        digest.update(block[:count])
+        remainder = block[count:]
+        count = max(0, count - len(block))
+    if digest.digest() != expected_digest:
+        raise DownloadError(_FILE_HAS_CHANGED)
+    return chain([remainder] if remainder else [], blocks)
 
 
 class _RangeFile(io.RawIOBase):
-    """Reads on in one answer, and asks for a new range after each jump."""
+    """A download as a seekable file. It keeps reading one answer, and asks for a new range after a seek."""
 
     def __init__(self, download: Download, size: int) -> None:
-        self._download, self._size = download, size
-        self._offset, self._held = 0, b""
-        self._pieces = download.pieces_from(0)
+        self._download = download
+        self._size = size
+        self._offset = 0
+        self._buffered = b""
+        """The bytes at `_offset` that were received and not read yet."""
+        self._blocks = download.blocks_from(0)
 
     def readable(self) -> bool:
         return True
@@ -199,26 +239,31 @@ class _RangeFile(io.RawIOBase):
         return True
 
     def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
-        offset = max(0, offset + (0, self._offset, self._size)[whence])
-        if 0 < offset - self._offset <= _SHORT_JUMP and offset <= self._size:
+        base_by_whence = (0, self._offset, self._size)  # SEEK_SET, SEEK_CUR, SEEK_END
+        offset = max(0, offset + base_by_whence[whence])
+        is_short_jump = 0 < offset - self._offset <= _SHORT_JUMP_BYTES
+        if is_short_jump and offset <= self._size:
             while self._offset < offset:
                 self.read(offset - self._offset)
         elif offset != self._offset:
-            self._pieces.close()
-            self._offset, self._held, self._pieces = offset, b"", self._download.pieces_from(offset)
+            self._blocks.close()
+            self._offset = offset
+            self._buffered = b""
+            self._blocks = self._download.blocks_from(offset)
         return offset
 
     def readinto(self, buffer: Any) -> int:
         if self._offset >= self._size:
             return 0
-        data = self._held or next(self._pieces)
+        data = self._buffered or next(self._blocks)
         count = min(len(data), len(buffer))
-        buffer[:count], self._held = data[:count], data[count:]
+        buffer[:count] = data[:count]
+        self._buffered = data[count:]
         self._offset += count
         return count
 
     def close(self) -> None:
-        self._pieces.close()
+        self._blocks.close()
         super().close()
 
 

@@ -1,10 +1,13 @@
-"""Why a download has failed, in words that have no credentials."""
+"""The two ways in which the download of a file fails: for good, or by an outage that is worth another try.
+
+Their messages never quote an address or a header, because those may hold credentials.
+"""
 
 from __future__ import annotations
 
 
 class DownloadError(OSError):
-    """A failure that another try would not cure. `status` is the server's answer, if that is the cause."""
+    """A failure that another try would not cure. `status` is the HTTP status, if the server's answer is the cause."""
 
     def __init__(self, reason: str, status: int | None = None) -> None:
         super().__init__(reason)
@@ -12,7 +15,7 @@ class DownloadError(OSError):
 
 
 class OutageError(DownloadError):
-    """A failure that may pass. `retry_after` is the number of seconds that the server has asked to wait."""
+    """A failure that may be temporary. `retry_after` is the number of seconds that the server has asked to wait."""
 
     def __init__(self, reason: str, retry_after: float = 0.0) -> None:
         super().__init__(reason)

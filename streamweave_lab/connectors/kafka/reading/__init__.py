@@ -1,1 +1,1 @@
-"""Read topics of Kafka."""
+"""The source Kafka, which reads topics. Read `source.py` first, and then `reader.py`."""

@@ -1,56 +1,72 @@
-"""CommittingReader: shows the offsets of checkpoints in a consumer group, unless that is another reader's."""
+"""CommittingReader: the reader of a source `Kafka` that has `group=`. It publishes its offsets in that consumer group.
+
+The source never reads these offsets: it resumes from its checkpoints. They are only for tools that watch the lag. But
+overwriting the offsets of a real consumer would make it miss messages. So our offsets carry a fixed text as their
+metadata, and the reader commits nothing to a group in which somebody else seems to keep offsets.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.connectors.kafka.reading.partition import key_of
+from streamweave_lab.connectors.kafka.reading.partition import parse_split_name
 from streamweave_lab.connectors.kafka.reading.reader import KafkaReader
 from streamweave_lab.errors import AwayError, ServerError
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.reading.source import Kafka
 
-_MARK = "streamweave"
+_OWN_METADATA = "streamweave"
 """The metadata of our offsets. No reader continues from these, so any run may replace them."""
-_FOREIGN = (
+_FOREIGN_GROUP_REASON = (
     "another reader would continue from its offsets, and miss messages; give group= a name of its own, or delete the "
     "group if nobody uses it"
 )
 
 
 class CommittingReader(KafkaReader):
-    """The group is only for tools that watch the lag."""
+    """A KafkaReader that also commits the offsets of each checkpoint to `group`."""
 
     def __init__(self, source: Kafka[Any], group: str) -> None:
         super().__init__(source)
         self._group = group
 
     def acknowledge(self, positions: Mapping[str, Any]) -> None:
-        """Commit the offsets. Nothing depends on them, so a failure is only reported."""
-        offsets = {key_of(name): position[0] for name, position in positions.items()}
-        offsets = {key: at for key, at in offsets.items() if key[0] in self._source.topics}
+        """Commit the offsets of a checkpoint that is now durable. Nothing depends on them, so a failure only warns."""
+        offsets = {}
+        for name, (offset, *_) in positions.items():
+            topic, number = parse_split_name(name)
+            if topic in self._source.topics:
+                offsets[topic, number] = offset
         try:
-            refusal = self._why_foreign() or self._cluster.commit(self._group, offsets, _MARK)
+            refusal = self._why_group_is_foreign() or self._cluster.commit(self._group, offsets, _OWN_METADATA)
         except AwayError:
             return  # the next checkpoint tries again
         except ServerError as error:
             refusal = str(error)
         self._source._note_commit(refusal)
 
-    def _why_foreign(self) -> str | None:
-        """Look before each commit, because another reader may begin to use the group at any time."""
-        source, marks = self._source, self._cluster.marks(self._group)
-        others = {key: mark for key, mark in marks.items() if mark != _MARK}
-        if not others:
+    def _why_group_is_foreign(self) -> str | None:
+        """Return why the group seems to be another reader's; None if we may commit to it.
+
+        This is checked before each commit, because another reader may begin to use the group at any time.
+        """
+        source = self._source
+        metadata_by_partition = self._cluster.offset_metadata(self._group)
+        foreign = {key: metadata for key, metadata in metadata_by_partition.items() if metadata != _OWN_METADATA}
+        if not foreign:
             source._trusts_unmarked = False
             return None
-        members = self._cluster.members(self._group)
-        if members is not None:
-            return "it has members" if members else _FOREIGN
-        in_our_topics = {mark for key, mark in others.items() if key[0] in source.topics}
-        if not in_our_topics:
+        member_count = self._cluster.member_count(self._group)
+        if member_count is not None:  # a consumer has joined the group at some time, which we never do
+            return "it has members" if member_count else _FOREIGN_GROUP_REASON
+        foreign_in_our_topics = {metadata for (topic, _), metadata in foreign.items() if topic in source.topics}
+        if not foreign_in_our_topics:
             source._trusts_unmarked = False
             return None
-        return None if source._trusts_unmarked and in_our_topics == {""} else _FOREIGN
+        # An earlier release wrote no metadata. A run that follows one of its runs takes such offsets as its own,
+        # until it has replaced them all.
+        if source._trusts_unmarked and foreign_in_our_topics == {""}:
+            return None
+        return _FOREIGN_GROUP_REASON

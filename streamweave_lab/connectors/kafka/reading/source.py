@@ -1,11 +1,15 @@
-"""Kafka: a source that reads topics."""
+"""Kafka: the source that reads topics.
+
+This class checks the arguments, and keeps what must outlast a connection or go into a checkpoint. The messages are
+fetched by a `KafkaReader` in a thread. Each partition is one "split": a part of the source with its own position. On
+workers, the splits are divided among the "shards", the copies of the graph that run side by side.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
-from itertools import islice
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast
 
 from streamweave_lab.config.model import Config
@@ -31,7 +35,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-_TOPIC = re.compile(r"[A-Za-z0-9._-]{1,249}")
+_TOPIC_NAME = re.compile(r"[A-Za-z0-9._-]{1,249}")
 
 
 class Kafka(MessageSource[T, KafkaServer]):
@@ -39,14 +43,19 @@ class Kafka(MessageSource[T, KafkaServer]):
 
         orders = Kafka("orders", "localhost:9092", "orders", time="at", lag=5)
 
-    `start` is "earliest", "latest" or a time, and counts for the first run only. With `follow=False` the source ends
-    where the topics ended at that start. It joins no group. `group` names one in which it shows its saved offsets,
-    unless another reader uses that group.
+    - `start`: "earliest", "latest" or a time. A resumed run ignores it, and a new partition is read from its beginning.
+    - `follow=False`: end where the topics ended at the first start.
+    - `group`: a consumer group in which to show the saved offsets, for tools that watch the lag. The source never joins
+      a group. If another reader has offsets there, the source leaves them alone and warns.
+    - `format`: may also be a schema registry's deserializer, such as `AvroDeserializer(registry)`.
+    - `envelope=True`: items are Messages with key, headers, timestamp and offset. A tombstone then has the value None;
+      otherwise it leaves by the port `error`.
     """
 
     guarantee = "effectively once"
 
-    _server_type, _can_be_bounded = KafkaServer, True
+    _server_type = KafkaServer
+    _can_be_bounded = True
     _most_read = 4096  # the client gives long runs of one partition, and each read costs two changes of thread
 
     def __init__(
@@ -59,7 +68,7 @@ class Kafka(MessageSource[T, KafkaServer]):
         follow: bool = True,
         group: str | None = None,
         config: type[Config] | None = None,
-        format: Format = "json",  # noqa: A002 - the field's word
+        format: Format = "json",  # noqa: A002 - the usual name for this argument
         types: Any = None,
         envelope: bool = False,
         max_bytes: int = MAX_BYTES,
@@ -89,12 +98,14 @@ class Kafka(MessageSource[T, KafkaServer]):
         )
         if group is not None and not (isinstance(group, str) and group):
             raise GraphError(f"{self!r}: group must be the name of a consumer group, not {show(group)}")
-        self.topics, self.start = self._checked_topics(topics), self._checked_start(start)
-        self.follow, self.group = follow, group
+        self.topics = self._checked_topics(topics)
+        self.start = self._checked_start(start)
+        self.follow = follow
+        self.group = group
 
     def splits(self) -> list[str]:
         """Return the partitions, as "topic/number"."""
-        return cast("KafkaReader", self._reader()).names()
+        return cast("KafkaReader", self._reader()).fetch_split_names()
 
     def reader(self) -> SplitReader:
         """Return a reader with connections of its own."""
@@ -104,61 +115,78 @@ class Kafka(MessageSource[T, KafkaServer]):
         return KafkaReader(self) if self.group is None else CommittingReader(self, self.group)
 
     def shard_of(self, split: str, shards: int) -> int:
-        """Deal the partitions of each topic in turn, so that no shard has two more than another."""
+        """Return the shard that reads a partition. Those of a topic go round robin, so they are spread evenly."""
         topic, _, number = split.rpartition("/")
-        return (part_of(topic, shards) + int(number)) % shards
+        first_shard = part_of(topic, shards)  # by a hash of the name
+        return (first_shard + int(number)) % shards
 
     def opened(self) -> None:
         """Begin without a connection. The reader makes one in its thread."""
         self._first_partitions: dict[str, int] = {}
         """How many partitions each topic had when a run first saw it."""
         self._commit_refusal: str | None = None
+        """Why the last commit to `group` failed; None if it did not."""
         self._trusts_unmarked = False
-        """Whether the group may still have offsets from a release that did not mark them as ours."""
+        """Whether offsets without metadata in `group` count as ours, because an earlier release wrote them so."""
         super().opened()
 
     def snapshot(self) -> dict[str, Any]:
         """Return the offset of each partition after the items that were sent."""
-        own = {"first_partitions": self._first_partitions.copy(), "trusts_unmarked": self._trusts_unmarked}
-        return super().snapshot() | own
+        kafka_state = {"first_partitions": self._first_partitions.copy(), "trusts_unmarked": self._trusts_unmarked}
+        return super().snapshot() | kafka_state
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue at the offsets of a `snapshot`."""
         super().restore(state)
         self._first_partitions = dict(state["first_partitions"])
-        self._trusts_unmarked = self.group is not None and _trusts_unmarked(state)
+        self._trusts_unmarked = self.group is not None and _saved_trusts_unmarked(state)
 
     def _follow_earlier_runs(self, states: Iterator[Any]) -> None:
-        if self.group is not None:
-            have_read = (state for state in states if "first_partitions" in state and state["splits"])
-            self._trusts_unmarked = any(map(_trusts_unmarked, islice(have_read, 1)))
+        """Learn whose offsets the group has from the snapshots of earlier runs, which this run does not resume."""
+        if self.group is None:
+            return
+        states_with_offsets = (state for state in states if "first_partitions" in state and state["splits"])
+        state = next(states_with_offsets, None)
+        self._trusts_unmarked = state is not None and _saved_trusts_unmarked(state)
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        first = {topic: count for state in states for topic, count in state["first_partitions"].items()}
-        own = {"first_partitions": first, "trusts_unmarked": any(map(_trusts_unmarked, states))}
-        return {shard: state | own for shard, state in super()._dealt(states, deal).items()}
+        """Divide the snapshots of the old shards among new ones. Each gets all that is not about a single partition."""
+        first_partitions = {topic: count for state in states for topic, count in state["first_partitions"].items()}
+        kafka_state = {
+            "first_partitions": first_partitions,
+            "trusts_unmarked": any(map(_saved_trusts_unmarked, states)),
+        }
+        return {shard: state | kafka_state for shard, state in super()._dealt(states, deal).items()}
 
     def _context(self, origin: Origin) -> Any:
+        """Return the second argument that a schema registry's deserializer expects."""
         from confluent_kafka.serialization import MessageField, SerializationContext
 
         return SerializationContext(origin.topic, MessageField.VALUE, list(pairs_of(origin.headers)))
 
     def _note_commit(self, refusal: str | None) -> None:
-        before, self._commit_refusal = self._commit_refusal, refusal
-        if refusal not in (None, before):
-            said = f"{self.name} cannot show its offsets in the group {self.group!r}: {refusal}"
-            self.tell("source.commit_failed", f"{said}; the run does not depend on them", "warning")
+        """Note the result of a commit to `group`, and warn of a refusal unless it repeats the last one."""
+        previous, self._commit_refusal = self._commit_refusal, refusal
+        if refusal is not None and refusal != previous:
+            sentence = f"{self.name} cannot show its offsets in the group {self.group!r}: {refusal}"
+            self.tell("source.commit_failed", f"{sentence}; the run does not depend on them", "warning")
 
     def _checked_topics(self, topics: str | Iterable[str]) -> tuple[str, ...]:
+        """Return the names without repeats. Raises: GraphError."""
         is_list = isinstance(topics, Iterable) and not isinstance(topics, str | bytes)
         names: list[Any] = list(topics) if is_list else [topics]
-        for name in names or [names]:
-            if not isinstance(name, str) or not _TOPIC.fullmatch(name):
-                raise GraphError(
-                    f'{self!r}: a topic has a name of letters, digits, ".", "_" and "-", not {show(name)}; '
-                    f"give one name, or a list of them"
-                )
+        if not names:
+            raise self._bad_topic_error(names)
+        for name in names:
+            if not isinstance(name, str) or not _TOPIC_NAME.fullmatch(name):
+                raise self._bad_topic_error(name)
         return tuple(dict.fromkeys(names))
+
+    def _bad_topic_error(self, given: object) -> GraphError:
+        return GraphError(
+            f'{self!r}: a topic has a name of letters, digits, ".", "_" and "-", not {show(given)}; '
+            f"give one name, or a list of them"
+        )
 
     def _checked_start(self, start: Any) -> Start:
         if isinstance(start, str) and start in ("earliest", "latest"):
@@ -172,7 +200,8 @@ class Kafka(MessageSource[T, KafkaServer]):
             ) from None
 
 
-def _trusts_unmarked(state: dict[str, Any]) -> bool:
+def _saved_trusts_unmarked(state: dict[str, Any]) -> bool:
+    """Return `_trusts_unmarked` of a snapshot. One without it is from a release that wrote no metadata."""
     return bool(state.get("trusts_unmarked", True))
 
 

@@ -1,1 +1,1 @@
-"""Write to a topic of Kafka, at least once or effectively once."""
+"""The sink KafkaTopic, which writes at least once or effectively once. Read `sink.py` first."""

@@ -1,11 +1,18 @@
-"""Write rows as they come. A write returns only when the broker has taken or refused each of them."""
+"""AtLeastOnce: the destination with which the sink KafkaTopic writes without transactions.
+
+The sink calls `write` in a thread, with numbered rows (encoded messages). It returns only when the broker has taken or
+refused each of them. During an outage it raises AwayError, and the sink calls it again with the same rows.
+
+A broker refuses a whole batch because of one bad message. So the rows of a refused batch are sent again in halves,
+until the bad ones are alone. Only those are reported as refused.
+"""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from streamweave_lab.connector_base.destination import Pending, Written
-from streamweave_lab.connectors.kafka.writing.producer import Refusal, StalledError, TopicProducer, rules_of
+from streamweave_lab.connectors.kafka.writing.producer import Refusal, StalledError, TopicProducer, fetch_topic_limits
 from streamweave_lab.connectors.kafka.writing.rows import Row, TopicRows
 
 if TYPE_CHECKING:
@@ -13,8 +20,8 @@ if TYPE_CHECKING:
 
     from streamweave_lab.connectors.kafka.writing.sink import KafkaTopic
 
-_PATIENCE = 2.0
-"""Seconds without a delivery after which a write says that it waits."""
+_STALL_SECONDS = 2.0
+"""Seconds without a delivery after which `write` raises AwayError, so that the run shows the outage."""
 
 
 class AtLeastOnce(TopicRows):
@@ -27,28 +34,30 @@ class AtLeastOnce(TopicRows):
     def __init__(self, sink: KafkaTopic) -> None:
         super().__init__(sink)
         self._producer: TopicProducer | None = None
-        self._write: tuple[str, int, int] | None = None
-        """The writer and the numbers of the write that is under way."""
+        self._write_id: tuple[str, int, int] | None = None
+        """Identifies the write that is under way: its writer (the run), and the range of its row numbers."""
         self._parts: list[Sequence[int]] = []
-        """The numbers of its rows that are left. The last part is sent next."""
+        """Its rows that are still to be sent, as a stack of groups of row numbers. The last group is sent next."""
         self._refused: dict[int, Exception] = {}
 
     def check(self) -> None:
         """Raise ServerError unless the topic can be used."""
-        self._rules = rules_of(self._sink)
+        self._limits = fetch_topic_limits(self._sink)
 
     def write(self, pending: Pending) -> Written:
-        """Send the rows, and wait for them."""
-        if (write := (pending.writer, pending.first, pending.end)) != self._write:
-            if self._parts:
+        """Send the rows, and wait for them. A repeated call with the same rows continues where the last has stopped."""
+        write_id = (pending.writer, pending.first, pending.end)
+        if write_id != self._write_id:
+            if self._parts:  # give up the unfinished write, whose messages the producer still has
                 self.close()
-            self._parts, self._refused = [range(pending.first, pending.end)] if pending.rows else [], {}
-            self._write = write
+            self._write_id = write_id
+            self._parts = [range(pending.first, pending.end)] if pending.rows else []
+            self._refused = {}
         while self._parts:
             refusals = self._send(pending, self._parts[-1])
-            part = self._parts.pop()
+            part = self._parts.pop()  # only now, because `_send` raises during an outage
             if refusals:
-                self._narrow(pending, part, refusals)
+                self._narrow_down(pending, part, refusals)
         return Written(self._refused)
 
     def close(self) -> None:
@@ -58,34 +67,43 @@ class AtLeastOnce(TopicRows):
             producer.close()
 
     def _send(self, pending: Pending, part: Sequence[int]) -> list[Refusal]:
+        """Send the rows of a part, unless the producer has them from before an outage, and wait for the answers."""
         if self._producer is not None and self._producer.server != self._sink.server:  # it has a new password
             self.close()
         if self._producer is None:
-            self._producer = TopicProducer(self._sink, self._rules)
+            self._producer = TopicProducer(self._sink, self._limits)
         try:
             if not self._producer.is_sending:
                 is_whole = len(part) == len(pending.rows)
-                self._producer.send(pending.rows if is_whole else [pending.rows[n - pending.first] for n in part])
-            return self._producer.wait(_PATIENCE)
-        except StalledError:
+                rows = pending.rows if is_whole else [pending.rows[number - pending.first] for number in part]
+                self._producer.send(rows)
+            return self._producer.wait(_STALL_SECONDS)
+        except StalledError:  # keep the producer, which goes on trying
             raise
         except BaseException:
             self.close()
             raise
 
-    def _narrow(self, pending: Pending, part: Sequence[int], refusals: list[Refusal]) -> None:
-        """Find the rows that are to blame, because a broker refuses whole batches: send the suspects in halves."""
-        self.close()  # its sequence numbers have gaps now
+    def _narrow_down(self, pending: Pending, part: Sequence[int], refusals: list[Refusal]) -> None:
+        """Record a single refused row, or put the suspects of a larger part on the stack in two halves."""
+        self.close()  # the producer's sequence numbers have gaps now
         if len(part) == 1:
-            self._refused[part[0]] = self._refusal(refusals[0].why)
+            self._refused[part[0]] = self._refusal_error(refusals[0].why)
             return
-        failed, keys, again = {(each.value, each.key) for each in refusals}, set(), []
+        failed = {(each.value, each.key) for each in refusals}
+        resent_keys = set()
+        to_resend = []
         for number in part:
             row: Row | None = pending.rows[number - pending.first]
-            # Later messages with the same key come again too, so that the last one stays the last.
-            if row is not None and (row[:2] in failed or row[1] in keys):
-                again.append(number)
-                if row[1] is not None:
-                    keys.add(row[1])
-        middle = len(again) // 2
-        self._parts += filter(None, (again[middle:], again[:middle]))
+            if row is None:  # its item has left by the port `error`
+                continue
+            value, key = row[0], row[1]
+            # Later messages with the same key are sent again too, so that the last one stays the last.
+            if (value, key) in failed or key in resent_keys:
+                to_resend.append(number)
+                if key is not None:
+                    resent_keys.add(key)
+        middle = len(to_resend) // 2
+        for half in (to_resend[middle:], to_resend[:middle]):
+            if half:
+                self._parts.append(half)

@@ -1,7 +1,11 @@
-"""Write each row once: a transaction has the missing rows and their count.
+"""EffectivelyOnce: the destination with which the sink KafkaTopic writes each row once, also across crashes.
 
-The transactional id and the group that keeps the count are named after the writer, which a resume keeps. So a process
-fences only those that write the same rows, on whichever shard, and other runs of the same graph do not meet it.
+The sink numbers its rows, saves them in a checkpoint, and then calls `write` in a thread. A resumed run calls `write`
+with the same rows again. So each transaction stores, together with the rows, the count of all rows so far. A new
+producer first fences its predecessors (Kafka then refuses their writes), reads that count, and skips the rows below it.
+
+The transactional id and the group that keeps the count are named after the "writer": an id that a run shares only with
+the runs that resume it. So a process fences only those that write the same rows, and never another run of the graph.
 """
 
 from __future__ import annotations
@@ -12,9 +16,9 @@ from uuid import uuid4
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.destination import Pending, Written
-from streamweave_lab.connectors.kafka.clients import PATIENCE
-from streamweave_lab.connectors.kafka.writing.count import UNKNOWN, Count
-from streamweave_lab.connectors.kafka.writing.producer import rules_of
+from streamweave_lab.connectors.kafka.clients import REQUEST_TIMEOUT_SECONDS
+from streamweave_lab.connectors.kafka.writing.count import UNKNOWN, RowCount
+from streamweave_lab.connectors.kafka.writing.producer import fetch_topic_limits
 from streamweave_lab.connectors.kafka.writing.rows import TopicRows
 from streamweave_lab.connectors.kafka.writing.transactions import Transactions
 from streamweave_lab.errors import StateError
@@ -25,10 +29,10 @@ if TYPE_CHECKING:
 
 RENEW_SECONDS = 3600.0
 """The count is written at least so often, because a broker forgets offsets after 7 days by default."""
-_MOST_PATIENCE = 64.0
+_MAX_TIMEOUT_SECONDS = 64.0
 
 
-class Once(TopicRows):
+class EffectivelyOnce(TopicRows):
     """The destination with transactions. After any error it makes a new producer, and reads the count again."""
 
     def __init__(self, sink: KafkaTopic) -> None:
@@ -36,26 +40,32 @@ class Once(TopicRows):
         self._is_checked = False
         self._transactions: Transactions | None = None
         self._writer = ""
+        self._process_id = uuid4().hex
+        """Is stored with the count, to tell our own commits from those of another process."""
         self._resumed: Pending | None = None
-        """The rows of the checkpoint, until the count is known to fit them."""
-        self._count = Count(0, {})
+        """The rows of the checkpoint that the run has resumed from, until the first commit."""
+        self._resumed_end = 0
+        """The number after those rows. Earlier processes wrote no further, so a higher count must be our own."""
+        self._count = RowCount(0, {})
         """The count that the broker has. Nobody else can change it without fencing the producer."""
-        self._process, self._resumed_end = uuid4().hex, 0
-        """A count beyond that end must be by this process: earlier ones write only the rows of the checkpoint."""
         self._renew_at = -inf
-        self._patience = PATIENCE
-        """Seconds for each step. They grow, because each attempt begins anew and a slow broker would outlast all.
+        """When the count must be written again, even without rows; -inf for at once."""
+        self._timeout_seconds = REQUEST_TIMEOUT_SECONDS
+        """For each step of a transaction. It doubles after a failure, so that a slow broker gets through in the end.
 
-        A commit that is quick brings them back, or a client that hangs in the next outage would be waited for as long.
+        A quick commit lowers it again, so that the next outage is noticed soon.
         """
 
     def check(self) -> None:
         """Raise ServerError unless the topic can be used."""
-        self._rules, self._is_checked = rules_of(self._sink), True
+        self._limits = fetch_topic_limits(self._sink)
+        self._is_checked = True
 
     def restore(self, pending: Pending) -> None:
-        """Note the checkpoint that the count must fit."""
-        self._writer, self._resumed, self._resumed_end = pending.writer, pending, pending.end
+        """Remember the rows of the checkpoint that the run resumes from, to compare them with Kafka's count."""
+        self._writer = pending.writer
+        self._resumed = pending
+        self._resumed_end = pending.end
 
     def end(self) -> None:
         """Do nothing. With this method, commits without rows call `write` too, which renews the count."""
@@ -65,19 +75,23 @@ class Once(TopicRows):
         return SYSTEM_CLOCK.now() >= self._renew_at
 
     def write(self, pending: Pending) -> Written:
-        """Write the rows that the count lacks. Raises: StateError if the count does not fit."""
+        """Write the rows that the count does not cover yet. Raises: StateError if the count contradicts the run's."""
         if pending.writer != self._writer:
             self.close()
-            self._writer, self._resumed, self._count, self._resumed_end = pending.writer, None, Count(0, {}), 0
+            self._writer = pending.writer
+            self._resumed = None
+            self._resumed_end = 0
+            self._count = RowCount(0, {})
             self._renew_at = -inf
         try:
             self._write(pending)
         except BaseException:
             self.close()
-            self._patience = min(2 * self._patience, _MOST_PATIENCE)
+            self._timeout_seconds = min(2 * self._timeout_seconds, _MAX_TIMEOUT_SECONDS)
             raise
         numbers = range(pending.first, pending.end)
-        return Written({n: self._refusal(why) for n, why in self._count.refused.items() if n in numbers})
+        refused = self._count.refused.items()
+        return Written({number: self._refusal_error(why) for number, why in refused if number in numbers})
 
     def close(self) -> None:
         """Release the connections."""
@@ -86,79 +100,107 @@ class Once(TopicRows):
             transactions.close()
 
     def _write(self, pending: Pending) -> None:
-        """Commit all rows in one transaction; if the broker refuses one, in ever smaller parts until it is found."""
-        ends, found = [pending.end], dict[int, str]()
+        """Commit all rows in one transaction. If the broker refuses one, halve the range until that row is found."""
+        ends = [pending.end]  # a stack: the next transaction goes from the count up to the last of these
+        bad_rows: dict[int, str] = {}  # Kafka's reason, by the number of the row
         while ends:
-            transactions, start = self._connected(pending), max(self._count.rows, pending.first)
+            transactions = self._connected(pending)
+            start = max(self._count.rows, pending.first)
             end = max(ends[-1], start)
             if end == self._count.rows and not self.is_commit_due():
                 ends.pop()
                 continue
+
             rows = pending.rows[start - pending.first : end - pending.first]
-            for number in found.keys() & range(start, end) if found else ():
-                rows[number - start] = None
-            refused = {number: why for number, why in self._count.refused.items() if number >= pending.first}
-            count, began = Count(end, refused | found, self._process), SYSTEM_CLOCK.now()
-            if (why := transactions.commit(rows, count)) is None:
-                now = SYSTEM_CLOCK.now()
-                self._count, self._resumed, self._renew_at = count, None, now + RENEW_SECONDS
-                transactions.patience = self._patience = min(max(PATIENCE, 2 * (now - began)), _MOST_PATIENCE)
+            for number in bad_rows:
+                if start <= number < end:
+                    rows[number - start] = None  # it is counted, but not sent
+            refused_before = {number: why for number, why in self._count.refused.items() if number >= pending.first}
+            count = RowCount(end, refused_before | bad_rows, self._process_id)
+            began = SYSTEM_CLOCK.now()
+            refusal = transactions.commit(rows, count)
+            if refusal is None:
+                self._note_commit(count, began)
+                transactions.timeout_seconds = self._timeout_seconds
                 continue
+
             self.close()  # a producer that has aborted may go on with wrong sequence numbers
             suspects = [number for number, row in enumerate(rows, start) if row is not None]
             if len(suspects) == 1:
-                found[suspects[0]] = why
+                bad_rows[suspects[0]] = refusal
             else:
                 ends.append(suspects[len(suspects) // 2])
 
+    def _note_commit(self, count: RowCount, began: float) -> None:
+        now = SYSTEM_CLOCK.now()
+        self._count = count
+        self._resumed = None
+        self._renew_at = now + RENEW_SECONDS
+        self._timeout_seconds = min(max(REQUEST_TIMEOUT_SECONDS, 2 * (now - began)), _MAX_TIMEOUT_SECONDS)
+
     def _connected(self, pending: Pending) -> Transactions:
+        """Return the producer. A new one first fences its predecessors, and reads the count."""
         if self._transactions is not None and self._transactions.server != self._sink.server:  # a new password
             self.close()
         if self._transactions is None:
-            if not self._is_checked:  # this finishes the work of a former writer
+            if not self._is_checked:  # as when it only finishes the rows of a former writer
                 self.check()
             name = f"{self._sink.prefix}-{self._writer}"
-            self._transactions = Transactions(self._sink, self._rules, name, self._patience)
-            self._count = self._fitted(self._transactions.take_over(), pending)
+            self._transactions = Transactions(self._sink, self._limits, name, self._timeout_seconds)
+            self._count = self._reconcile_count(self._transactions.take_over(), pending)
         return self._transactions
 
-    def _fitted(self, stored: Count | None, pending: Pending) -> Count:
-        """Return the count to go on from. Raises: StateError."""
-        resumed, where = self._resumed, f"topic {self._sink.topic!r}"
+    def _reconcile_count(self, stored: RowCount | None, pending: Pending) -> RowCount:
+        """Compare Kafka's count with the rows that the run has, and return the count to go on from.
+
+        Raises: StateError if going on might write rows twice, or another process has taken over.
+        """
+        resumed = self._resumed
+        where = f"topic {self._sink.topic!r}"
         if stored is None:
             why = "it has expired, or the topic, the cluster or prefix= is another one"
-            if resumed is not None and resumed.begun and (rows := sum(map(bool, resumed.rows))):
-                said = f"Kafka has no count of the rows written to {where} ({why})"
-                self._doubt(f"{said}, so the checkpoint's {how_many(rows, 'row')} may be there or not")
+            no_count = f"Kafka has no count of the rows written to {where} ({why})"
+            unsure_rows = 0
+            if resumed is not None and resumed.begun:  # this writer has committed before, so a count did exist
+                unsure_rows = sum(1 for row in resumed.rows if row)
+            if unsure_rows:
+                self._fail_or_warn(
+                    f"{no_count}, so the checkpoint's {how_many(unsure_rows, 'row')} may be there or not"
+                )
             elif pending.first:
-                self._warn(f"Kafka has no count of the rows written to {where} ({why}); the run writes a new one")
+                self._warn(f"{no_count}; the run writes a new one")
             self._renew_at = -inf
-            return Count(max(pending.first, self._count.rows), self._count.refused)
-        if stored.rows > self._resumed_end and stored.by != self._process:
+            return RowCount(max(pending.first, self._count.rows), self._count.refused)
+        if stored.rows > self._resumed_end and stored.by != self._process_id:
             if resumed is None:
                 raise StateError(
                     f"{self._sink!r}: another run has resumed from the same checkpoints, and writes to {where} in the "
                     f"place of this one; let only one of them go on"
                 )
-            later = how_many(stored.rows - resumed.end, "row")
-            self._doubt(f"{where} has {later} from after the checkpoint, which is not the newest of its run")
-            return Count(resumed.end, {})
-        if (lost := pending.first - stored.rows) > 0:
-            self._warn(f"{where} lacks {how_many(lost, 'row')} written before: the cluster has lost its newest data")
+            later_rows = how_many(stored.rows - resumed.end, "row")
+            self._fail_or_warn(
+                f"{where} has {later_rows} from after the checkpoint, which is not the newest of its run"
+            )
+            return RowCount(resumed.end, {})
+        if (lost_rows := pending.first - stored.rows) > 0:
+            self._warn(
+                f"{where} lacks {how_many(lost_rows, 'row')} written before: the cluster has lost its newest data"
+            )
         return stored
 
-    def _doubt(self, said: str) -> None:
+    def _fail_or_warn(self, sentence: str) -> None:
+        """Raise StateError because rows might be written twice; with `on_doubt="repeat"`, only warn."""
         if self._sink.on_doubt != "repeat":
             remedy = 'to go on, resume once with on_doubt="repeat": nothing is lost, but these may be there twice'
-            raise StateError(f"{self._sink!r}: {said}; {remedy}")
-        self._warn(f"{said}; these may be there twice")
+            raise StateError(f"{self._sink!r}: {sentence}; {remedy}")
+        self._warn(f"{sentence}; these may be there twice")
 
-    def _warn(self, said: str) -> None:
-        self._sink.tell("sink.count_changed", f"{self._sink.name}: {said}", "warning")
+    def _warn(self, sentence: str) -> None:
+        self._sink.tell("sink.count_changed", f"{self._sink.name}: {sentence}", "warning")
 
-    def _refusal(self, why: str) -> ValueError:
+    def _refusal_error(self, why: str) -> ValueError:
         if why != UNKNOWN:
-            return super()._refusal(why)
+            return super()._refusal_error(why)
         return ValueError(
             f"the message may be in topic {self._sink.topic!r} or not: before a restart, the broker refused more "
             f"messages around it than could be noted"

@@ -1,4 +1,12 @@
-"""TopicProducer: sends rows to a topic, and finds out what became of them."""
+"""TopicProducer: sends rows to a Kafka topic, and finds out what became of them.
+
+Both destinations of the sink KafkaTopic use it, in the sink's thread: `send` with a batch, and then `wait`. A row is a
+tuple (value, key, headers), perhaps with a timestamp as its fourth part. `wait` has one of these outcomes:
+
+- It returns the messages that the broker has refused; usually there are none.
+- StalledError: nothing gets through. Call `wait` again to go on waiting for the same rows.
+- AwayError (a new producer may succeed) or ServerError (the run must fail).
+"""
 
 from __future__ import annotations
 
@@ -12,14 +20,15 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer, Topic
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType  # type: ignore[attr-defined]  # no __all__
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connectors.kafka.clients import PATIENCE, Clients
-from streamweave_lab.connectors.kafka.writing.rows import Row, Rules
+from streamweave_lab.connectors.kafka.clients import REQUEST_TIMEOUT_SECONDS, Clients
+from streamweave_lab.connectors.kafka.writing.rows import Row, TopicLimits
 from streamweave_lab.errors import AwayError, ServerError
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.kafka.writing.sink import KafkaTopic
 
-_REFUSALS = {
+# Names of errors. Those with a leading underscore come from the client library, and the others from a broker.
+_MESSAGE_ERRORS = {
     *("MSG_SIZE_TOO_LARGE", "RECORD_LIST_TOO_LARGE", "INVALID_RECORD", "_INVALID_DIFFERENT_RECORD"),
     *("INVALID_MSG", "INVALID_TIMESTAMP"),
 }
@@ -29,11 +38,19 @@ _CURED_BY_A_NEW_PRODUCER = {
     *("CONCURRENT_TRANSACTIONS", "_INCONSISTENT", "_UNKNOWN_PARTITION", "_PURGE_QUEUE", "_PURGE_INFLIGHT"),
 }
 _FENCED = {"_FENCED", "PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH"}
-_NO_RIGHT = {"TRANSACTIONAL_ID_AUTHORIZATION_FAILED", "GROUP_AUTHORIZATION_FAILED"}
-_ECHOES = {"_PURGE_QUEUE", "_PURGE_INFLIGHT", "_STATE", "_FATAL"}
+_MISSING_RIGHTS = {"TRANSACTIONAL_ID_AUTHORIZATION_FAILED", "GROUP_AUTHORIZATION_FAILED"}
+_FOLLOW_UP_ERRORS = {"_PURGE_QUEUE", "_PURGE_INFLIGHT", "_STATE", "_FATAL"}
 """These only follow from another error."""
 _NO_LOG = Logger("librdkafka", CRITICAL + 1)
 """librdkafka would print "FATAL" for errors after which a new producer goes on."""
+
+
+class _Failure(NamedTuple):
+    """A message that was not delivered, or without value and key an error of the whole producer."""
+
+    error: KafkaError
+    value: bytes | None
+    key: bytes | None
 
 
 class StalledError(AwayError):
@@ -46,76 +63,91 @@ class Refusal(NamedTuple):
     value: bytes | None
     key: bytes | None
     why: str
+    """Kafka's name for the error."""
 
 
-def rules_of(sink: KafkaTopic) -> Rules:
-    """Ask what the sink's topic takes. Raises: AwayError; ServerError, also if there is no such topic."""
-    clients, topic, rules = Clients(sink.server), sink.topic, Rules()
+def fetch_topic_limits(sink: KafkaTopic) -> TopicLimits:
+    """Ask for the limits of the sink's topic. Raises: AwayError; ServerError, also if there is no such topic."""
+    clients = Clients(sink.server)
+    topic = sink.topic
+    limits = TopicLimits()
     with clients.make(AdminClient) as admin:
-        clients.result(admin, admin.describe_topics(TopicCollection([topic]), request_timeout=PATIENCE)[topic], topic)
-        with suppress(ServerError, KeyError):  # without the right to see them, the broker does the refusing
+        futures = admin.describe_topics(TopicCollection([topic]), request_timeout=REQUEST_TIMEOUT_SECONDS)
+        clients.wait_for(admin, futures[topic], topic)  # only to fail if the topic is missing
+        with suppress(ServerError, KeyError):  # without the right to read the settings, use the defaults
             resource = ConfigResource(ResourceType.TOPIC, topic)
-            found = clients.result(admin, admin.describe_configs([resource], request_timeout=PATIENCE)[resource])
-            rules = Rules(int(found["max.message.bytes"].value), "compact" in found["cleanup.policy"].value)
-    own = str(sink.server.options.get("message.max.bytes", ""))  # with compression, larger ones may fit
-    return rules._replace(max_bytes=int(own)) if own.isdecimal() else rules
+            future = admin.describe_configs([resource], request_timeout=REQUEST_TIMEOUT_SECONDS)[resource]
+            settings = clients.wait_for(admin, future)
+            limits = TopicLimits(
+                int(settings["max.message.bytes"].value), "compact" in settings["cleanup.policy"].value
+            )
+    # The user's own limit wins, because with compression a larger message may fit.
+    user_limit = str(sink.server.options.get("message.max.bytes", ""))
+    return limits._replace(max_bytes=int(user_limit)) if user_limit.isdecimal() else limits
 
 
 class TopicProducer:
     """A producer for the topic of a sink. Close it after a refusal, and after any error but a StalledError."""
 
-    def __init__(self, sink: KafkaTopic, rules: Rules, **fixed: Any) -> None:
-        self.server, self._topic = sink.server, sink.topic
+    def __init__(self, sink: KafkaTopic, limits: TopicLimits, **fixed: Any) -> None:
+        self.server = sink.server
+        self._topic = sink.topic
         self._clients = Clients(self.server)
         self._rows: list[Row] = []
-        self._next = 0
+        self._next_index = 0
         """The rows from this one on are not in the client's queue yet."""
         self.is_sending = False
         """Whether `wait` has not returned since `send`."""
-        failures = self._failures = list[tuple[KafkaError, bytes | None, bytes | None]]()
+        self._failures: list[_Failure] = []
+        failures = self._failures  # the callback must not refer to self, or a cycle would keep the client alive
 
-        def note(error: KafkaError, message: Message) -> None:
-            failures.append((error, message.value(), message.key()))
+        def note_failure(error: KafkaError, message: Message) -> None:
+            failures.append(_Failure(error, message.value(), message.key()))
 
-        usual: dict[str, Any] = {
+        defaults: dict[str, Any] = {
             "partitioner": "murmur2_random",  # Java's; librdkafka's own would send a key elsewhere
-            "message.max.bytes": min(max(rules.max_bytes, 1000), 1_000_000_000),
-            "batch.size": min(max(rules.max_bytes, 1), 1_000_000),  # a broker applies its limit to whole batches
+            "message.max.bytes": min(max(limits.max_bytes, 1000), 1_000_000_000),
+            "batch.size": min(max(limits.max_bytes, 1), 1_000_000),  # a broker applies its limit to whole batches
             "message.timeout.ms": 0,  # never give up
             "enable.idempotence": True,
-            "on_delivery": note,
+            "on_delivery": note_failure,
         }
         if "log_level" not in self.server.options:
-            usual["logger"] = _NO_LOG
-        self._producer = self._clients.make(Producer, usual, delivery_report_only_error=True, **fixed)
+            defaults["logger"] = _NO_LOG
+        self._producer = self._clients.make(Producer, defaults, delivery_report_only_error=True, **fixed)
 
     def send(self, rows: Sequence[Row | None]) -> None:
-        """Take the rows that `wait` is to deliver."""
-        self._rows, self._next, self.is_sending = list(filter(None, rows)), 0, True
+        """Take the rows that `wait` is to deliver. A row that is None is skipped."""
+        self._rows = list(filter(None, rows))
+        self._next_index = 0
+        self.is_sending = True
 
-    def wait(self, patience: float) -> list[Refusal]:
+    def wait(self, timeout_seconds: float) -> list[Refusal]:
         """Wait until each row is delivered or refused, and return the refusals.
 
-        Raises: StalledError after `patience` seconds without a delivery; AwayError; ServerError.
+        Raises: StalledError after `timeout_seconds` seconds without a delivery; AwayError; ServerError.
         """
-        least, deadline = inf, SYSTEM_CLOCK.now() + patience
+        fewest_undelivered = inf
+        deadline = SYSTEM_CLOCK.now() + timeout_seconds
         while True:
             try:
-                has_queued = self._queue()
-                left = self._producer.flush(0.1)
+                has_queued = self._enqueue()
+                undelivered = self._producer.flush(0.1)
             except KafkaException as error:  # the producer has given up, and the failed deliveries may say why
                 self._poll()
-                self._failures.append((error.args[0], None, None))
+                self._failures.append(_Failure(error.args[0], None, None))
                 break
-            self._clients.check()
-            if not left and self._next == len(self._rows):
+            self._clients.raise_if_refused()
+            if not undelivered and self._next_index == len(self._rows):
                 break
-            if has_queued or left < least:
-                least, deadline = left, SYSTEM_CLOCK.now() + patience
+            if has_queued or undelivered < fewest_undelivered:  # there is progress
+                fewest_undelivered = undelivered
+                deadline = SYSTEM_CLOCK.now() + timeout_seconds
             elif SYSTEM_CLOCK.now() >= deadline:
-                raise StalledError(str(self._clients.away()))
-        self._rows, self.is_sending = [], False
-        return self._refusals()
+                raise StalledError(str(self._clients.away_error()))
+        self._rows = []
+        self.is_sending = False
+        return self._collect_refusals()
 
     def close(self) -> None:
         """Give up what is not delivered. The client ends with this object: its own `close` would wait for a broker."""
@@ -123,57 +155,63 @@ class TopicProducer:
         self._poll()
 
     def _poll(self) -> None:
+        """Let the client run its callbacks."""
         with suppress(KafkaException):  # a producer that has given up raises that again
             self._producer.poll(0)
 
-    def _queue(self) -> bool:
-        """Queue as many rows as there is room for, and return whether there were any."""
-        produce, topic, rows, at = self._producer.produce, self._topic, self._rows, self._next
+    def _enqueue(self) -> bool:
+        """Move as many rows into the client's queue as it has room for, and return whether there were any."""
+        # The loop runs for each message, so it uses local names and indexes the row instead of unpacking it.
+        produce, topic, rows = self._producer.produce, self._topic, self._rows
+        first = self._next_index
+        end = len(rows)
         was_empty = not len(self._producer)
-        for at in range(self._next, len(rows)):
-            row = rows[at]
+        for index in range(first, len(rows)):
+            row = rows[index]
             try:
-                if row[-1] is None:  # neither headers nor a time
+                if row[-1] is None:  # (value, key, None): neither headers nor a timestamp
                     produce(topic, row[0], row[1])
                 else:
-                    produce(topic, row[0], row[1], headers=list(row[2] or ()), timestamp=next(iter(row[3:]), 0))
+                    timestamp = row[3] if len(row) > 3 else 0  # 0 stands for the present
+                    produce(topic, row[0], row[1], headers=list(row[2] or ()), timestamp=timestamp)
             except BufferError:
-                if at > self._next or not was_empty:
+                if index > first or not was_empty:  # the queue is full
+                    end = index
                     break
-                self._failures.append((KafkaError(KafkaError.MSG_SIZE_TOO_LARGE), *row[:2]))  # for the whole queue
+                # The message does not even fit into the empty queue.
+                self._failures.append(_Failure(KafkaError(KafkaError.MSG_SIZE_TOO_LARGE), row[0], row[1]))
             except KafkaException as error:
-                if error.args[0].name() not in _REFUSALS:
+                if error.args[0].name() not in _MESSAGE_ERRORS:
                     raise
-                self._failures.append((error.args[0], *row[:2]))
-        else:
-            at = len(rows)
-        has_queued, self._next = at > self._next, at
-        return has_queued
+                self._failures.append(_Failure(error.args[0], row[0], row[1]))
+        self._next_index = end
+        return end > first
 
-    def _refusals(self) -> list[Refusal]:
-        """Look at the failed deliveries, which `flush` counts as done. Raises: AwayError; ServerError."""
-        causes = [error for error, _, _ in self._failures if error.name() not in _ECHOES]
+    def _collect_refusals(self) -> list[Refusal]:
+        """Return the failed deliveries as refusals. Raises: AwayError or ServerError if no message is to blame."""
+        causes = [each.error for each in self._failures if each.error.name() not in _FOLLOW_UP_ERRORS]
         if self._failures and not causes:
-            causes = [self._hidden_cause() or self._failures[0][0]]
+            causes = [self._hidden_cause() or self._failures[0].error]
         for error in causes:
-            if error.name() not in _REFUSALS:
-                raise self._error(error)
-        return [Refusal(value, key, causes[0].name()) for _, value, key in self._failures]
+            if error.name() not in _MESSAGE_ERRORS:
+                raise self._translate_error(error)
+        return [Refusal(each.value, each.key, causes[0].name()) for each in self._failures]
 
     def _hidden_cause(self) -> KafkaError | None:
-        """Return why the producer has given up its messages, if it can tell."""
+        """Return why the producer has given up its messages. Only the subclass with transactions can tell."""
         return None
 
-    def _error(self, error: KafkaError) -> AwayError | ServerError:
-        name, kafka = error.name(), f"Kafka at {self.server}"
-        if name in _FENCED:  # two processes that took turns at once would never finish a transaction
+    def _translate_error(self, error: KafkaError) -> AwayError | ServerError:
+        name = error.name()
+        kafka = f"Kafka at {self.server}"
+        if name in _FENCED:  # back off: two processes that keep fencing each other would never commit
             why = "it took too long, or a process that was thought dead writes the same rows"
             return AwayError(f"{kafka} has ended the transaction: {why}", backoff=True)
-        if name in _NO_RIGHT:
+        if name in _MISSING_RIGHTS:
             return ServerError(
                 f"{kafka} refuses the transaction ({name}); the user needs the rights to write to transactional ids "
                 f"and to read groups whose names begin with the sink's prefix="
             )
-        if name in _CURED_BY_A_NEW_PRODUCER | _ECHOES:
+        if name in _CURED_BY_A_NEW_PRODUCER | _FOLLOW_UP_ERRORS:
             return AwayError(f"{kafka} has interrupted the write: {error.str()}", backoff=True)
-        return self._clients.error(error, self._topic)
+        return self._clients.translate_error(error, self._topic)

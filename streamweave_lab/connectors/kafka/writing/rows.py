@@ -1,4 +1,9 @@
-"""Turn items into rows: the value, key and headers of a message. Refuse those that the topic would refuse."""
+"""Turn the items of the sink KafkaTopic into rows: the value, key, headers and time of a Kafka message.
+
+`TopicRows` is the base of both destinations, `AtLeastOnce` and `EffectivelyOnce`. Rows are plain tuples, because
+checkpoints save them. An item that the topic would refuse is refused here already, which costs no request: `row` raises
+an error, and the sink sends the item to its port `error`.
+"""
 
 from __future__ import annotations
 
@@ -17,72 +22,90 @@ if TYPE_CHECKING:
 
 Headers = tuple[tuple[str, bytes | None], ...]
 Row = tuple[bytes | None, bytes | None, Headers | None, *tuple[int, ...]]
-"""The value, the key, the headers, and of a Message with a time its milliseconds."""
+"""(value, key, headers), and for a Message that has a time also its timestamp in milliseconds."""
 
-_FRAMING = 100
-"""At most so many bytes does Kafka put around a message that is alone in its batch."""
-_HEADER_FRAMING = 10
+_FRAMING_BYTES = 100
+"""The most bytes that Kafka adds to a message that is alone in its batch."""
+_HEADER_FRAMING_BYTES = 10
 _LATEST_SECONDS = 2**62 / 1000
 
 
-class Rules(NamedTuple):
+class TopicLimits(NamedTuple):
     """The limits of a topic. The defaults apply if its settings cannot be read."""
 
     max_bytes: int = 1_000_000
     needs_key: bool = False
+    """True for a compacted topic."""
 
 
 class TopicRows:
-    """The part of a destination that makes rows. A message that is refused here costs no request."""
+    """The part of a destination that makes rows. Subclasses set `_limits` when they have asked the broker."""
 
     def __init__(self, sink: KafkaTopic) -> None:
         self._sink = sink
-        self._rules = Rules()
+        self._limits = TopicLimits()
 
     def row(self, item: Any) -> Row:
         """Return the row of an item. Raises: ValueError; TypeError; what the sink's functions raise."""
-        sink, is_message = self._sink, isinstance(item, Message)
-        key = _as_bytes(sink._key(item) if sink._key else item.key if is_message else None)
-        headers = _as_headers(sink._headers(item) if sink._headers else item.headers if is_message else None)
+        sink = self._sink
+        is_message = isinstance(item, Message)
+        key = headers = None
+        if sink._key:
+            key = _as_bytes(sink._key(item))
+        elif is_message:
+            key = _as_bytes(item.key)
+        if sink._headers:
+            headers = _as_headers(sink._headers(item))
+        elif is_message:
+            headers = _as_headers(item.headers)
         value = None if is_tombstone(item) else sink._payload(item)
-        size = _FRAMING + len(value or b"") + len(key or b"")
+        size = _FRAMING_BYTES + len(value or b"") + len(key or b"")
         if headers:
-            size += sum(_HEADER_FRAMING + len(name.encode()) + len(each or b"") for name, each in headers)
-        if size > self._rules.max_bytes:
+            size += sum(_HEADER_FRAMING_BYTES + len(name.encode()) + len(each or b"") for name, each in headers)
+        if size > self._limits.max_bytes:
             raise ValueError(
-                f"the message needs {size:,} bytes, but topic {sink.topic!r} takes {self._rules.max_bytes:,}; make it "
-                f"smaller, or raise the topic's max.message.bytes and start the run again"
+                f"the message needs {size:,} bytes, but topic {sink.topic!r} takes {self._limits.max_bytes:,}; make "
+                f"it smaller, or raise the topic's max.message.bytes and start the run again"
             )
-        if key is None and self._rules.needs_key:
+        if key is None and self._limits.needs_key:
             raise ValueError(f"topic {sink.topic!r} is compacted, so each message needs a key; give one with key=")
         if is_message and item.time is not None:
             return value, key, headers, _milliseconds(item.time)
         return value, key, headers
 
     def rows(self, items: list[Any]) -> list[Row] | None:
-        """Return the rows of a batch of plain items, or None if any needs `row`."""
-        sink, room = self._sink, self._rules.max_bytes - _FRAMING
-        if sink._headers or not (values := sink._payloads(items)):
+        """Return the rows of a whole batch of plain items, which is faster than `row`; None if any item needs `row`."""
+        sink = self._sink
+        if sink._headers:
             return None
-        room -= max(map(len, values))
+        values = sink._payloads(items)
+        if not values:
+            return None
+        room_for_key = self._limits.max_bytes - _FRAMING_BYTES - max(map(len, values))
         if sink._key is None:
-            return None if room < 0 or self._rules.needs_key else list(zip(values, repeat(None), repeat(None)))
+            if room_for_key < 0 or self._limits.needs_key:
+                return None
+            return list(zip(values, repeat(None), repeat(None)))
         try:
-            picked = list(map(sink._key, items))
-            keys: list[Any] = list(map(str.encode if set(map(type, picked)) == {str} else _as_bytes, picked))
+            raw_keys = list(map(sink._key, items))
+            are_all_text = set(map(type, raw_keys)) == {str}
+            keys: list[Any] = list(map(str.encode if are_all_text else _as_bytes, raw_keys))
         except user_failure():
             return None
-        if (self._rules.needs_key and None in keys) or max(map(len, filter(None, keys)), default=0) > room:
+        if self._limits.needs_key and None in keys:
+            return None
+        longest_key = max(map(len, filter(None, keys)), default=0)
+        if longest_key > room_for_key:
             return None
         return list(zip(values, keys, repeat(None)))
 
     def item(self, row: Row) -> Message:
-        """Return what stands for a refused item that went with its process."""
-        value, key, headers, *stamp = row
-        time = stamp[0] / 1000 if stamp else None
+        """Return a Message for the port `error`, if the broker refuses a row whose item was lost in a restart."""
+        value, key, headers, *timestamp = row
+        time = timestamp[0] / 1000 if timestamp else None
         return Message(value, self._sink.topic, key=key, headers=headers_of(headers), time=time)
 
-    def _refusal(self, why: str) -> ValueError:
+    def _refusal_error(self, why: str) -> ValueError:
         """Return the error for a row that the broker has refused. `why` is Kafka's name for the reason."""
         return ValueError(f"the broker has refused the message for topic {self._sink.topic!r}: {why}")
 
@@ -95,7 +118,9 @@ def _as_bytes(value: Any) -> bytes | None:
         return value.encode()
     if type(value) is int:
         return b"%d" % value
-    return bytes(value) if isinstance(value, bytes | bytearray | memoryview) else to_json_line(value).encode()
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value)
+    return to_json_line(value).encode()
 
 
 def _milliseconds(time: Any) -> int:
@@ -113,4 +138,5 @@ def _as_headers(headers: Any) -> Headers | None:
     for name in headers:
         if not isinstance(name, str):
             raise TypeError(f"the name of a header must be text, not {show(name)}")
-    return tuple((str(name), _as_bytes(value)) for name, value in pairs_of(headers)) or None
+    pairs = tuple((str(name), _as_bytes(value)) for name, value in pairs_of(headers))
+    return pairs or None

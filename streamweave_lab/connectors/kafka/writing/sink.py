@@ -1,4 +1,9 @@
-"""KafkaTopic: the sink that writes to Kafka."""
+"""KafkaTopic: the sink that writes to Kafka.
+
+This class checks and keeps the arguments. The writing is done by its destination, which depends on the guarantee:
+`AtLeastOnce` or `EffectivelyOnce`. The second keeps a count of written rows in Kafka, which a broker forgets unless it
+is renewed. So the sink has a timer, and asks for a checkpoint when that is due.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +24,9 @@ from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.showing import show
 
-_NAME = re.compile(r"[A-Za-z0-9._-]{1,249}")
-_LOOK_SECONDS = 600.0
+_KAFKA_NAME = re.compile(r"[A-Za-z0-9._-]{1,249}")
+_RENEWAL_CHECK_SECONDS = 600.0
+"""How often the sink checks whether the count in Kafka must be renewed."""
 
 
 class KafkaTopic(MessageSink[KafkaServer]):
@@ -32,13 +38,21 @@ class KafkaTopic(MessageSink[KafkaServer]):
     `key` is a field name or a function. Equal keys go to the same partition, the one that Java's client chooses.
     `headers` is a dict, or a field name or function that gives one. Keys and the values of headers are written as
     they are if they are bytes or text, and else as JSON. A `Message` keeps its own key and headers unless you give
-    others, and its time. With the value None it is a tombstone, unless its source has read JSON's null.
+    others. With the value None it is a tombstone, unless its source has read JSON's null. It also keeps its time, from
+    which the topic's retention counts; for the present time, write `message._replace(time=None)`.
 
     With `guarantee="at least once"`, messages are sent at once, and some come twice after a crash. With "effectively
     once" they are sent in a transaction after their checkpoint; readers need `isolation.level=read_committed`. The
     transaction also stores how many were written. The names of its id and of the group with that count begin with
     `prefix`, for your ACLs. A resume fails if the count does not fit the checkpoint; with `on_doubt="repeat"` it goes
     on, and may write messages twice.
+
+    The user needs these rights:
+
+    - Write on the topic, and for "effectively once" also Read.
+    - DescribeConfigs on the topic, if possible. Otherwise the sink finds refused messages by slow trials, which may
+      repeat their neighbours.
+    - For "effectively once": Write on transactional ids, and Read on groups, that begin with `prefix`.
 
     An item that cannot be encoded, or that the topic refuses, leaves by the port `error`. While the broker is away,
     the sink holds up its senders and the run says why.
@@ -48,7 +62,8 @@ class KafkaTopic(MessageSink[KafkaServer]):
 
     _server_type = KafkaServer
     _has_place_for = ("keys", "headers", "tombstones")
-    _look_at = inf
+    _next_renewal_check = inf
+    """When to check next; inf if there is no count to renew."""
 
     def __init__(
         self,
@@ -58,7 +73,7 @@ class KafkaTopic(MessageSink[KafkaServer]):
         *,
         key: Callable[[Any], Any] | Names | None = None,
         headers: Mapping[str, Any] | Callable[[Any], Any] | str | None = None,
-        format: Format = "json",  # noqa: A002 - the field's word
+        format: Format = "json",  # noqa: A002 - the usual name for this argument
         guarantee: Literal["at least once", "effectively once"] = "at least once",
         prefix: str = "streamweave",
         on_doubt: Literal["fail", "repeat"] = "fail",
@@ -67,7 +82,10 @@ class KafkaTopic(MessageSink[KafkaServer]):
         super().__init__(name, server, config=config, format=format)
         with needing("KafkaTopic", "kafka"):
             import confluent_kafka  # noqa: F401 - a missing extra shows here, and not in the run
-        self.topic, self.guarantee, self.prefix, self.on_doubt = topic, guarantee, prefix, on_doubt
+        self.topic = topic
+        self.guarantee = guarantee
+        self.prefix = prefix
+        self.on_doubt = on_doubt
         self._key = picker(self, "key", key)
         self._headers = (
             partial(_always, dict(headers)) if isinstance(headers, Mapping) else picker(self, "headers", headers)
@@ -76,7 +94,7 @@ class KafkaTopic(MessageSink[KafkaServer]):
 
     def _check_arguments(self) -> None:
         for argument, given in (("topic", self.topic), ("prefix", self.prefix)):
-            if not isinstance(given, str) or not _NAME.fullmatch(given):
+            if not isinstance(given, str) or not _KAFKA_NAME.fullmatch(given):
                 raise GraphError(
                     f"{self!r}: {argument} must be a name of letters, digits, '.', '_' and '-', not {show(given)}"
                 )
@@ -88,40 +106,44 @@ class KafkaTopic(MessageSink[KafkaServer]):
             raise GraphError(f'{self!r}: on_doubt must be "fail" or "repeat", not {show(self.on_doubt)}')
 
     def destination(self) -> Destination:
-        """Return the topic, without connecting."""
+        """Return the object that writes for one run. It does not connect yet."""
         from streamweave_lab.connectors.kafka.writing.at_least_once import AtLeastOnce
-        from streamweave_lab.connectors.kafka.writing.once import Once
+        from streamweave_lab.connectors.kafka.writing.once import EffectivelyOnce
 
-        return Once(self) if self.guarantee == "effectively once" else AtLeastOnce(self)
+        return EffectivelyOnce(self) if self.guarantee == "effectively once" else AtLeastOnce(self)
 
     def opened(self) -> None:
-        """Make the destination."""
+        """Make the destination, and start the timer."""
         super().opened()
-        self._look_later()
+        self._schedule_renewal_check()
 
     def woken(self, now: float) -> None:
-        """Go on writing. Ask for a checkpoint if the count must be renewed, because a quiet run may take none."""
+        """Handle a timer. If the count must be renewed, ask for a checkpoint, because an idle run may take none."""
         super().woken(now)
-        if now >= self._look_at:
-            self._look_later()
+        if now >= self._next_renewal_check:
+            self._schedule_renewal_check()
             if self._is_commit_due():
                 self.ask_for_checkpoint()
 
-    def _look_later(self) -> None:
-        if self._needs_commits(has_store=self._link is not None and self._link.has_store):
-            self._look_at = self.clock.now() + _LOOK_SECONDS
-            self.wake_at(self._look_at)
+    def _schedule_renewal_check(self) -> None:
+        has_store = self._link is not None and self._link.has_store
+        if self._needs_commits(has_store=has_store):
+            self._next_renewal_check = self.clock.now() + _RENEWAL_CHECK_SECONDS
+            self.wake_at(self._next_renewal_check)
 
     def _skips_rows(self) -> bool:
-        return False  # it refuses a checkpoint that is not the newest, or repeats rows
+        """Return False: a resume from an older checkpoint fails or repeats rows, but never skips any."""
+        return False
 
     def _context(self, item: Any) -> Any:
+        """Return the second argument that a schema registry's serializer expects."""
         from confluent_kafka.serialization import MessageField, SerializationContext
 
         return SerializationContext(self.topic, MessageField.VALUE)
 
 
 def _always(headers: Mapping[str, Any], _: Any) -> Mapping[str, Any]:
+    """Return the same headers for every item."""
     return headers
 
 

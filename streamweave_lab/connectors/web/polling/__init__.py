@@ -1,1 +1,1 @@
-"""The source HTTP, which asks a web API again and again."""
+"""The source HTTP, which polls a web API. Read `source.py` first, and then `reader.py`."""

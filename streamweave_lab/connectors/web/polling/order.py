@@ -1,4 +1,8 @@
-"""The order of cursors."""
+"""Compare the cursors of the source HTTP. A cursor is the field that grows from row to row, such as an id or a time.
+
+APIs often give numbers and times as text, and as plain texts "9" would follow "10", and "…:00Z" would follow "…:00.5Z".
+So texts are compared as the numbers or times that they stand for.
+"""
 
 from __future__ import annotations
 
@@ -13,23 +17,27 @@ _NUMBER = re.compile(r"-?[0-9]+(\.[0-9]+)?")
 _DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
 
-def compare(cursor: Any, other: Any) -> int:
-    """Return -1, 0 or 1. As plain texts, "9" would follow "10", and "…:00Z" would follow "…:00.5Z".
+def compare_cursors(cursor: Any, other: Any) -> int:
+    """Return -1, 0 or 1 if `cursor` is below, equal to or above `other`. Every cursor is above None.
 
-    Every cursor is above None. Raises: TypeError if the two have no order.
+    Raises: TypeError if the two have no order.
     """
     if other is None:
         return 1
     if cursor == other:
         return 0
-    one, two = _meaning(cursor), _meaning(other)
-    if isinstance(cursor, str) and isinstance(other, str) and type(one) is not type(two):
-        one, two = cursor, other
-    return int(one > two) - int(one < two)
+    left, right = _parse(cursor), _parse(other)
+    are_both_text = isinstance(cursor, str) and isinstance(other, str)
+    if are_both_text and type(left) is not type(right):  # such as the hexadecimal ids "129" and "12a"
+        left, right = cursor, other
+    if left > right:
+        return 1
+    return -1 if left < right else 0
 
 
 @lru_cache(maxsize=16, typed=True)
-def _meaning(cursor: Any) -> Any:
+def _parse(cursor: Any) -> Any:
+    """Return the number or time that a text stands for, and any other cursor unchanged. A time without zone is UTC."""
     if not isinstance(cursor, str):
         return cursor
     if _NUMBER.fullmatch(cursor):

@@ -1,4 +1,9 @@
-"""Pages: the addresses that one poll goes through."""
+"""Pagination for the source HTTP: which address to request next during one poll.
+
+After each page, the reader finds a pointer to the next one: in the header Link, or with the user's `next_page=`. That
+pointer is an address, or a dict of parameters for the same address, or something empty after the last page. `Pages`
+turns it into a URL, and ends a poll that would go round in circles.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +18,13 @@ if TYPE_CHECKING:
 
     from streamweave_lab.connectors.web.client import WebClient
 
-MOST_EMPTY_PAGES = 1_000
+MAX_EMPTY_PAGES = 1_000
 """So many pages in a row may have no rows. Some APIs filter each page, so an empty one is not always the last."""
 _LINK = re.compile(r'<([^<>]*)>((?:[^,<"]|"[^"]*")*)')
+"""One entry of a Link header, such as `<https://…>; rel="next"`: its address, and its parameters."""
 _RELATION = re.compile(r';\s*rel\s*=\s*(?:"([^"]*)"|([^\s;]+))', re.IGNORECASE)
 _ADDRESS = re.compile(r"https?://|\.{0,2}/|[^?]*\?[^=]*=", re.IGNORECASE)
+"""Matches the start of a URL, a path, or a text with a query; not a bare token or number."""
 
 
 class Pages:
@@ -26,73 +33,88 @@ class Pages:
     def __init__(self, client: WebClient, params: Mapping[str, Any]) -> None:
         self.url: httpx.URL | None = _with_params(client.home, params)
         self.number = 1
-        self._read: set[int] = set()
-        self._empty = 0
+        """The number of the page at `url`, for messages."""
+        self._visited: set[int] = set()
+        """The hashes of the URLs that this poll has read."""
+        self._empty_pages_in_a_row = 0
 
-    def turn(self, client: WebClient, answered: httpx.URL, following: Any, *, has_rows: bool) -> None:
-        """Go to an address or to other parameters; end at nothing. Raises: ValueError; ServerError."""
+    def advance(self, client: WebClient, answered_url: httpx.URL, pointer: Any, *, has_rows: bool) -> None:
+        """Move on by the `pointer` of the page that was just read. Raises: ValueError; ServerError.
+
+        `answered_url` is where that page came from after redirects. A relative link starts there.
+        """
         assert self.url is not None  # noqa: S101 - a page was read
-        url = _next_url(client, self.url, answered, following)
-        if url == self.url and not has_rows:  # some APIs end so
+        url = _next_url(client, self.url, answered_url, pointer)
+        if url == self.url and not has_rows:  # some APIs end with an empty page that points to itself
             url = None
-        self._read.add(hash(self.url))
-        self._empty = 0 if has_rows else self._empty + 1
-        if url is not None and hash(url) in self._read:
+        self._visited.add(hash(self.url))
+        self._empty_pages_in_a_row = 0 if has_rows else self._empty_pages_in_a_row + 1
+        if url is not None and hash(url) in self._visited:
             raise ValueError("it leads back to a page that was read; let next_page= return None for the last")
-        if url is not None and self._empty >= MOST_EMPTY_PAGES:
-            raise ValueError(f"{self._empty:,} pages in a row had no rows; let next_page= return None for the last")
-        self.url, self.number = url, self.number + 1
+        if url is not None and self._empty_pages_in_a_row >= MAX_EMPTY_PAGES:
+            raise ValueError(
+                f"{self._empty_pages_in_a_row:,} pages in a row had no rows; let next_page= return None for the last"
+            )
+        self.url = url
+        self.number += 1
 
 
 def next_link(header: str) -> str | None:
     """Return the address that a Link header calls the next, as in RFC 8288."""
-    for address, rest in _LINK.findall(header):
-        if (found := _RELATION.search(rest)) and "next" in (found[1] or found[2] or "").lower().split():
+    for address, parameters in _LINK.findall(header):
+        match = _RELATION.search(parameters)
+        if match is None:
+            continue
+        relations = match[1] or match[2] or ""  # with quotes, or without
+        if "next" in relations.lower().split():
             return str(address)
     return None
 
 
-def checked_address(following: Any) -> Any:
-    """Return what `next_page` has found, unless it is a token or a number. Raises: ValueError."""
-    if not following or isinstance(following, Mapping) or (isinstance(following, str) and _ADDRESS.match(following)):
-        return following
+def checked_address(pointer: Any) -> Any:
+    """Return the result of `next_page=` if it is a pointer. Raises: ValueError for a bare token or number."""
+    if not pointer or isinstance(pointer, Mapping) or (isinstance(pointer, str) and _ADDRESS.match(pointer)):
+        return pointer
     raise ValueError(
         "next_page= has found something that is not an address; for a token or a number, return its parameter, as in "
         'next_page=lambda page: {"after": page["next"]}'
     )
 
 
-def _next_url(client: WebClient, asked: httpx.URL, answered: httpx.URL, following: Any) -> httpx.URL | None:
-    if not following:
+def _next_url(client: WebClient, requested_url: httpx.URL, answered_url: httpx.URL, pointer: Any) -> httpx.URL | None:
+    """Return the URL that a pointer leads to; None after the last page."""
+    if not pointer:
         return None
-    if isinstance(following, Mapping):
-        return None if any(value in (None, "") for value in following.values()) else _with_params(asked, following)
-    url = client.joined(answered, following).copy_with(fragment=None)
+    if isinstance(pointer, Mapping):
+        is_last_page = any(value in (None, "") for value in pointer.values())
+        return None if is_last_page else _with_params(requested_url, pointer)
+    url = client.resolve_link(answered_url, pointer).copy_with(fragment=None)
     if not client.is_home(url):
         return url
-    # Many APIs leave the key out of their links.
-    missing = [pair for pair in _pairs(client.home) if _name(pair) not in url.params]
-    return url.copy_with(query="&".join([*_pairs(url), *missing]).encode()) if missing else url
+    # Many APIs leave the API key out of their links, so add the parameters of the user's address that are missing.
+    missing = [pair for pair in _query_pairs(client.home) if _pair_name(pair) not in url.params]
+    return url.copy_with(query="&".join([*_query_pairs(url), *missing]).encode()) if missing else url
 
 
 def _with_params(url: httpx.URL, params: Mapping[str, Any]) -> httpx.URL:
-    """Leave the other parameters as they are spelled, because they may be signed."""
-    given = {name: _plain(value) for name, value in params.items() if value is not None}
-    if not given:
+    """Return the URL with these parameters set. The others stay as they are spelled, because they may be signed."""
+    new_params = {name: _as_parameter(value) for name, value in params.items() if value is not None}
+    if not new_params:
         return url
-    kept = [pair for pair in _pairs(url) if _name(pair) not in given]
-    return url.copy_with(query="&".join([*kept, *_pairs(url.copy_with(params=given))]).encode())
+    kept = [pair for pair in _query_pairs(url) if _pair_name(pair) not in new_params]
+    return url.copy_with(query="&".join([*kept, *_query_pairs(url.copy_with(params=new_params))]).encode())
 
 
-def _pairs(url: httpx.URL) -> list[str]:
+def _query_pairs(url: httpx.URL) -> list[str]:
+    """Return the "name=value" parts of the query, still escaped."""
     return list(filter(None, url.query.decode().split("&")))
 
 
-def _name(pair: str) -> str:
+def _pair_name(pair: str) -> str:
     return unquote_plus(pair.partition("=")[0])
 
 
-def _plain(value: Any) -> Any:
+def _as_parameter(value: Any) -> Any:
     return value.isoformat() if isinstance(value, date) else value
 
 

@@ -1,4 +1,10 @@
-"""Read the pages of one poll after the other, and wait between the polls."""
+"""PollReader: requests the pages of the source HTTP, one poll after the other, and turns their rows into items.
+
+The engine calls `add` once and then `read` again and again, all in one thread. Each `read` requests one page and
+returns it as a chunk: items, and the position to save in a checkpoint. That position is a dict of the highest "cursor"
+and the digests of sent rows ("seen" and "recent"). It advances only with the last page of a poll, so a resumed run
+repeats an unfinished poll. A page that cannot be read becomes an item for the port `error`, and ends its poll.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from math import inf
 from threading import Event
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
@@ -20,10 +26,10 @@ from streamweave_lab.errors import ServerError, user_failure
 from streamweave_lab.showing import how_many, show, show_error
 
 if TYPE_CHECKING:
-    from streamweave_lab.connectors.web.polling.recent import Recent
-    from streamweave_lab.connectors.web.polling.source import HTTP, Progress
+    from streamweave_lab.connectors.web.polling.recent import RecentRows
+    from streamweave_lab.connectors.web.polling.source import HTTP, PollingState
 
-_ABANDONED = "the rest of this poll was not read"
+_POLL_ABANDONED = "the rest of this poll was not read"
 
 
 @dataclass
@@ -32,114 +38,143 @@ class Poll:
 
     pages: Pages
     rows: NewRows
-    began: float
+    began_at: float
+
+
+class _PageResult(NamedTuple):
+    items: list[Any]
+    has_failed: bool
+    """Whether the page could not be read to its end. The last item then says why, and the poll is abandoned."""
 
 
 class PollReader(SplitReader):
-    """Gives one chunk for each page. Only that of a poll's last page has a new position."""
+    """The connection of one HTTP source. After an outage, the engine makes a new reader with the same `state`."""
 
-    def __init__(self, source: HTTP[Any], progress: Progress) -> None:
-        self._source, self._progress, self._client = source, progress, WebClient(source.server)
+    def __init__(self, source: HTTP[Any], state: PollingState) -> None:
+        self._source = source
+        self._state = state
+        self._client = WebClient(source.server)
         self._decoder = Decoder(source.format, None, source._context, envelope=False, max_bytes=source.max_bytes)
 
     def add(self, split: str, position: Any) -> None:
-        """Go on with the page at which the server went away; otherwise begin a poll at the saved cursor."""
-        progress = self._progress
-        if position is None or position is not progress.position:
-            progress.position = position or {"cursor": self._source.start, "seen": {}}
-            progress.poll, progress.due = None, -inf
+        """Set the starting position. If it is the last one given out, an interrupted poll goes on at its next page."""
+        state = self._state
+        if position is None or position is not state.position:
+            state.position = position or {"cursor": self._source.start, "seen": {}}
+            state.poll = None
+            state.next_poll_at = -inf
 
     def read(self, splits: Sequence[str], limit: int, timeout: float) -> list[Chunk]:
-        """Return the next page, if one is due."""
-        source, progress = self._source, self._progress
-        if progress.poll is None and (seconds := progress.due - SYSTEM_CLOCK.now()) > 0:
-            Event().wait(min(seconds, timeout))
+        """Return the next page as one chunk. Between two polls, wait for up to `timeout` and return nothing."""
+        source, state = self._source, self._state
+        seconds_until_poll = state.next_poll_at - SYSTEM_CLOCK.now()
+        if state.poll is None and seconds_until_poll > 0:
+            Event().wait(min(seconds_until_poll, timeout))  # a plain sleep
             return []
-        if source.server != self._client.server:  # it has a new token
+        if source.server != self._client.server:  # the configuration has changed, such as its token
             self._client.close()
             self._client = WebClient(source.server)
-        before = progress.position
-        poll = progress.poll = progress.poll or self._new_poll(before)
-        items, is_whole = self._page(poll)
-        position, is_last = dict(before), not is_whole or poll.pages.url is None
-        if is_last:
-            progress.poll, progress.due = None, poll.began + source.every
-            if is_whole:
-                items += self._items(poll.rows.recent.rest())
+        old_position = state.position
+        if state.poll is None:
+            state.poll = self._new_poll(old_position)
+        poll = state.poll
+
+        items, has_failed = self._read_page(poll)
+        position = dict(old_position)
+        ends_poll = has_failed or poll.pages.url is None
+        if ends_poll:
+            state.poll = None
+            state.next_poll_at = poll.began_at + source.every
+            if not has_failed:
+                items += self._to_items(poll.rows.recent.resolve_ambiguous())
                 position["cursor"], position["seen"], position["recent"] = poll.rows.result()
                 self._report_skipped(poll.rows.recent)
-        progress.position = position
-        ended, backlog = is_last and not source.follow, 0 if is_last else None
-        return [Chunk(splits[0], items, position, ended, backlog, position_after=lambda _: before)]
+        state.position = position
+        chunk = Chunk(
+            splits[0],
+            items,
+            position,
+            ended=ends_poll and not source.follow,
+            backlog=0 if ends_poll else None,
+            position_after=lambda _: old_position,  # a checkpoint in the middle of a page repeats the poll
+        )
+        return [chunk]
 
     def close(self) -> None:
         """Release the connections."""
         self._client.close()
 
     def _new_poll(self, position: dict[str, Any]) -> Poll:
-        source, cursor = self._source, position["cursor"]
+        source = self._source
+        cursor = position["cursor"]
         params = source.params(cursor) if callable(source.params) else source.params
         if not isinstance(params, Mapping | None):
             raise TypeError(f'{source!r}: params= must return a dict such as {{"since": cursor}}, not {show(params)}')
         rows = NewRows(source.cursor, source.key, cursor, position["seen"], position.get("recent"), start=source.start)
         return Poll(Pages(self._client, params or {}), rows, SYSTEM_CLOCK.now())
 
-    def _report_skipped(self, recent: Recent[Row]) -> None:
-        if recent.unknown:
-            said = f"{how_many(recent.unknown, 'row')} came too far below the highest cursor to be told from old ones"
-            self._warn_once("unknown", f"{said}; such rows are not sent, so give a cursor= that grows as rows appear")
-        if recent.changed:
+    def _report_skipped(self, recent: RecentRows[Row]) -> None:
+        if recent.unrecognised_count:
+            self._warn_once(
+                "unknown",
+                f"{how_many(recent.unrecognised_count, 'row')} came too far below the highest cursor to be told from "
+                f"old ones; such rows are not sent, so give a cursor= that grows as rows appear",
+            )
+        if recent.skipped_changes:
             self._warn_once(
                 "changed",
-                f"{how_many(recent.changed, 'row')} changed without a higher cursor, and such changes may not be sent; "
-                f"to get each, name the fields that change in key= too; to ignore them, leave them out with items=",
+                f"{how_many(recent.skipped_changes, 'row')} changed without a higher cursor, and such changes may not "
+                f"be sent; to get each, name the fields that change in key= too; to ignore them, leave them out with "
+                f"items=",
             )
 
     def _warn_once(self, cause: str, sentence: str) -> None:
-        if cause not in self._progress.reported:
-            self._progress.reported.add(cause)
+        if cause not in self._state.warned_causes:
+            self._state.warned_causes.add(cause)
             self._source.tell("source.gap", f"{self._source.name}: {sentence}", "warning")
 
-    def _page(self, poll: Poll) -> tuple[list[Any], bool]:
-        """Return the entries for the next page, and whether the poll can go on."""
+    def _read_page(self, poll: Poll) -> _PageResult:
+        """Request the next page, and return its new rows as items."""
         source = self._source
         headers = {"Accept": "application/json, */*;q=0.1"} if source.format == "json" else {}
         with self._client.send("GET", poll.pages.url, headers=headers) as answer:
             try:
                 body = answer.read(source.max_bytes)
             except TooLargeError as error:
-                return [self._bad_page(None, poll, f"{error}; ask for smaller pages, or raise max_bytes")], False
+                return self._failed_page(None, poll, f"{error}; ask for smaller pages, or raise max_bytes")
         if not body:
-            return self._entries(None, [], answer, poll)
+            return self._take_rows_and_advance(None, [], answer, poll)
         (page,) = self._decoder.items([body], lambda _: Origin(str(source.server)))
         if type(page) is Refused:
-            return [self._bad_page(body, poll, page.error.__cause__ or page.error)], False
+            return self._failed_page(body, poll, page.error.__cause__ or page.error)
         try:
-            values = self._values(page)
+            values = self._rows_of_page(page)
         except user_failure() as error:
-            return [self._bad_page(page, poll, f"items= does not find its rows ({show_error(error)})")], False
-        return self._entries(page, values, answer, poll)
+            return self._failed_page(page, poll, f"items= does not find its rows ({show_error(error)})")
+        return self._take_rows_and_advance(page, values, answer, poll)
 
-    def _values(self, page: Any) -> list[Any]:
+    def _rows_of_page(self, page: Any) -> list[Any]:
         if self._source.items is None:
             return page if isinstance(page, list) else [page]
-        found = self._source.items(page)
-        if isinstance(found, str | bytes | Mapping):
-            raise TypeError(f"it must give a list, not a {type(found).__name__}")
-        return [] if found is None else list(found)
+        rows = self._source.items(page)
+        if isinstance(rows, str | bytes | Mapping):
+            raise TypeError(f"it must give a list, not a {type(rows).__name__}")
+        return [] if rows is None else list(rows)
 
-    def _entries(self, page: Any, values: list[Any], answer: Answer, poll: Poll) -> tuple[list[Any], bool]:
-        items = self._items(poll.rows.among(values))
+    def _take_rows_and_advance(self, page: Any, values: list[Any], answer: Answer, poll: Poll) -> _PageResult:
+        """Select the new rows of a decoded page, and move the poll on to the next page."""
+        items = self._to_items(poll.rows.select_new(values))
         try:
-            poll.pages.turn(self._client, answer.url, self._following(page, answer), has_rows=bool(values))
+            poll.pages.advance(self._client, answer.url, self._next_page_pointer(page, answer), has_rows=bool(values))
         except ServerError:
             raise
         except user_failure() as error:
             why = error if type(error) is ValueError else f"next_page= has failed ({show_error(error)})"
-            return [*items, self._bad_page(page, poll, why)], False
-        return items, True
+            return self._failed_page(page, poll, why, items_before=items)
+        return _PageResult(items, has_failed=False)
 
-    def _following(self, page: Any, answer: Answer) -> Any:
+    def _next_page_pointer(self, page: Any, answer: Answer) -> Any:
+        """Return the address or the parameters of the next page; something empty after the last."""
         if (next_page := self._source.next_page) is None:
             return next_link(answer.headers.get("Link", ""))
         if page is None:
@@ -148,28 +183,36 @@ class PollReader(SplitReader):
             return checked_address(next_page(page))
         if not isinstance(page, Mapping):
             raise TypeError(f"the answer is a {type(page).__name__}, and has no field {next_page!r}")
-        if next_page not in page and not self._progress.has_looked_for_next:
-            said = f"the first page has no field {next_page!r}, only {show(list(page), 200)}, so it counts as the last"
-            self._source.tell("source.one_page", f"{self._source.name}: {said}; if not, check next_page=", "warning")
-        self._progress.has_looked_for_next = True
+        if next_page not in page and not self._state.has_checked_next_field:
+            message = (
+                f"{self._source.name}: the first page has no field {next_page!r}, only {show(list(page), 200)}, so it "
+                f"counts as the last; if not, check next_page="
+            )
+            self._source.tell("source.one_page", message, "warning")
+        self._state.has_checked_next_field = True
         return checked_address(page.get(next_page))
 
-    def _items(self, rows: list[Row]) -> list[Any]:
-        source, address, now = self._source, str(self._source.server), SYSTEM_CLOCK.wall()
+    def _to_items(self, rows: list[Row]) -> list[Any]:
+        """Convert rows to items, in their order. A row with an error becomes an item for the port `error`."""
+        source = self._source
+        address = str(source.server)
+        now = SYSTEM_CLOCK.wall()
 
         def origin(row: Row) -> Origin:
             return Origin(address, row.cursor, row.key, time=now)
 
-        good = [row for row in rows if row.error is None]
-        items = iter(source._items_of_values([row.value for row in good], lambda place: origin(good[place])))
+        good_rows = [row for row in rows if row.error is None]
+        items = iter(source._items_of_values([row.value for row in good_rows], lambda index: origin(good_rows[index])))
         return [
             next(items) if row.error is None else source._refused(row.value, row.error, origin(row)) for row in rows
         ]
 
-    def _bad_page(self, raw: Any, poll: Poll, why: object) -> Any:
+    def _failed_page(self, raw: Any, poll: Poll, why: object, items_before: Sequence[Any] = ()) -> _PageResult:
+        """Return a result that ends with the page itself, as an item for the port `error`."""
         server = self._source.server
-        error = ValueError(f"page {poll.pages.number} of {server}: {server.hide(str(why))}; {_ABANDONED}")
-        return self._source._refused(raw, error, Origin(str(server)))
+        error = ValueError(f"page {poll.pages.number} of {server}: {server.hide(str(why))}; {_POLL_ABANDONED}")
+        refused_page = self._source._refused(raw, error, Origin(str(server)))
+        return _PageResult([*items_before, refused_page], has_failed=True)
 
 
 __all__ = ["Poll", "PollReader"]

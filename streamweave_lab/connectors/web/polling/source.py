@@ -1,4 +1,8 @@
-"""HTTP: a source that polls a web API."""
+"""HTTP: the source that polls a web API.
+
+This class checks and keeps the arguments. The requests are made by a `PollReader` in a thread. The engine replaces that
+reader after each outage, so whatever must outlast an outage is kept here, in a `PollingState`.
+"""
 
 from __future__ import annotations
 
@@ -30,14 +34,18 @@ T = TypeVar("T")
 
 
 @dataclass
-class Progress:
+class PollingState:
     """The state that outlives a reader. If a poll began anew after each 429, one with many pages might never end."""
 
     position: Any = None
+    """The last position that a reader has given to the engine: the cursor, and the digests of sent rows."""
     poll: Poll | None = None
-    due: float = -inf
-    has_looked_for_next: bool = False
-    reported: set[str] = field(default_factory=set)
+    """The poll that is under way; None between two polls."""
+    next_poll_at: float = -inf
+    has_checked_next_field: bool = False
+    """Whether a page was checked for the field that `next_page=` names. Only the first is, to warn of a typo."""
+    warned_causes: set[str] = field(default_factory=set)
+    """The causes of skipped rows that were reported. Each is reported once."""
 
 
 class HTTP(MessageSource[T, WebServer]):
@@ -56,9 +64,19 @@ class HTTP(MessageSource[T, WebServer]):
 
     With a cursor, a resumed run repeats the poll that was under way, and loses nothing. A row or page that cannot be
     read leaves by the port `error`; after such a page, the next poll begins at the same cursor.
+
+    The API may also give rows whose cursor is not above the highest so far:
+
+    - A new row is sent.
+    - A changed row that still has the highest cursor is sent again. With `key`, once a row has changed in two polls in
+      a row, a change is sent only when two polls have had it.
+    - A changed row below the highest cursor is skipped, with one warning `source.gap`; without a warning if `key` is
+      the cursor. To get each change, name the changing fields in `key` too.
+    - If there are more rows than before among those that are no longer remembered, they are skipped, with one warning.
     """
 
-    _server_type, _can_be_bounded = WebServer, True
+    _server_type = WebServer
+    _can_be_bounded = True
 
     def __init__(
         self,
@@ -74,7 +92,7 @@ class HTTP(MessageSource[T, WebServer]):
         start: float | str | date | None = None,
         follow: bool = True,
         config: type[Config] | None = None,
-        format: Format = "json",  # noqa: A002 - the field's word
+        format: Format = "json",  # noqa: A002 - the usual name for this argument
         types: Any = None,
         envelope: bool = False,
         max_bytes: int = MAX_BYTES,
@@ -100,8 +118,10 @@ class HTTP(MessageSource[T, WebServer]):
             idle_after=idle_after,
             ahead=ahead,
         )
-        self.every, self.follow = seconds_above_zero(self, "every", every), follow
-        self.items, self.key = picker(self, "items", items), picker(self, "key", key)
+        self.every = seconds_above_zero(self, "every", every)
+        self.follow = follow
+        self.items = picker(self, "items", items)
+        self.key = picker(self, "key", key)
         self.cursor = picker(self, "cursor", cursor)
         if not isinstance(next_page, str):
             check_function(self, "next_page", next_page)
@@ -113,26 +133,31 @@ class HTTP(MessageSource[T, WebServer]):
             self.start = None if start is None else checked_cursor(start)
         except TypeError as error:
             raise GraphError(f"{self!r}: start= cannot be used: {error}") from None
-        self.next_page, self.params = next_page, params
+        self.next_page = next_page
+        self.params = params
+        # Without a cursor, rows that come and go between two polls are missed.
         self.guarantee = "at most once" if cursor is None and follow else "at least once"
 
     def opened(self) -> None:
-        """Begin with a poll."""
-        self._progress = Progress()
+        """Prepare a run, whose first poll is due at once."""
+        self._polling_state = PollingState()
         super().opened()
 
     def _seconds_between_turns(self) -> float:
         return self.every
 
     def splits(self) -> list[str]:
-        """Return the one split. Its name is not the address, so that the cursor outlasts a move of the API."""
+        """Return the name of the only split (a part of a source with its own position).
+
+        The name is not the address, so that the saved cursor outlasts a move of the API.
+        """
         return ["pages"]
 
     def reader(self) -> SplitReader:
         """Return a reader that continues where the last has stopped."""
         from streamweave_lab.connectors.web.polling.reader import PollReader
 
-        return PollReader(self, self._progress)
+        return PollReader(self, self._polling_state)
 
 
 __all__ = ["HTTP"]

@@ -1,1 +1,1 @@
-"""The sink HTTPEndpoint, which sends batches by POST."""
+"""The sink HTTPEndpoint, which sends batches by POST. Read `sink.py` first."""

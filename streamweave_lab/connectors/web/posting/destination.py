@@ -1,4 +1,11 @@
-"""Posts: divides rows into requests, repeats them unchanged, and finds the rows that a server refuses."""
+"""PostDestination: sends the rows of the sink HTTPEndpoint as POST requests.
+
+A row is one item as JSON. The sink numbers its rows, and calls `write` in a thread of its own with all that are not
+known to be written. After an AwayError (a temporary failure) it calls `write` again, perhaps with more or fewer rows.
+So a request is kept until it is answered, and is repeated with the same body and the same Idempotency-Key.
+
+A server refuses a request as a whole. To find the rows that are to blame, the request is halved again and again.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +14,7 @@ from contextlib import suppress
 from hashlib import blake2b
 from http import HTTPStatus
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 from uuid import UUID
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -18,61 +25,73 @@ from streamweave_lab.connectors.web.client import (
     TooLargeError,
     UnansweredError,
     WebClient,
-    error_for,
-    waiting_for,
+    error_for_status,
+    retry_error,
 )
 from streamweave_lab.errors import AwayError, ServerError
 
 if TYPE_CHECKING:
     from streamweave_lab.connectors.web.posting.sink import HTTPEndpoint
 
-Rows = list[tuple[int, bytes]]
 
-MOST_BYTES = 4 * 2**20
+class _NumberedRow(NamedTuple):
+    number: int
+    json: bytes
+
+
+_Request = list[_NumberedRow]
+"""The rows of one POST, in their order."""
+
+_MAX_REQUEST_BYTES = 4 * 2**20
 """How large a request with several rows may be, until the server has said that it takes less."""
 _TOO_LARGE = HTTPStatus.REQUEST_ENTITY_TOO_LARGE
 _REFUSALS = (HTTPStatus.BAD_REQUEST, HTTPStatus.UNPROCESSABLE_ENTITY, _TOO_LARGE)
-_LONGEST_RECEIPT = 2**20
-_LEAST_PATIENCE = 10.0
-"""Seconds for which a server may go on with a request whose answer was lost; or as long again as it has had."""
+"""The statuses that blame the rows of a request, and not the address or the server."""
+_MAX_ANSWER_BYTES = 2**20
+_MIN_BUSY_SECONDS = 10.0
+"""After a lost answer, the server is assumed to work on for as long again as it has had, and at least so long."""
 
 
-class Posts:
-    """After an outage, `write` may get more or fewer rows than before. So this keeps the requests that are open."""
+class PostDestination:
+    """The connection and the open requests of one HTTPEndpoint in one run."""
 
     def __init__(self, sink: HTTPEndpoint) -> None:
         self._sink = sink
         self._client: WebClient | None = None
-        self._most_bytes = MOST_BYTES
+        self._max_request_bytes = _MAX_REQUEST_BYTES
         self._writer = ""
-        self._at_work_until = -inf
-        """Until when the server may work on an earlier attempt of the first open request."""
-        self._answered = 0
+        """Identifies the run whose rows are counted here. The rows of another run count from 0 again."""
+        self._server_busy_until = -inf
+        """Until when the server may work on an earlier attempt of the first open request; -inf if not."""
+        self._first_unanswered = 0
         """The rows before this number are stored or refused."""
-        self._open: deque[Rows] = deque()
+        self._open_requests: deque[_Request] = deque()
+        """The requests that are put together and not answered yet. The first is sent next."""
         self._refused: dict[int, Exception] = {}
+        """The errors of refused rows, by their numbers."""
 
     def row(self, item: Any) -> bytes:
         """Return an item as JSON."""
         return self._sink._payload(item)
 
     def rows(self, items: list[Any]) -> list[bytes] | None:
-        """Return a batch as JSON, if that is quick."""
+        """Return a whole batch as JSON, or None if each item needs `row`."""
         return self._sink._payloads(items)
 
     def check(self) -> None:
         """Raise ServerError if the address is not one for HTTP. Nothing is sent: any request might have an effect."""
-        self._connected()
+        self._current_client()
 
     def write(self, pending: Pending) -> Written:
         """Send the rows that the server has not answered for."""
         if pending.writer != self._writer:
-            self._begin(pending.writer)
-        waiting = deque(pending.since(self._open[-1][-1][0] + 1 if self._open else self._answered))
-        while waiting or (self._open and self._open[0][0][0] < pending.end):
-            if not self._open:
-                self._open.append(self._next_request(waiting))
-            self._settle(self._open[0])
+            self._reset_for(pending.writer)
+        first_new_number = self._open_requests[-1][-1].number + 1 if self._open_requests else self._first_unanswered
+        waiting = deque(map(_NumberedRow._make, pending.since(first_new_number)))
+        while waiting or self._has_open_row_before(pending.end):
+            if not self._open_requests:
+                self._open_requests.append(self._next_request(waiting))
+            self._send_or_halve(self._open_requests[0])
         self._refused = {number: error for number, error in self._refused.items() if number >= pending.first}
         return Written({number: error for number, error in self._refused.items() if number < pending.end})
 
@@ -81,78 +100,99 @@ class Posts:
         if self._client is not None:
             self._client.close()
 
-    def _begin(self, writer: str) -> None:
-        self._writer, self._answered, self._at_work_until = writer, 0, -inf
-        self._open, self._refused = deque(), {}
+    def _reset_for(self, writer: str) -> None:
+        self._writer = writer
+        self._first_unanswered = 0
+        self._server_busy_until = -inf
+        self._open_requests = deque()
+        self._refused = {}
 
-    def _next_request(self, waiting: deque[tuple[int, bytes]]) -> Rows:
+    def _has_open_row_before(self, number: int) -> bool:
+        if not self._open_requests:
+            return False
+        first_request = self._open_requests[0]
+        return first_request[0].number < number
+
+    def _next_request(self, waiting: deque[_NumberedRow]) -> _Request:
+        """Take as many rows out of `waiting` as fit into one request, and at least one."""
         rows = [waiting.popleft()]
-        size, most = len(rows[0][1]), self._sink.batch or 1
-        while waiting and len(rows) < most and (size := size + 1 + len(waiting[0][1])) <= self._most_bytes:
+        size = len(rows[0].json)
+        max_rows = self._sink.batch or 1
+        while waiting and len(rows) < max_rows:
+            size += 1 + len(waiting[0].json)  # with a comma or a newline
+            if size > self._max_request_bytes:
+                break
             rows.append(waiting.popleft())
         return rows
 
-    def _settle(self, rows: Rows) -> None:
+    def _send_or_halve(self, rows: _Request) -> None:
         """Send the first open request. Then it is done, or its halves take its place."""
-        body = self._body([row for _, row in rows])
-        status, refusal = self._post(body, self._key(rows, body))
-        self._open.popleft()
+        body = self._body([row.json for row in rows])
+        status, refusal = self._post(body, self._idempotency_key(rows, body))
+        self._open_requests.popleft()
         if refusal is not None and len(rows) > 1:
             if status == _TOO_LARGE:
-                self._most_bytes = min(self._most_bytes, len(body) // 2)
-            self._open.extendleft([rows[len(rows) // 2 :], rows[: len(rows) // 2]])
+                self._max_request_bytes = min(self._max_request_bytes, len(body) // 2)
+            middle = len(rows) // 2
+            self._open_requests.appendleft(rows[middle:])
+            self._open_requests.appendleft(rows[:middle])
             return
-        self._answered = rows[-1][0] + 1
+        self._first_unanswered = rows[-1].number + 1
         if refusal is not None:
-            self._refused[rows[0][0]] = ValueError(refusal)
+            self._refused[rows[0].number] = ValueError(refusal)
 
     def _body(self, rows: list[bytes]) -> bytes:
         if self._sink.as_lines:
             return b"\n".join(rows) + b"\n"
         return rows[0] if self._sink.batch is None else b"[%b]" % b",".join(rows)
 
-    def _key(self, rows: Rows, body: bytes) -> str:
-        """The body counts too, because a resumed run may give the same numbers to other rows."""
-        digest = blake2b(f"{self._writer} {rows[0][0]} ".encode() + body, digest_size=16).digest()
+    def _idempotency_key(self, rows: _Request, body: bytes) -> str:
+        """Return a UUID that stays the same when a request is repeated.
+
+        It depends on the body too, because a resumed run may give the same numbers to other rows.
+        """
+        digest = blake2b(f"{self._writer} {rows[0].number} ".encode() + body, digest_size=16).digest()
         return str(UUID(bytes=digest, version=4))
 
     def _post(self, body: bytes, key: str) -> tuple[int, str | None]:
         """Return the status, and what the server says if it refuses the rows. Raises: AwayError; ServerError."""
-        kind = "application/x-ndjson" if self._sink.as_lines else "application/json"
-        headers = {"Content-Type": kind, "Idempotency-Key": key}
+        content_type = "application/x-ndjson" if self._sink.as_lines else "application/json"
+        headers = {"Content-Type": content_type, "Idempotency-Key": key}
         with self._send(headers, body) as answer:
             if answer.status == HTTPStatus.CONFLICT:
-                raise self._conflict(answer)
-            self._at_work_until = -inf
+                raise self._conflict_error(answer)
+            self._server_busy_until = -inf
             if answer.status in _REFUSALS:
-                return answer.status, answer.sentence()
-            with suppress(TooLargeError, AwayError, ServerError):  # it is only read to keep the connection
-                answer.read(_LONGEST_RECEIPT)
+                return answer.status, answer.describe()
+            with suppress(TooLargeError, AwayError, ServerError):  # read only so that the connection can be reused
+                answer.read(_MAX_ANSWER_BYTES)
             return answer.status, None
 
     def _send(self, headers: dict[str, str], body: bytes) -> Answer:
+        """Send the POST. If its answer is lost, note for how long the server may go on with it."""
         began = SYSTEM_CLOCK.now()
         try:
-            return self._connected().send(
+            return self._current_client().send(
                 "POST", headers=headers, body=body, expected=(*_REFUSALS, HTTPStatus.CONFLICT)
             )
         except UnansweredError:
             now = SYSTEM_CLOCK.now()
-            self._at_work_until = max(self._at_work_until, now + max(_LEAST_PATIENCE, now - began))
+            self._server_busy_until = max(self._server_busy_until, now + max(_MIN_BUSY_SECONDS, now - began))
             raise
 
-    def _conflict(self, answer: Answer) -> Exception:
-        """Return the error for a 409. It passes only if it means that the first request with this key is not done."""
-        asked = retry_after(answer.headers)
-        if asked or SYSTEM_CLOCK.now() < self._at_work_until:
-            return waiting_for(answer.sentence(), asked)
-        return error_for(answer.status, answer.headers, answer.sentence())
+    def _conflict_error(self, answer: Answer) -> Exception:
+        """Return the error for a 409. It is temporary only if it may mean that an earlier attempt is still running."""
+        wait_seconds = retry_after(answer.headers)
+        if wait_seconds or SYSTEM_CLOCK.now() < self._server_busy_until:
+            return retry_error(answer.describe(), wait_seconds)
+        return error_for_status(answer.status, answer.headers, answer.describe())
 
-    def _connected(self) -> WebClient:
+    def _current_client(self) -> WebClient:
+        """Return the client. Make a new one if the server's settings have changed, such as its token."""
         if self._client is None or self._client.server != self._sink.server:
             self.close()
             self._client = WebClient(self._sink.server)
         return self._client
 
 
-__all__ = ["Posts"]
+__all__ = ["PostDestination"]

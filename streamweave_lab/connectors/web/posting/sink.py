@@ -1,4 +1,8 @@
-"""HTTPEndpoint: a sink that sends batches by POST."""
+"""HTTPEndpoint: the sink that sends items to a web API by POST.
+
+This class only checks and keeps the arguments. For each run, the engine calls `destination()` and gets the object that
+sends the requests.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +22,18 @@ from streamweave_lab.showing import show
 class HTTPEndpoint(MessageSink[WebServer]):
     """Sends items by POST, at least once and in their order, as JSON arrays or with `format="jsonl"` as JSON Lines.
 
-    A request has the items that are there, at most `batch`. With `batch=None`, each item is the body of a request.
+    A request has the items that are waiting, at most `batch`. With `batch=None`, each item is the body of a request.
 
-    While the server is away, the sink waits and repeats the request with the same header Idempotency-Key. After 413 it
-    sends less at a time. After 400 or 422 it sends halves until it has found the refused items, which leave by the port
-    `error`; so the server must store nothing of a request that it refuses.
+    The sink acts on the server's answer:
+
+    - Any 2xx counts as success.
+    - While the server is away, the sink waits and repeats the request with the same header Idempotency-Key. After a
+      crash, the key may differ.
+    - After 413, it sends less at a time.
+    - After 400 or 422, it sends halves until it has found the refused items, which leave by the port `error`. So the
+      server must store nothing of a request that it refuses.
+    - A 409 fails the run. It is waited out only if it has Retry-After, or if the server may still work on a request
+      whose answer was lost: for 10 s, or for as long again as that request took.
     """
 
     _server_type = WebServer
@@ -33,7 +44,7 @@ class HTTPEndpoint(MessageSink[WebServer]):
         server: ServerArgument,
         *,
         batch: int | None = 500,
-        format: Literal["json", "jsonl"] = "json",  # noqa: A002 - the field's word
+        format: Literal["json", "jsonl"] = "json",  # noqa: A002 - the usual name for this argument
         config: type[Config] | None = None,
     ) -> None:
         with needing("HTTPEndpoint", "web"):
@@ -43,13 +54,14 @@ class HTTPEndpoint(MessageSink[WebServer]):
             raise GraphError(f"{self!r}: batch must be a number of items above 0, or None, not {show(batch)}")
         if format not in ("json", "jsonl"):
             raise GraphError(f'{self!r}: format must be "json" or "jsonl", not {show(format)}')
-        self.batch, self.as_lines = batch, format == "jsonl"
+        self.batch = batch
+        self.as_lines = format == "jsonl"
 
     def destination(self) -> Destination:
         """Return the destination of one run."""
-        from streamweave_lab.connectors.web.posting.destination import Posts
+        from streamweave_lab.connectors.web.posting.destination import PostDestination
 
-        return Posts(self)
+        return PostDestination(self)
 
 
 __all__ = ["HTTPEndpoint"]

@@ -1,1 +1,1 @@
-"""Servers that send by themselves: server-sent events and WebSocket."""
+"""Connectors with a lasting connection: server-sent events and WebSocket. Read `listener.py` first."""

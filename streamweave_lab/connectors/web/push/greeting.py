@@ -1,4 +1,9 @@
-"""Greeting: the messages that a node sends first on each connection to a WebSocket."""
+"""Greeting: the argument `send=` of the nodes WebSocket and WebSocketOut.
+
+Many servers expect a login or a subscription as the first messages of a connection. `send=` lists these greetings, or
+is a function that makes them from the run's configuration. This mixin encodes them, and keeps their secrets out of
+error messages. `socket_client.connected` sends them on each new connection.
+"""
 
 from __future__ import annotations
 
@@ -20,14 +25,20 @@ Send = Sequence[Any] | Callable[[Any], Sequence[Any]]
 
 
 class Greeting(Served[WebServer]):
-    """The part of a source or sink that has the argument `send`."""
+    """A mixin for a source or sink that has a WebServer and the argument `send`."""
 
     _server_type = WebServer
     _greetings: Sequence[str | bytes] = ()
+    """The encoded messages for the next connection."""
     _send: Callable[[Any], Sequence[Any]] | None = None
+    """The argument `send`, if it is a function."""
     _config: Config | None = None
+    """The configuration that this function got last. Its secrets may be in the greetings."""
     _refusals_left = 0
-    """How often the server may still turn a new connection down before that counts as a wrong login."""
+    """How often the server may still turn a new connection down before that counts as a wrong login.
+
+    `socket_client.error_for_close` keeps this count. It is on the node because it must outlast connections.
+    """
 
     def _set_greetings(self, send: Send) -> None:
         """Check and keep the argument. Raises: GraphError; MissingExtraError."""
@@ -40,10 +51,10 @@ class Greeting(Served[WebServer]):
             self._send = send
             return
         try:
-            self._greetings = _encoded(send)
+            self._greetings = _encode_messages(send)
         except ValueError as error:
             raise GraphError(f"{self!r}: {error}") from None
-        self._drawn_secrets = [self._drawn_secrets, send]
+        self._drawn_secrets = [self._drawn_secrets, send]  # the run masks the secrets that it finds in these
 
     def configure(self, config: Config) -> None:
         """Find the server and the messages for the next connection. Raises: ConfigError."""
@@ -51,36 +62,38 @@ class Greeting(Served[WebServer]):
         if self._send is None or self.config_type is None:
             return
         if not isinstance(config, self.config_type):
-            wanted, given = self.config_type.__name__, type(config).__name__
-            raise ConfigError(self.name, (f"send= needs a {wanted}, but the run has a {given}",))
-        messages, self._config = self._send(config), config
+            wanted_type, given_type = self.config_type.__name__, type(config).__name__
+            raise ConfigError(self.name, (f"send= needs a {wanted_type}, but the run has a {given_type}",))
+        messages = self._send(config)
+        self._config = config
         try:
-            self._greetings = _encoded(messages)
+            self._greetings = _encode_messages(messages)
         except ValueError as error:
             raise ConfigError(self.name, (str(error),)) from None
 
-    def _hide(self, text: str) -> str:
+    def _hide_secrets(self, text: str) -> str:
         """Return a text of the server without the secrets that it may quote."""
-        (secrets := Secrets()).learn(self._config, [self])
+        secrets = Secrets()
+        secrets.learn(self._config, [self])
         return secrets.hide(self.server.hide(text))
 
 
-def _encoded(messages: object) -> list[str | bytes]:
-    """Raises: ValueError, whose text has nothing of the messages."""
+def _encode_messages(messages: object) -> list[str | bytes]:
+    """Return the messages as text or bytes. Raises: ValueError, which never quotes them, as they may be secret."""
     if not isinstance(messages, list | tuple):
         raise ValueError(f"send= needs a list of messages, not a {type(messages).__name__}; write send=[message]")
-    plain = (each.get_secret_value() if isinstance(each, SecretStr) else each for each in messages)
-    return [each if isinstance(each, str | bytes) else _as_json(each) for each in plain]
+    revealed = (each.get_secret_value() if isinstance(each, SecretStr) else each for each in messages)
+    return [each if isinstance(each, str | bytes) else _as_json(each) for each in revealed]
 
 
 def _as_json(message: object) -> str:
-    def revealed(value: object) -> str:
+    def reveal_secret(value: object) -> str:
         if isinstance(value, SecretStr):
             return value.get_secret_value()
         raise TypeError(f"it has a {type(value).__name__}")
 
     try:
-        return json.dumps(message, default=revealed, allow_nan=False)
+        return json.dumps(message, default=reveal_secret, allow_nan=False)
     except (TypeError, ValueError) as error:
         raise ValueError(f"a message in send= must be text, bytes or a value of JSON ({error})") from None
 

@@ -1,4 +1,13 @@
-"""ListeningSource: a source with a connection on which the server sends whenever it likes."""
+"""The base of the sources SSE and WebSocket, whose server sends on a lasting connection whenever it likes.
+
+A message passes through two threads, with a bounded `Inbox` between them:
+
+1. The connection's thread runs the subclass's `_listen`, and puts what it receives into the inbox.
+2. The reader's thread, which the engine drives, takes it out and decodes it into a chunk of items.
+
+When the inbox is full, the first thread waits, and so the server must wait too. After an AwayError (a temporary
+failure), the engine closes the reader and asks the source for a new one, which connects again.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +28,13 @@ from streamweave_lab.errors import AwayError
 T = TypeVar("T")
 
 _SPLIT = "feed"
-MOST_MESSAGES, _MOST_BYTES = 10_000, 32 * 2**20
-"""When so much waits, nothing more is taken from the connection."""
-_PROBATION = 0.5
+"""The engine reads a source in splits: parts that each have a position. These sources have only this one."""
+# When so much waits in an inbox, nothing more is taken from the connection.
+MAX_MESSAGES = 10_000
+_MAX_BYTES = 32 * 2**20
+_PROBATION_SECONDS = 0.5
 """A connection that breaks within so many seconds, and before its first message, has not ended an outage."""
-_LONGEST_FULL = 5.0
+_MAX_FULL_SECONDS = 5.0
 """Seconds for which we trust a server to keep the messages that we have no room for."""
 
 
@@ -33,47 +44,61 @@ class Arrival(NamedTuple):
     position: Any
     """Where the source continues after it."""
     payload: bytes | None = None
-    at: float = 0.0
+    received_at: float = 0.0
+    """When it was received, in seconds since 1970."""
     topic: str = ""
     id: Any = None
-    is_cut: bool = False
+    is_too_large: bool = False
     """Whether the message was too large to be received whole."""
     gap: str | None = None
+    """A sentence that says which messages are missing at this place, if any are."""
+
+
+def _payload_sizes(arrivals: Sequence[Arrival]) -> list[int]:
+    return [len(each.payload) for each in arrivals if each.payload is not None]
 
 
 class Inbox:
     """A bounded queue from the thread that listens to the one that reads."""
 
-    def __init__(self, received: int) -> None:
-        self.received = received
+    def __init__(self, received_count: int) -> None:
+        self.received_count = received_count
         """How many messages were put, here and in the source's earlier inboxes."""
-        self.messages = self._bytes = 0
+        self.message_count = 0
+        """How many of the waiting arrivals have a payload."""
+        self._bytes = 0
         self.full_since = inf
-        """When it became full, unless it has been empty since."""
-        self.has_ended = self.is_closed = False
+        """When it became full; inf if it has not, or has been empty since."""
+        self.has_ended = False
+        """Whether the connection's thread has ended."""
         self.error: BaseException | None = None
+        """Why it has ended; None if the server has nothing more to send."""
+        self.is_closed = False
+        """Whether the reading side has given up the connection."""
         self._arrivals: deque[Arrival] = deque()
         self._changed = Condition()
         self._interrupt: Callable[[], object] = lambda: None
 
     def put(self, arrivals: Sequence[Arrival]) -> None:
         """Add these, and wait until there is room for more. After `close` they are ignored."""
-        sizes = [len(each.payload) for each in arrivals if each.payload is not None]
+        sizes = _payload_sizes(arrivals)
         with self._changed:
             if self.is_closed:
                 return
             self._arrivals.extend(arrivals)
-            self.received += len(sizes)
-            self.messages, self._bytes = self.messages + len(sizes), self._bytes + sum(sizes)
+            self.received_count += len(sizes)
+            self.message_count += len(sizes)
+            self._bytes += sum(sizes)
             self._changed.notify_all()
-            while (len(self._arrivals) >= MOST_MESSAGES or self._bytes >= _MOST_BYTES) and not self.is_closed:
+            while (len(self._arrivals) >= MAX_MESSAGES or self._bytes >= _MAX_BYTES) and not self.is_closed:
                 self.full_since = min(self.full_since, SYSTEM_CLOCK.now())
                 self._changed.wait()
 
     def end(self, error: BaseException | None) -> None:
         """Note that nothing more will be put."""
         with self._changed:
-            self.error, self.has_ended = error, True
+            self.error = error
+            self.has_ended = True
             self._changed.notify_all()
 
     def take(self, limit: int, timeout: float) -> list[Arrival]:
@@ -81,8 +106,9 @@ class Inbox:
         with self._changed:
             self.wait_for(lambda: self._arrivals or self.has_ended, timeout)
             taken = [self._arrivals.popleft() for _ in range(min(limit, len(self._arrivals)))]
-            sizes = [len(each.payload) for each in taken if each.payload is not None]
-            self.messages, self._bytes = self.messages - len(sizes), self._bytes - sum(sizes)
+            sizes = _payload_sizes(taken)
+            self.message_count -= len(sizes)
+            self._bytes -= sum(sizes)
             if not self._arrivals:
                 self.full_since = inf
             self._changed.notify_all()
@@ -90,10 +116,11 @@ class Inbox:
 
     def put_back(self, arrivals: Sequence[Arrival]) -> None:
         """Undo the last `take`."""
-        sizes = [len(each.payload) for each in arrivals if each.payload is not None]
+        sizes = _payload_sizes(arrivals)
         with self._changed:
             self._arrivals.extendleft(reversed(arrivals))
-            self.messages, self._bytes = self.messages + len(sizes), self._bytes + sum(sizes)
+            self.message_count += len(sizes)
+            self._bytes += sum(sizes)
 
     def __len__(self) -> int:
         return len(self._arrivals)
@@ -104,7 +131,7 @@ class Inbox:
             return bool(self._changed.wait_for(condition, timeout))
 
     def on_close(self, interrupt: Callable[[], object]) -> None:
-        """Name what ends the present connection. It is called at once if the inbox is closed already."""
+        """Register the function that ends the present connection. It is called at once if the inbox is closed."""
         self._interrupt = interrupt
         if self.is_closed:
             interrupt()
@@ -118,13 +145,14 @@ class Inbox:
 
 
 class ListeningSource(MessageSource[T, WebServer]):
-    """A source with one connection, which can deliver a message only once unless it says otherwise."""
+    """A source with one connection. Subclasses define `_listen`, and raise `guarantee` if their server can resend."""
 
     guarantee = "at most once"
 
     _server_type = WebServer
     _inbox: Inbox | None = None
-    _reported_full = inf
+    _reported_full_since = inf
+    """The inbox's `full_since` at the last warning, so that each time of being full is reported once."""
 
     def splits(self) -> list[str]:
         """Return the one split."""
@@ -133,60 +161,71 @@ class ListeningSource(MessageSource[T, WebServer]):
     def reader(self) -> SplitReader:
         """Return a reader that connects in a thread of its own."""
         if self._inbox is None or self._inbox.is_closed:
-            self._inbox = Inbox(0 if self._inbox is None else self._inbox.received)
-        return _Listener(self, self._inbox)
+            self._inbox = Inbox(0 if self._inbox is None else self._inbox.received_count)
+        return _InboxReader(self, self._inbox)
 
     def closed(self) -> None:
-        """End the connection, and report the messages that were received in vain."""
+        """End the connection, and report the messages that were received but never entered the graph."""
         inbox, self._inbox = self._inbox, None
         if inbox is not None:
-            for place in self._places.values():  # the last count may be a second old
-                place.note_backlog(inbox.received - place.taken)
+            for place in self._places.values():  # update the count of unread messages, which may be a second old
+                place.note_backlog(inbox.received_count - place.taken)
         super().closed()
         if inbox is not None and not inbox.is_closed:  # a reader has left it open; closing may take a second
             Thread(target=inbox.close, name=f"closing {self.name}", daemon=True).start()
 
     def _listen(self, inbox: Inbox, position: Any) -> None:
-        """Connect, put a first arrival, and then all that comes. This has a thread of its own.
+        """Connect, put an arrival without a payload to say so, and then put all messages that come.
 
-        The source ends when this returns. If it raises an error, all messages that came before are still read first.
+        This runs in the connection's thread. The source ends when it returns. If it raises an error, all messages that
+        came before are still read first.
         """
         raise NotImplementedError
 
     def _watch(self) -> None:
+        """Warn if the inbox has been full for so long that the server may drop messages. It is called regularly."""
         super()._watch()
-        since = inf if self._inbox is None or self._goes_back() else self._inbox.full_since
-        if SYSTEM_CLOCK.now() - since > _LONGEST_FULL and since != self._reported_full:
-            self._reported_full = since
-            said = f"the graph does not keep up with {self.server}, which may drop messages that have to wait"
-            self.tell("source.gap", f"{self.name}: {said}", "warning")
+        if self._inbox is None or self._goes_back():  # a source that can ask again loses nothing
+            return
+        full_since = self._inbox.full_since
+        if SYSTEM_CLOCK.now() - full_since > _MAX_FULL_SECONDS and full_since != self._reported_full_since:
+            self._reported_full_since = full_since
+            problem = f"the graph does not keep up with {self.server}, which may drop messages that have to wait"
+            self.tell("source.gap", f"{self.name}: {problem}", "warning")
 
 
-class _Listener(SplitReader):
+class _InboxReader(SplitReader):
+    """Starts the connection's thread, and reads what that puts into the inbox."""
+
     def __init__(self, source: ListeningSource[Any], inbox: Inbox) -> None:
-        self._source, self._inbox = source, inbox
-        self._is_held_up = False
+        self._source = source
+        self._inbox = inbox
+        self._keeps_inbox_open = False
+        """Whether decoding, and not the connection, has failed. The next reader then takes over the inbox."""
 
     def add(self, split: str, position: Any) -> None:
         """Connect. Raises: AwayError; ServerError."""
         inbox = self._inbox
-        if inbox.messages:  # the last reader has left its connection open
+        if inbox.message_count:  # the last reader has left its connection open
             return
-        Thread(target=self._work, args=(position,), name=f"connection of {self._source.name}", daemon=True).start()
-        inbox.wait_for(lambda: len(inbox) or inbox.has_ended)
-        inbox.wait_for(lambda: inbox.messages or inbox.has_ended, _PROBATION)
-        self._raise_failure()
+        name = f"connection of {self._source.name}"
+        Thread(target=self._run_connection, args=(position,), name=name, daemon=True).start()
+        inbox.wait_for(lambda: len(inbox) or inbox.has_ended)  # the first arrival shows that it has connected
+        inbox.wait_for(lambda: inbox.message_count or inbox.has_ended, _PROBATION_SECONDS)
+        self._raise_if_failed()
 
     def read(self, splits: Sequence[str], limit: int, timeout: float) -> list[Chunk]:
         """Return what has arrived."""
         inbox = self._inbox
-        self._raise_failure()
+        self._raise_if_failed()
         taken = inbox.take(limit, timeout)
         try:
-            chunks = list(self._chunks(taken))
-        except AwayError:  # the server of a function in format= is away, and ours may not send the messages again
+            chunks = list(self._to_chunks(taken))
+        except AwayError:
+            # A function in format= has lost its own server, such as a schema registry. Keep the messages, because the
+            # web server may not send them again.
             inbox.put_back(taken)
-            self._is_held_up = True
+            self._keeps_inbox_open = True
             raise
         if inbox.has_ended and inbox.error is None and not len(inbox):
             chunks.append(Chunk(_SPLIT, [], None, ended=True))
@@ -194,15 +233,15 @@ class _Listener(SplitReader):
 
     def backlogs(self) -> dict[str, int]:
         """Return how many messages were received and not read. The server does not say what else it has."""
-        self._raise_failure()
-        return {_SPLIT: self._inbox.messages}
+        self._raise_if_failed()
+        return {_SPLIT: self._inbox.message_count}
 
     def close(self) -> None:
         """End the connection, unless the next reader must go on with its messages."""
-        if not self._is_held_up:
+        if not self._keeps_inbox_open:
             self._inbox.close()
 
-    def _work(self, position: Any) -> None:
+    def _run_connection(self, position: Any) -> None:
         try:
             self._source._listen(self._inbox, position)
         except BaseException as error:  # the reader raises it
@@ -210,36 +249,38 @@ class _Listener(SplitReader):
         else:
             self._inbox.end(None)
 
-    def _raise_failure(self) -> None:
-        if (error := self._inbox.error) is not None and not self._inbox.messages:
+    def _raise_if_failed(self) -> None:
+        """Raise the error that has ended the connection, once all messages before it are read."""
+        if (error := self._inbox.error) is not None and not self._inbox.message_count:
             raise error
 
-    def _chunks(self, taken: list[Arrival]) -> Iterator[Chunk]:
+    def _to_chunks(self, taken: list[Arrival]) -> Iterator[Chunk]:
         for has_payload, group in groupby(taken, lambda each: each.payload is not None):
             if has_payload:
-                yield self._chunk(list(group))
+                yield self._decode_chunk(list(group))
             else:
                 for each in group:
-                    yield Chunk(_SPLIT, [], each.position, gap=each.gap, backlog=self._inbox.messages)
+                    yield Chunk(_SPLIT, [], each.position, gap=each.gap, backlog=self._inbox.message_count)
 
-    def _chunk(self, messages: list[Arrival]) -> Chunk:
-        source, positions = self._source, [each.position for each in messages]
+    def _decode_chunk(self, messages: list[Arrival]) -> Chunk:
+        source = self._source
+        positions = [each.position for each in messages]
 
         def origin(index: int) -> Origin:
-            return Origin(messages[index].topic, messages[index].id, time=messages[index].at)
+            return Origin(messages[index].topic, messages[index].id, time=messages[index].received_at)
 
-        items = source._items([None if each.is_cut else each.payload for each in messages], origin)
+        items = source._items([None if each.is_too_large else each.payload for each in messages], origin)
         for index, each in enumerate(messages):
-            if each.is_cut:
-                said = f"it is too large; raise max_bytes={source.max_bytes:_} to read it"
-                error = ValueError(f"the message of {origin(index)}: {said}")
+            if each.is_too_large:
+                problem = f"it is too large; raise max_bytes={source.max_bytes:_} to read it"
+                error = ValueError(f"the message of {origin(index)}: {problem}")
                 items[index] = source._refused(each.payload, error, origin(index))
         return Chunk(
             _SPLIT,
             items,
             positions[-1],
-            backlog=self._inbox.messages,
-            written_at=(messages[0].at, messages[-1].at),
+            backlog=self._inbox.message_count,
+            written_at=(messages[0].received_at, messages[-1].received_at),
             position_after=lambda count: positions[count - 1],
         )
 

@@ -1,4 +1,8 @@
-"""SSE: a source of server-sent events."""
+"""SSE: the source that reads server-sent events.
+
+This class checks and keeps the arguments, and states its guarantee, which depends on whether the events have ids. Its
+base class calls `_listen` in a thread, where an `EventStream` makes the connections.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,7 @@ class SSE(ListeningSource[T]):
     source ends when the server answers 204.
     """
 
-    _retry: float | None = None
+    _retry_seconds: float | None = None
     """The seconds between two connections, if the server has named them."""
 
     def __init__(
@@ -41,7 +45,7 @@ class SSE(ListeningSource[T]):
         *,
         events: str | Collection[str] | None = None,
         config: type[Config] | None = None,
-        format: Format = "json",  # noqa: A002 - the field's word
+        format: Format = "json",  # noqa: A002 - the usual name for this argument
         types: Any = None,
         envelope: bool = False,
         max_bytes: int = MAX_BYTES,
@@ -84,22 +88,26 @@ class SSE(ListeningSource[T]):
     def opened(self) -> None:
         """Begin without a connection."""
         super().opened()
-        part, parts = self._part or (0, 1)
-        if self.shard_of(self.splits()[0], parts) != part:  # this shard reads nothing, so it weakens nothing
+        # On workers, each shard (copy of the graph) has this source, but only one connects. The others lose nothing,
+        # so they must not weaken the guarantee that the whole run reports.
+        own_shard, shard_count = self._part or (0, 1)
+        if self.shard_of(self.splits()[0], shard_count) != own_shard:
             self.guarantee = "effectively once"
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue after the id of a `snapshot`."""
         super().restore(state)
         for place in self._places.values():
-            self._note_id(place.position[0] if place.position else "")
+            last_id = place.position[0] if place.position else ""
+            self._set_guarantee_by_id(last_id)
 
     def _listen(self, inbox: Inbox, position: Any) -> None:
         from streamweave_lab.connectors.web.push.event_stream import EventStream
 
         EventStream(self, inbox, position).listen()
 
-    def _note_id(self, last_id: str) -> None:
+    def _set_guarantee_by_id(self, last_id: str) -> None:
+        """Only with an id can the next connection ask for the events that were missed."""
         self.guarantee = "at least once" if last_id else "at most once"
 
 

@@ -1,4 +1,8 @@
-"""WebSocket and WebSocketOut: a source and a sink of the messages of a WebSocket."""
+"""WebSocket and WebSocketOut: the source and the sink for the messages of a WebSocket.
+
+These classes check and keep the arguments; their base class `Greeting` handles `send=`. The modules that connect are
+imported only when a run starts, because they need the optional library `websockets`.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +42,7 @@ class WebSocket(Greeting, ListeningSource[T]):
         *,
         send: Send = (),
         config: type[Config] | None = None,
-        format: Format = "json",  # noqa: A002 - the field's word
+        format: Format = "json",  # noqa: A002 - the usual name for this argument
         types: Any = None,
         envelope: bool = False,
         max_bytes: int = MAX_BYTES,
@@ -95,7 +99,7 @@ class WebSocketOut(Greeting, MessageSink[WebServer]):
         *,
         send: Send = (),
         config: type[Config] | None = None,
-        format: Format = "json",  # noqa: A002 - the field's word
+        format: Format = "json",  # noqa: A002 - the usual name for this argument
     ) -> None:
         """`send` is as in `WebSocket`. The formats "json" and "text" give text messages, and others binary ones.
 
@@ -111,6 +115,7 @@ class WebSocketOut(Greeting, MessageSink[WebServer]):
         return SocketDestination(self)
 
     def _needs_commits(self, *, has_store: bool) -> bool:
+        """Return whether items wait for their checkpoint: with a store, or on workers, where a run can be resumed."""
         return has_store or self._placement is not None
 
 
