@@ -71,9 +71,8 @@ class Cluster:
             (each.topic, each.partition): self._clients.wait_for(self._admin, future).offset
             for each, future in futures.items()
         }
-        if (
-            OFFSET_INVALID in offsets.values()
-        ):  # librdkafka gives this, and no error, if the connection breaks meanwhile
+        # librdkafka gives this, and no error, if the connection breaks meanwhile.
+        if OFFSET_INVALID in offsets.values():
             raise self._clients.away_error()
         return offsets
 

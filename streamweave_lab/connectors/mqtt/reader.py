@@ -131,8 +131,8 @@ class SessionReader(SplitReader):
         if source.client_id and not self._is_session_kept:  # it must not take the session of a run with a store
             client += f"-{token_hex(4)}"
         if earlier is not None:
-            has_same_topics = source.client_id is None and set(earlier["topics"]) == set(source.topics)
-            if has_same_topics or earlier["client"] == client:
+            can_adopt_session = source.client_id is None and set(earlier["topics"]) == set(source.topics)
+            if can_adopt_session or earlier["client"] == client:
                 source._is_session_new = True
                 return earlier | {"count": count, "packet": None}
             # A connection without a session ends the earlier one. The broker may refuse the old client id.
@@ -240,13 +240,12 @@ class SessionReader(SplitReader):
         self._ask_for_checkpoint_if_due(len(self._inbox.waiting))
         arrivals = self._inbox.take(limit, timeout)
         self._advance_subscription()
-        if (
-            self._position is not self._reported_position
-        ):  # the session or its topics have changed, which must be saved soon
+        # The session or its topics have changed, which must be saved soon.
+        if self._position is not self._reported_position:
             yield Chunk(self._split, [], self._position)
             self._checkpoint_due_at = min(self._checkpoint_due_at, SYSTEM_CLOCK.now())
         gaps = dict(self._find_gaps(arrivals))
-        starts = sorted({0, *gaps}) if arrivals else []
+        starts = sorted({0, *gaps}) if arrivals else []  # the indexes at which a chunk begins
         for start, end in zip(starts, [*starts[1:], len(arrivals)], strict=False):
             if start in gaps:
                 self._position = self._position | {"packet": arrivals[start].packet_id - 1}

@@ -50,7 +50,12 @@ class MQTT(MessageSource[T, MQTTServer]):
     differ. If you give up a store, its session takes a share until it expires. A run without a store takes a share too,
     and warns of that.
 
-    Give `client_id` only if the broker demands a certain one. Two runs with a store must never share it.
+    Give `client_id` only if the broker demands a certain one. Two runs with a store must never share it: they would
+    take each other's messages, and warn with `source.client_id_shared`.
+
+    A payload such as `21.5` has no event time. With `envelope=True, time="time"` it gets the time of its arrival, and
+    you can use `sw.mean("value")` with `key="topic"`. Messages that were queued during a restart then fall into the
+    window of the restart.
     """
 
     _server_type = MQTTServer

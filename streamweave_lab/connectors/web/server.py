@@ -34,7 +34,7 @@ class WebServer(Server):
     """The address of a web API, with a bearer `token`, secret `headers`, or a `user` and `password`.
 
     They are sent only to the scheme, host and port of the address. Its query may have a key, so it is a secret too, and
-    so is its path from a part on that looks like a key.
+    so is its path from the first part that looks like a webhook's key: 20 or more characters, with letters and digits.
     """
 
     token: SecretStr | None = live(None)

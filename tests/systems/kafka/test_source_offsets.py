@@ -267,7 +267,7 @@ def test_a_log_that_has_lost_its_end_is_a_gap(kafka):
     source = source_of(kafka, topic)
     source.opened()
     reader = source.reader()
-    reader.add(*reader.names(), None)
+    reader.add(*reader.fetch_split_names(), None)
     _, topic_id, _ = reader.read([], 10, 0)[0].position
     reader.remove(f"{topic}/0")
     reader.add(f"{topic}/0", [9, topic_id, None])

@@ -180,7 +180,7 @@ def test_a_refused_login_also_fails_after_a_connection_that_the_server_could_not
 def test_a_login_that_has_worked_counts_as_refused_only_after_many_refusals():
     source, refusal = c.WebSocket("in", "ws://127.0.0.1:1"), ConnectionClosed(Close(4001, ""), None)
     times = [-inf, *[inf] * 11]
-    kinds = [type(socket_client.why_closed(source, refusal, since=since)) for since in times]
+    kinds = [type(socket_client.error_for_close(source, refusal, connected_at=since)) for since in times]
     assert kinds == [*[AwayError] * 11, ServerError]
 
 

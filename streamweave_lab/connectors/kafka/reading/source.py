@@ -43,7 +43,7 @@ class Kafka(MessageSource[T, KafkaServer]):
 
         orders = Kafka("orders", "localhost:9092", "orders", time="at", lag=5)
 
-    - `start`: "earliest", "latest" or a time. A resumed run ignores it, and a new partition is read from its beginning.
+    - `start`: "earliest", "latest" or a time. A resumed run ignores it. A new partition is read from its beginning.
     - `follow=False`: end where the topics ended at the first start.
     - `group`: a consumer group in which to show the saved offsets, for tools that watch the lag. The source never joins
       a group. If another reader has offsets there, the source leaves them alone and warns.

@@ -171,7 +171,7 @@ class EffectivelyOnce(TopicRows):
                 self._warn(f"{no_count}; the run writes a new one")
             self._renew_at = -inf
             return RowCount(max(pending.first, self._count.rows), self._count.refused)
-        if stored.rows > self._resumed_end and stored.by != self._process_id:
+        if stored.rows > self._resumed_end and stored.by != self._process_id:  # another process has written further
             if resumed is None:
                 raise StateError(
                     f"{self._sink!r}: another run has resumed from the same checkpoints, and writes to {where} in the "
@@ -182,7 +182,8 @@ class EffectivelyOnce(TopicRows):
                 f"{where} has {later_rows} from after the checkpoint, which is not the newest of its run"
             )
             return RowCount(resumed.end, {})
-        if (lost_rows := pending.first - stored.rows) > 0:
+        lost_rows = pending.first - stored.rows
+        if lost_rows > 0:
             self._warn(
                 f"{where} lacks {how_many(lost_rows, 'row')} written before: the cluster has lost its newest data"
             )

@@ -100,9 +100,7 @@ class Transactions(TopicProducer):
                 raise
         # Is the broker away, or does an open transaction block the read? This consumer ignores transactions.
         with closing(self._new_consumer("read_uncommitted")) as uncommitted_consumer:
-            uncommitted_consumer.committed(
-                partitions, _GRACE_SECONDS
-            )  # if this fails too, the broker does not answer at all
+            uncommitted_consumer.committed(partitions, _GRACE_SECONDS)  # raises if the broker is away
         with suppress(KafkaException):  # the broker may have come back just now
             return self._group_consumer.committed(partitions, _GRACE_SECONDS)[0]
         raise AwayError(

@@ -29,9 +29,11 @@ T = TypeVar("T")
 
 _SPLIT = "feed"
 """The engine reads a source in splits: parts that each have a position. These sources have only this one."""
+
 # When so much waits in an inbox, nothing more is taken from the connection.
 MAX_MESSAGES = 10_000
 _MAX_BYTES = 32 * 2**20
+
 _PROBATION_SECONDS = 0.5
 """A connection that breaks within so many seconds, and before its first message, has not ended an outage."""
 _MAX_FULL_SECONDS = 5.0
@@ -145,7 +147,7 @@ class Inbox:
 
 
 class ListeningSource(MessageSource[T, WebServer]):
-    """A source with one connection. Subclasses define `_listen`, and raise `guarantee` if their server can resend."""
+    """A source with one connection. Subclasses define `_listen`, and change `guarantee` if the server can resend."""
 
     guarantee = "at most once"
 
@@ -168,7 +170,8 @@ class ListeningSource(MessageSource[T, WebServer]):
         """End the connection, and report the messages that were received but never entered the graph."""
         inbox, self._inbox = self._inbox, None
         if inbox is not None:
-            for place in self._places.values():  # update the count of unread messages, which may be a second old
+            # The base class reports the unread messages of each split. Its count may be a second old, so renew it.
+            for place in self._places.values():
                 place.note_backlog(inbox.received_count - place.taken)
         super().closed()
         if inbox is not None and not inbox.is_closed:  # a reader has left it open; closing may take a second

@@ -33,6 +33,9 @@ class WebSocket(Greeting, ListeningSource[T]):
 
     A WebSocket cannot send a message again, so the guarantee is "at most once". Whenever the connection ends, the
     source makes a new one and reports a gap. It never ends by itself.
+
+    A server that closes a new connection with a code for a refusal (1008, 3000, 3003, 4000 to 4999) fails the run. If
+    an earlier connection has lasted, that takes more than ten refusals in a row.
     """
 
     def __init__(
@@ -55,7 +58,7 @@ class WebSocket(Greeting, ListeningSource[T]):
     ) -> None:
         """`send` has the messages that begin each connection: texts, bytes, or values that are sent as JSON.
 
-        A SecretStr in them is sent as its text. With `config=`, `send` may be a function of the configuration.
+        A SecretStr in them is sent but never shown. With `config=`, `send` may be a function of the configuration.
 
         Raises: GraphError for a bad argument; MissingExtraError without the extra `web`.
         """
