@@ -63,7 +63,7 @@ class Publisher:
         """For the rows that were in flight when a connection ended: how often that was."""
 
     def row(self, item: Any) -> list[Any]:
-        """Return the row of an item."""
+        """Return the row of an item. The sink encodes its payload by the user's format=."""
         topic = self._sink.topic
         row = [topic if isinstance(topic, str) else check_topic(topic(item)), self._sink._payload(item)]
         if isinstance(item, Message) and item.headers:

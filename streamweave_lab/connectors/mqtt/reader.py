@@ -56,7 +56,11 @@ _MAX_CHECKPOINT_DELAY_SECONDS = 1.0
 
 
 class SessionReader(SplitReader):
-    """Each reader makes one connection. The next gets again what this one has not acknowledged."""
+    """Each reader makes one connection. The next gets again what this one has not acknowledged.
+
+    Whatever must outlast a connection is kept on the source: the client id that a checkpoint has saved, the position of
+    an earlier run that was not resumed, and the detector of takeovers (another client with our id).
+    """
 
     def __init__(self, source: MQTT[Any]) -> None:
         self._source = source
@@ -162,6 +166,7 @@ class SessionReader(SplitReader):
         if self._source.on_gap == "fail":  # or the next start would find this new session, and say nothing
             self._connection.close(ends_session=True)
         sentence = f"the broker {self._server} has lost the session {self._position['client']}, or let it expire"
+        # This raises GapError, or with on_gap="continue" only warns.
         self._source._note_gap(f"{sentence}, so the messages since the last connection are missing")
 
     def _report_full(self) -> None:
@@ -222,7 +227,8 @@ class SessionReader(SplitReader):
         inbox.close()
         if self._connection.was_closed_by_broker:
             self._source._takeovers.note_disconnect()
-        has_run_ended = self._source._steps is None  # else the reader is only replaced, after an outage
+        # A source drops its `_steps` when it is closed. Otherwise the reader is only replaced, after an outage.
+        has_run_ended = self._source._steps is None
         self._connection.close(ends_session=has_run_ended and not self._has_store)
         if has_run_ended:
             return
@@ -266,7 +272,7 @@ class SessionReader(SplitReader):
             return Origin(each.topic, headers=headers_of(each.headers), time=each.time)
 
         try:
-            items = source._items([each.payload for each in arrivals], origin)
+            items = source._items([each.payload for each in arrivals], origin)  # by the user's format=
         except AwayError:
             # A function in format= has lost its own server. Put the messages back, so that `close` can report those
             # with QoS 0, which the broker does not send again.

@@ -31,7 +31,7 @@ class MQTTTopic(MessageSink[MQTTServer]):
     Give `client_id` only if the broker demands a certain one. Two runs must never share it.
     """
 
-    _server_type = MQTTServer
+    _server_type = MQTTServer  # the base class turns an address into this
     _has_place_for = ("headers",)  # of a Message; the sink warns that keys and tombstones are left out
 
     def __init__(

@@ -58,7 +58,7 @@ class MQTT(MessageSource[T, MQTTServer]):
     window of the restart.
     """
 
-    _server_type = MQTTServer
+    _server_type = MQTTServer  # the base class turns an address into this
     guarantee = "at least once"
 
     _saved_client_id: str | None = None
@@ -145,10 +145,11 @@ class MQTT(MessageSource[T, MQTTServer]):
     def _follow_earlier_runs(self, states: Iterator[Any]) -> None:
         """Find the session of an earlier run that this run, which does not resume it, must continue or end.
 
-        That is one with our client id, or one that would go on taking its share of a shared subscription.
+        That is one with our client id, or one that would go on taking its share of a shared subscription. The engine
+        gives the source's snapshots from the store, the newest first.
         """
-        own_shard, shard_count = self._part or (0, 1)
-        if self.shard_of(_SPLIT, shard_count) != own_shard:  # on workers, only one copy of the source connects
+        own_shard, shard_count = self._part or (0, 1)  # `_part` is None unless the run is on workers
+        if self.shard_of(_SPLIT, shard_count) != own_shard:  # only one copy of the source connects
             return
         earlier = next(filter(None, map(_position_in, states)), None)
         if earlier is None or not earlier["kept"]:
@@ -167,8 +168,10 @@ class MQTT(MessageSource[T, MQTTServer]):
 
     def _loses_unread(self) -> bool:
         """Return whether messages that have arrived and not entered the graph are lost if the run ends now."""
-        is_wanted = getattr(self._outbox, "_is_needed", True)  # not after a Take has had enough
-        return is_wanted and self._link is not None and not self._link.has_store
+        # `_outbox` takes the source's items. They are no longer needed if a later node, such as Take, has had enough.
+        is_wanted = getattr(self._outbox, "_is_needed", True)
+        link = self._link  # what the source knows of its run
+        return is_wanted and link is not None and not link.has_store
 
     def _goes_far_back(self) -> bool:
         """Return False: an older checkpoint brings no message back, as the broker forgets what was acknowledged."""

@@ -95,7 +95,7 @@ class StreamDestination:
     faster than lists. The counts have no time to live, because a server that is short of memory may evict such keys.
     """
 
-    can_refuse = False
+    can_refuse = False  # `write` refuses no single rows, so the sink need not keep their items
 
     def __init__(self, sink: RedisStream) -> None:
         self._sink = sink

@@ -82,7 +82,7 @@ class StreamReader(SplitReader):
                 f"{source.server} has no stream {split!r}; correct the name or the database's number, or give "
                 f"wait_for_streams=True if the stream will be made later"
             )
-        after, is_exact = source._start
+        after, is_exact = source._start  # the user's start=: an id or None for the end, and whether it was an id
         start = Position.at_start(info or StreamInfo(), after, is_exact=is_exact, follow=source.follow)
         self._streams[split] = _Stream(split, start, is_new=True)
         self._is_idle = False
@@ -192,7 +192,7 @@ class StreamReader(SplitReader):
             up_to, counted = stream.counted_up_to, stream.counted
         else:
             up_to, counted = position.id, 0
-        limit = self._source._limit_for(1)
+        limit = self._source._limit_for(1)  # how many entries to ask for in one read of one stream
         while True:
             command = ("XREAD", "COUNT", limit, "STREAMS", name, format_id(up_to))
             info, (xread_answer,) = self._query({name: [command]})[0]

@@ -38,7 +38,7 @@ class RedisStream(MessageSink[RedisServer]):
 
     guarantee = "effectively once"
 
-    _server_type = RedisServer
+    _server_type = RedisServer  # the base class turns an address into this
 
     def __init__(
         self,
@@ -77,8 +77,8 @@ class RedisStream(MessageSink[RedisServer]):
     def _entry(self, item: Any) -> Fields:
         """Return the names and values of an item's entry, in turn."""
         if self.field is not None:
-            return [self.field.encode(), self._payload(item)]
-        return entry_of(self._value_of(item))
+            return [self.field.encode(), self._payload(item)]  # encoded by the user's format=
+        return entry_of(self._value_of(item))  # of a Message, only its value
 
 
 __all__ = ["RedisStream"]

@@ -56,8 +56,8 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
 
     guarantee = "effectively once"
 
-    _server_type = RedisServer
-    _can_be_bounded = True
+    _server_type = RedisServer  # the base class turns an address into this
+    _can_be_bounded = True  # tells the base class that follow=False makes it end
 
     def __init__(
         self,
@@ -171,7 +171,11 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
     def _items_of_entries(
         self, stream: str, ids: list[bytes], fields: list[Fields], size: int, values: EntryValues
     ) -> list[Any]:
-        """Return the items for entries that have `size` bytes together."""
+        """Return the items for entries that have `size` bytes together.
+
+        The base class's `_decoder` wraps each in a Message if `envelope=True`, and puts a placeholder for the port
+        `error` in the place of an entry that fails.
+        """
 
         def origin(index: int) -> Origin:
             return Origin(stream, ids[index].decode(), time=seconds_of_id(ids[index]))
@@ -201,6 +205,7 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
         return [self._item_in_field(fields, name, origin(index)) for index, fields in enumerate(entries)]
 
     def _item_in_field(self, fields: Fields, name: bytes, origin: Origin) -> Any:
+        """Decode the field `name` of one entry. If it is missing, return a placeholder for the port `error`."""
         try:
             payload = field_value(fields, name)
         except ValueError as error:

@@ -26,7 +26,10 @@ _FOREIGN_GROUP_REASON = (
 
 
 class CommittingReader(KafkaReader):
-    """A KafkaReader that also commits the offsets of each checkpoint to `group`."""
+    """A KafkaReader that also commits the offsets of each checkpoint to `group`.
+
+    It inherits `_source` (the node) and `_cluster` (the connection for requests about groups).
+    """
 
     def __init__(self, source: Kafka[Any], group: str) -> None:
         super().__init__(source)
@@ -45,7 +48,7 @@ class CommittingReader(KafkaReader):
             return  # the next checkpoint tries again
         except ServerError as error:
             refusal = str(error)
-        self._source._note_commit(refusal)
+        self._source._note_commit(refusal)  # it warns of a refusal, unless that repeats the last one
 
     def _why_group_is_foreign(self) -> str | None:
         """Return why the group seems to be another reader's; None if we may commit to it.
@@ -56,7 +59,7 @@ class CommittingReader(KafkaReader):
         metadata_by_partition = self._cluster.offset_metadata(self._group)
         foreign = {key: metadata for key, metadata in metadata_by_partition.items() if metadata != _OWN_METADATA}
         if not foreign:
-            source._trusts_unmarked = False
+            source._trusts_unmarked = False  # from now on, offsets without our metadata are somebody else's
             return None
         member_count = self._cluster.member_count(self._group)
         if member_count is not None:  # a consumer has joined the group at some time, which we never do

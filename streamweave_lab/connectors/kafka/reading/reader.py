@@ -64,6 +64,7 @@ class KafkaReader(SplitReader):
         self._topics = self._cluster.topics(self._source.topics)
         names = []
         for name, topic in self._topics.items():
+            # The source remembers, also in checkpoints, how many partitions each topic had at the first start.
             first_count = self._source._first_partitions.setdefault(name, topic.partitions)
             # With follow=False, partitions that were added after the first start are left out.
             count = topic.partitions if self._source.follow else min(first_count, topic.partitions)
@@ -106,7 +107,8 @@ class KafkaReader(SplitReader):
             if seconds_left <= 0:
                 break
             self._receive(seconds_left)
-        return chunks + [each.take_chunk(limit, self._source._items) for each in ready]
+        decode = self._source._items  # turns the values of messages into items, by the user's format=
+        return chunks + [each.take_chunk(limit, decode) for each in ready]
 
     def close(self) -> None:
         """End both connections."""
@@ -242,7 +244,7 @@ class KafkaReader(SplitReader):
         for each in partitions:
             if each.is_fully_fetched or each.is_out_of_range or (is_full and each.buffer_bytes > share):
                 self._stop_fetching(each)
-            elif not each.is_fetching and each.buffer_bytes <= share / 2:
+            elif not each.is_fetching and each.buffer_bytes <= share / 2:  # half, so that it does not flap
                 each.is_fetching = True
                 to_assign.append(TopicPartition(*each.key, each.fetched))
         if to_assign:

@@ -54,9 +54,11 @@ class Kafka(MessageSource[T, KafkaServer]):
 
     guarantee = "effectively once"
 
-    _server_type = KafkaServer
-    _can_be_bounded = True
-    _most_read = 4096  # the client gives long runs of one partition, and each read costs two changes of thread
+    _server_type = KafkaServer  # the base class turns an address into this
+    _can_be_bounded = True  # tells the base class that follow=False makes it end
+    # The most messages of one partition in one read; more than the base class's default, because the client gives
+    # long runs of one partition, and each read costs two changes of thread.
+    _most_read = 4096
 
     def __init__(
         self,
@@ -105,6 +107,7 @@ class Kafka(MessageSource[T, KafkaServer]):
 
     def splits(self) -> list[str]:
         """Return the partitions, as "topic/number"."""
+        # The engine calls this in the reader's thread, so it can use the connection of the present reader.
         return cast("KafkaReader", self._reader()).fetch_split_names()
 
     def reader(self) -> SplitReader:

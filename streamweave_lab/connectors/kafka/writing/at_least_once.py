@@ -25,7 +25,7 @@ _STALL_SECONDS = 2.0
 
 
 class AtLeastOnce(TopicRows):
-    """The destination without transactions.
+    """The destination without transactions. Its base class turns items into rows, within the topic's `_limits`.
 
     During an outage it keeps its producer, and the repeated write goes on waiting for the same messages. The producer
     is idempotent, so an outage doubles nothing.

@@ -33,7 +33,11 @@ _MAX_TIMEOUT_SECONDS = 64.0
 
 
 class EffectivelyOnce(TopicRows):
-    """The destination with transactions. After any error it makes a new producer, and reads the count again."""
+    """The destination with transactions. After any error it makes a new producer, and reads the count again.
+
+    Its base class turns items into rows, within the topic's `_limits`. A `Pending` has the rows to write, numbered from
+    `first` to just before `end`.
+    """
 
     def __init__(self, sink: KafkaTopic) -> None:
         super().__init__(sink)

@@ -50,6 +50,7 @@ class TopicRows:
         sink = self._sink
         is_message = isinstance(item, Message)
         key = headers = None
+        # `_key` and `_headers` are the user's key= and headers= as functions of an item, or None.
         if sink._key:
             key = _as_bytes(sink._key(item))
         elif is_message:
@@ -58,7 +59,7 @@ class TopicRows:
             headers = _as_headers(sink._headers(item))
         elif is_message:
             headers = _as_headers(item.headers)
-        value = None if is_tombstone(item) else sink._payload(item)
+        value = None if is_tombstone(item) else sink._payload(item)  # encoded by the user's format=
         size = _FRAMING_BYTES + len(value or b"") + len(key or b"")
         if headers:
             size += sum(_HEADER_FRAMING_BYTES + len(name.encode()) + len(each or b"") for name, each in headers)
@@ -78,7 +79,7 @@ class TopicRows:
         sink = self._sink
         if sink._headers:
             return None
-        values = sink._payloads(items)
+        values = sink._payloads(items)  # None unless the batch can be encoded at once
         if not values:
             return None
         room_for_key = self._limits.max_bytes - _FRAMING_BYTES - max(map(len, values))

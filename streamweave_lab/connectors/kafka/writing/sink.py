@@ -60,8 +60,8 @@ class KafkaTopic(MessageSink[KafkaServer]):
     Raises: GraphError for an invalid argument. The run fails with ServerError for a wrong topic or password.
     """
 
-    _server_type = KafkaServer
-    _has_place_for = ("keys", "headers", "tombstones")
+    _server_type = KafkaServer  # the base class turns an address into this
+    _has_place_for = ("keys", "headers", "tombstones")  # of a Message, so the base class warns of no loss
     _next_renewal_check = inf
     """When to check next; inf if there is no count to renew."""
 
@@ -122,12 +122,12 @@ class KafkaTopic(MessageSink[KafkaServer]):
         super().woken(now)
         if now >= self._next_renewal_check:
             self._schedule_renewal_check()
-            if self._is_commit_due():
+            if self._is_commit_due():  # this asks the destination
                 self.ask_for_checkpoint()
 
     def _schedule_renewal_check(self) -> None:
-        has_store = self._link is not None and self._link.has_store
-        if self._needs_commits(has_store=has_store):
+        has_store = self._link is not None and self._link.has_store  # `_link` is the sink's view of its run
+        if self._needs_commits(has_store=has_store):  # only effectively once, and with checkpoints
             self._next_renewal_check = self.clock.now() + _RENEWAL_CHECK_SECONDS
             self.wake_at(self._next_renewal_check)
 

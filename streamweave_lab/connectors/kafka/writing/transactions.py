@@ -30,7 +30,10 @@ _GRACE_SECONDS = 2.0
 
 
 class Transactions(TopicProducer):
-    """`name` is the transactional id, and also the group whose offset for partition 0 of the topic is the count."""
+    """`name` is the transactional id, and also the group whose offset for partition 0 of the topic is the count.
+
+    The base class has the librdkafka `_producer`, delivers rows with `send` and `wait`, and translates Kafka's errors.
+    """
 
     def __init__(self, sink: KafkaTopic, limits: TopicLimits, name: str, timeout_seconds: float) -> None:
         super().__init__(sink, limits, transactional_id=name)

@@ -55,6 +55,7 @@ class PollReader(SplitReader):
         self._state = state
         self._client = WebClient(source.server)
         self._decoder = Decoder(source.format, None, source._context, envelope=False, max_bytes=source.max_bytes)
+        """Parses a whole page by the user's format=. types= and envelope= apply to its rows, and so are left out."""
 
     def add(self, split: str, position: Any) -> None:
         """Set the starting position. If it is the last one given out, an interrupted poll goes on at its next page."""
@@ -201,6 +202,7 @@ class PollReader(SplitReader):
         def origin(row: Row) -> Origin:
             return Origin(address, row.cursor, row.key, time=now)
 
+        # The source converts the good rows together, by its types= and envelope=. Then the bad ones are put between.
         good_rows = [row for row in rows if row.error is None]
         items = iter(source._items_of_values([row.value for row in good_rows], lambda index: origin(good_rows[index])))
         return [

@@ -75,8 +75,8 @@ class HTTP(MessageSource[T, WebServer]):
     - If there are more rows than before among those that are no longer remembered, they are skipped, with one warning.
     """
 
-    _server_type = WebServer
-    _can_be_bounded = True
+    _server_type = WebServer  # the base class turns an address into this
+    _can_be_bounded = True  # tells the base class that follow=False makes it end
 
     def __init__(
         self,

@@ -36,7 +36,7 @@ class HTTPEndpoint(MessageSink[WebServer]):
       whose answer was lost: for 10 s, or for as long again as that request took.
     """
 
-    _server_type = WebServer
+    _server_type = WebServer  # the base class turns an address into this
 
     def __init__(
         self,

@@ -61,7 +61,7 @@ class EventStream:
                         return
                     self._receive(answer)
             except AwayError as error:
-                if source._retry_seconds is None:
+                if source._retry_seconds is None:  # the server has never named a pause
                     raise
                 raise AwayError(str(error), retry_after=max(source._retry_seconds, error.retry_after)) from None
             pause = source._retry_seconds or began + _DEFAULT_RETRY_SECONDS - SYSTEM_CLOCK.now()

@@ -27,7 +27,7 @@ Send = Sequence[Any] | Callable[[Any], Sequence[Any]]
 class Greeting(Served[WebServer]):
     """A mixin for a source or sink that has a WebServer and the argument `send`."""
 
-    _server_type = WebServer
+    _server_type = WebServer  # the base class turns an address into this
     _greetings: Sequence[str | bytes] = ()
     """The encoded messages for the next connection."""
     _send: Callable[[Any], Sequence[Any]] | None = None

@@ -151,7 +151,7 @@ class ListeningSource(MessageSource[T, WebServer]):
 
     guarantee = "at most once"
 
-    _server_type = WebServer
+    _server_type = WebServer  # the base class turns an address into this
     _inbox: Inbox | None = None
     _reported_full_since = inf
     """The inbox's `full_since` at the last warning, so that each time of being full is reported once."""
@@ -272,6 +272,7 @@ class _InboxReader(SplitReader):
         def origin(index: int) -> Origin:
             return Origin(messages[index].topic, messages[index].id, time=messages[index].received_at)
 
+        # Decode by the user's format=. A message that is too large is then replaced by an entry for the port `error`.
         items = source._items([None if each.is_too_large else each.payload for each in messages], origin)
         for index, each in enumerate(messages):
             if each.is_too_large:

@@ -46,7 +46,10 @@ _NO_LOG = logging.Logger("websocket", logging.CRITICAL + 1)
 
 @contextmanager
 def connected(server: WebServer, greetings: Sequence[str | bytes], **options: Any) -> Iterator[ClientConnection]:
-    """Connect, and send the greetings. Raises: AwayError if trying again may help; otherwise ServerError."""
+    """Connect, and send the greetings: the user's first messages, such as a login or a subscription.
+
+    Raises: AwayError if trying again may help; otherwise ServerError.
+    """
     if not server.address.lower().startswith(("ws://", "wss://")):
         raise ServerError(f"the address {server} must begin with ws:// or wss://")
 
@@ -103,7 +106,7 @@ def error_for_close(node: Greeting, closed: ConnectionClosed, *, connected_at: f
 
     Servers use the same close codes for a wrong password and for a client that is too slow or too eager. So a refusal
     is final only if it comes right after connecting. If an earlier connection has logged in, it must also come again
-    and again, as it does for a token that has expired.
+    and again, as it does for a token that has expired. The node keeps that count, which begins at 0.
     """
     server = node.server
     is_early = SYSTEM_CLOCK.now() - connected_at < _LOGIN_SECONDS

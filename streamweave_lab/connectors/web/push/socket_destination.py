@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 class SocketDestination:
     """The connection of one WebSocketOut in one run, and how far its rows are sent."""
 
-    can_refuse = False
+    can_refuse = False  # `write` refuses no single rows, so the sink need not keep their items
 
     def __init__(self, sink: WebSocketOut) -> None:
         self._sink = sink

@@ -90,14 +90,15 @@ class SSE(ListeningSource[T]):
         super().opened()
         # On workers, each shard (copy of the graph) has this source, but only one connects. The others lose nothing,
         # so they must not weaken the guarantee that the whole run reports.
-        own_shard, shard_count = self._part or (0, 1)
+        own_shard, shard_count = self._part or (0, 1)  # `_part` is None unless the run is on workers
         if self.shard_of(self.splits()[0], shard_count) != own_shard:
             self.guarantee = "effectively once"
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue after the id of a `snapshot`."""
         super().restore(state)
-        for place in self._places.values():
+        for place in self._places.values():  # the base class has restored one for the only split
+            # A position is a list that begins with the last id.
             last_id = place.position[0] if place.position else ""
             self._set_guarantee_by_id(last_id)
 
