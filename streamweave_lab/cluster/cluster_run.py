@@ -19,7 +19,7 @@ from streamweave_lab.cluster.coordinator.questions import ClusterInsight
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine import registry
-from streamweave_lab.engine.base_run import REPLACED_SECONDS, OwnRun, on_own_loop
+from streamweave_lab.engine.base_run import REPLACED_SECONDS, OwnRun
 from streamweave_lab.engine.events.event_log import Observing
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.protocol import Verb, check_verb
@@ -27,12 +27,12 @@ from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reconfigure.changes import Changes
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
 from streamweave_lab.engine.step import Stepped
+from streamweave_lab.engine.verb_decorators import on_own_loop
 from streamweave_lab.errors import IllegalMoveError, NotHereError, RemoteError, RunFailedError, StateError
 from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.values.tabular import from_run
-from streamweave_lab.ops.events import emit_event
 from streamweave_lab.state.savepoints import Savepoint, check_name
 from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import Status
@@ -40,7 +40,7 @@ from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of
 from streamweave_lab.status.losses import Loss, losses_text
 
 if TYPE_CHECKING:
-    pass
+    from streamweave_lab.engine.events.recording import Recording
 
 
 class ClusterRun(OwnRun):
@@ -93,7 +93,7 @@ class ClusterRun(OwnRun):
             if not self._cluster.events.replaced_by:
                 why = self.status().events[0].message
                 said = f"a newer run of {self.name!r} could not start, and this one continues: {why}"
-                emit_event(earlier, "run.not_replaced", said, "warning")
+                earlier._tell("run.not_replaced", said, "warning")
         else:
             self._earlier = None
         self._write_record(lambda _: error_of(self.status()))
@@ -140,7 +140,7 @@ class ClusterRun(OwnRun):
 
     def tell(self, event: str, message: str, level: str = "info") -> None:
         """Add an event about the run. From any thread."""
-        self.loop.call_soon_threadsafe(lambda: self._cluster.events.add(event, message, level=level))
+        self._tell(event, message, level)
 
     def on_end(self, callback: Callable[[], object]) -> None:
         """Call `callback` once when the run has ended, in another thread; or now if it already has."""
@@ -283,8 +283,9 @@ class ClusterRun(OwnRun):
     async def _until_over(self) -> None:
         await self.over()
 
-    def _tell(self, event: str, message: str, level: str = "info") -> None:
-        self.tell(event, message, level)
+    @property
+    def _recording(self) -> Recording | None:
+        return self._cluster.recording
 
     @property
     def _waits_for(self) -> OwnRun | None:

@@ -23,9 +23,9 @@ from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.core.snapshots.own_state import renew_for_shards
-from streamweave_lab.engine.event_loop import BEAT_SECONDS
 from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.events.unseen_failures import show_failure_if_unseen
+from streamweave_lab.engine.loop_monitor import BEAT_SECONDS
 from streamweave_lab.engine.readings.read_losses import warn_if_unwatched
 from streamweave_lab.engine.resuming.resume import CheckpointOptions, ResumeChoice
 from streamweave_lab.errors import StateError

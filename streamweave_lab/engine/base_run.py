@@ -1,108 +1,61 @@
-"""What every run of this process can do, whether its nodes are on an event loop here or on workers."""
+"""The common base of the runs that this process has started: LocalRun (one event loop) and ClusterRun (workers).
+
+It has the methods that do not depend on where the nodes are: looking at the run, serving it, and changing its
+configuration. Subclasses add the ways to end, pause and checkpoint. Async methods that act on a run are its *verbs*.
+
+A configuration change travels as a *barrier*: a marker that follows the items through the graph, and at which each
+node switches. A *shard* is the copy of the graph that one worker runs.
+"""
 
 from __future__ import annotations
 
 import asyncio
 from abc import abstractmethod
-from collections.abc import Callable, Coroutine, Generator, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from functools import wraps
+from functools import partial
 from os import PathLike
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast
+from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.config.diff import Plan, plan
 from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
 from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.engine.ended_run import EndedRun, without_frames
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.questions.asking import Asking
 from streamweave_lab.engine.readings.read_losses import has_no_viewer, warn_of_losses
 from streamweave_lab.engine.reconfigure.changes import Changes, ConfigRequest, RunParts, request_change
 from streamweave_lab.engine.reports import Reloaded
+from streamweave_lab.engine.verb_decorators import awaiting, on_own_loop
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RunFailedError
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.recording.past import Past, recent_past_in
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import Loss
 from streamweave_lab.tracebacks.debugger import debug
 from streamweave_lab.views.display import run_bundle, write_report
 
 if TYPE_CHECKING:
+    from streamweave_lab.engine.events.recording import Recording
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.launch.types import Export, Limits, Server, Watch
     from streamweave_lab.status.explain import Explained
 else:
-    Run = object  # type checkers ask subclasses for every verb; at run time its empty methods would hide a missing one
+    # Type checkers make sure that subclasses have every method of the protocol. At run time the protocol is no base,
+    # because its empty methods would hide a missing one.
+    Run = object
 
 REPLACED_SECONDS = 10.0
 """The time that a run gets to end when a newer one of its name has been started."""
 
-P = ParamSpec("P")
-R = TypeVar("R")
-Owned = TypeVar("Owned", bound="OwnRun")
-V = TypeVar("V", bound=Callable[..., Any])
 
-
-class Awaiting:
-    """The coroutine of a verb. Its repr says what to write if `await` was forgotten."""
-
-    _has_warned = False
-
-    def __init__(self, run: str, verb: str, coroutine: Coroutine[Any, Any, Any]) -> None:
-        self._run, self._verb, self._coroutine = run, verb, coroutine
-
-    def __await__(self) -> Generator[Any, Any, Any]:
-        return self._coroutine.__await__()
-
-    def __getattr__(self, name: str) -> Any:  # for asyncio, which calls `send`, and for debuggers
-        return getattr(self._coroutine, name)
-
-    def __repr__(self) -> str:
-        return f"not started: write `await` before {self._verb}(…) of run {self._run!r}"
-
-
-Coroutine.register(Awaiting)
-
-
-def _coroutine_of(verb: Callable[..., R], /, *args: Any, **kwargs: Any) -> R:
-    """Call an async method. That runs none of its code, so a TypeError is the caller's mistake, and no bug."""
-    try:
-        return verb(*args, **kwargs)
-    except TypeError as error:
-        raise TypeError(*error.args) from None
-
-
-def awaiting(verb: V) -> V:
-    """Let a verb of a run return an Awaiting."""
-
-    @wraps(verb)
-    def asked(run: OwnRun, /, *args: Any, **kwargs: Any) -> Awaiting:
-        return Awaiting(run.name, verb.__name__, _coroutine_of(verb, run, *args, **kwargs))
-
-    return cast("V", asked)
-
-
-def on_own_loop(
-    verb: Callable[Concatenate[Owned, P], Coroutine[Any, Any, R]],
-) -> Callable[Concatenate[Owned, P], Coroutine[Any, Any, R]]:
-    """Run a verb on the run's own event loop, whichever loop awaits it."""
-
-    @awaiting
-    @wraps(verb)
-    async def carried(run: Owned, /, *args: P.args, **kwargs: P.kwargs) -> R:
-        asked = _coroutine_of(verb, run, *args, **kwargs)
-        if run.loop is None or run.settled or run.loop is asyncio.get_running_loop():
-            return await asked
-        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(asked, run.loop))
-
-    return carried
-
-
-class OwnRun(Asking, Run):
+class OwnRun(AnyRun, Run):
     """A run that this process has started. Its subclasses add the verbs that depend on where the nodes are."""
 
     _has_warned = False
+    """Whether the run has warned of its losses, which it does only once."""
     _has_raised = False
     """Whether a caller has got the failure of the run as an exception."""
     _outlives_process = False
@@ -117,13 +70,20 @@ class OwnRun(Asking, Run):
         *,
         has_store: bool,
     ) -> None:
-        self.name, self.graph, self.loop = graph.name, graph, loop
-        self.lifecycle, self.changes, self._parts = parts.lifecycle, changes, parts
+        self.name = graph.name
+        self.graph = graph
+        self.loop = loop
+        """None for a run in virtual time that needs no event loop."""
+        self.lifecycle = parts.lifecycle
+        self.changes = changes
+        """Applies configuration changes, and keeps their history."""
+        self._parts = parts
+        """The object that does the work: an Execution, or the coordinator of the workers."""
         self._has_store = has_store
         self._awaited_by: list[None] = []
-        """An entry for each call that waits, and will raise the failure of the run. Any thread may change a list."""
+        """One entry for each waiting call that will raise the run's failure. Unlike a counter, a list needs no lock."""
         self.record: EndedRun | None = None
-        """What `sw.runs()` keeps when nobody uses the run any more."""
+        """The summary that `sw.runs()` keeps when nobody uses the run any more; None if it does not list the run."""
 
     @property
     def config(self) -> Config | None:
@@ -147,7 +107,7 @@ class OwnRun(Asking, Run):
 
     @property
     def settled(self) -> bool:
-        """Whether the run has ended, with its account made. Then no verb has anything left to do."""
+        """Whether the run has ended, and its losses are counted. Then no verb has anything left to do."""
         return self.lifecycle.over
 
     if not TYPE_CHECKING:  # type checkers shall refuse `await run` too
@@ -178,7 +138,7 @@ class OwnRun(Asking, Run):
         """Return when the run last showed that it is alive, in seconds of the system's monotonic clock."""
 
     def explain(self) -> Explained:
-        """Explain why the frontier does not move, what slows the run, and why it is not ready."""
+        """Explain why event time (the frontier) does not move, what slows the run, and why it is not ready."""
         from streamweave_lab.status.explain import explain
 
         return explain(self.status())
@@ -186,7 +146,7 @@ class OwnRun(Asking, Run):
     def report(self, path: str | PathLike[str]) -> Path:
         """Write the run as it is now, or as it ended, to one HTML file that needs no network. An old file is replaced.
 
-        The report has the drawing, charts, the account of every node and edge, the settings with their history,
+        The report has the drawing, charts, the counts of every node and edge, the settings with their history,
         failures and events. Secrets are masked, and the graph's `redact` decides what is shown of items. Charts need
         the extra `console`; they show rates over time if a console has shown the run. This blocks until the file is
         written, and can be called from any thread.
@@ -320,7 +280,8 @@ class OwnRun(Asking, Run):
 
     def plan_reload(self) -> Plan:
         """Return what `reload` would change now, and change nothing. Raises: ConfigError."""
-        return self.changes.with_reach(plan(self._configured(), self._configured().reread()))
+        present = self._require_config()
+        return self.changes.with_reach(plan(present, present.reread()))
 
     @on_own_loop
     async def plan(self) -> Plan:
@@ -371,11 +332,11 @@ class OwnRun(Asking, Run):
         await self._until_started()
         return await self.changes.go_back(version, verify)
 
-    # Inside
+    # --- For views, servers and the engine ---
 
     @contextmanager
     def _awaited(self) -> Iterator[None]:
-        """Print no failure while this block runs, because the block will raise it."""
+        """Keep the notebook from printing the run's failure during this block, because the block will raise it."""
         self._awaited_by.append(None)
         try:
             yield
@@ -386,7 +347,9 @@ class OwnRun(Asking, Run):
         """Raise `failure` if there is one, without the frames of earlier callers that have got it."""
         if failure is not None:
             self._has_raised = True
-            raise failure.with_traceback(None) if isinstance(failure, RunFailedError) else failure
+            if isinstance(failure, RunFailedError):
+                raise failure.with_traceback(None)
+            raise failure
 
     async def _until_started(self) -> None:
         """Wait for a start that the caller of `graph.start` could not wait for."""
@@ -401,7 +364,10 @@ class OwnRun(Asking, Run):
         """The earlier run of its name that has to end before this one begins."""
 
     async def _give_way(self, verb: str | None = None, seconds: float = REPLACED_SECONDS) -> tuple[Loss, ...]:
-        """End for a newer run, and return what was dropped. By default it is suspended if it can be, or drained."""
+        """End this run within `seconds`, because a newer one of its name replaces it. Return the losses.
+
+        `verb` is "suspend", "drain" or "stop". By default the run is suspended if it can be, and else drained.
+        """
         if not self.settled:
             self._parts.events.replaced_by = f"replaced by a newer run of {self.name!r}"
         if verb == "stop":
@@ -412,18 +378,43 @@ class OwnRun(Asking, Run):
         return (await self.drain(seconds)).losses
 
     def _write_record(self, shown: Callable[[RunFailedError], str]) -> None:
-        """Note in the record how the run ended. `shown` returns the text of its error."""
+        """Fill in the summary that outlives the ended run. `shown` returns the text of the error of a failure."""
         if (record := self.record) is not None:
-            record.dropped, record.replaced_by = self.dropped, self._parts.events.replaced_by
+            record.dropped = self.dropped
+            record.replaced_by = self._parts.events.replaced_by
             if (failure := self.failure) is not None:
                 record.failure = without_frames(failure, shown(failure))
             record.last_status = self.status()
-            record.working = None
+            record.active_run = None
 
     def _tell(self, event: str, message: str, level: str = "info") -> None:
-        self._parts.events.add(event, message, level=level)
+        """Add an event, from any thread. It is added on the run's loop: now if that is the running one, else soon."""
+        add = partial(self._parts.events.add, event, message, level=level)
+        if self.loop is None or self.loop is asyncio._get_running_loop():
+            add()
+            return
+        with suppress(RuntimeError):  # the loop is closed, and nobody listens any more
+            self.loop.call_soon_threadsafe(add)
 
-    def _configured(self) -> Config:
+    @property
+    @abstractmethod
+    def _recording(self) -> Recording | None:
+        """The object that records the history of the run, if there is one."""
+
+    def _keep_recent(self) -> None:
+        if self._recording is not None:
+            self._recording.keep_recent()
+
+    def _may_have_past(self) -> bool:
+        return self.status().checkpoint is not None
+
+    async def _past(self) -> Past:
+        return await asyncio.to_thread(self._read_past)
+
+    def _read_past(self) -> Past:
+        return recent_past_in(None if self._recording is None else self._recording.past())
+
+    def _require_config(self) -> Config:
         if self.config is None:
             raise ConfigError(f"run {self.name!r}", ("it was started without a configuration; pass config= to start",))
         return self.config

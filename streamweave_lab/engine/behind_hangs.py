@@ -1,4 +1,11 @@
-"""Answer a request whose barrier waits behind a call that hangs. A barrier cannot be called back, so it goes on."""
+"""Answer a request for a checkpoint or a configuration change when a call of an async node hangs.
+
+Such a request sends a *barrier*, a marker that follows the items through the graph. It cannot pass a node that has an
+unfinished call, so the request would wait for ever. The functions here return the hanging call instead, and the caller
+reports it. A barrier cannot be called back, so it continues in the background.
+
+Only one barrier is under way at a time: its sender holds the lock `run.changing`.
+"""
 
 from __future__ import annotations
 
@@ -12,39 +19,43 @@ from streamweave_lab.engine.core.runners.pending_calls import Hang
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.reports import Checkpointed
 
-_LOOK_SECONDS = 0.5
-_CHECKPOINT_SECONDS = 300.0
-"""For so long a requested checkpoint waits in any case: a call that counts as hanging may only be slow."""
-_GOING_ON: set[asyncio.Future[Any]] = set()
-"""Work for which nobody waits any more. The event loop holds its tasks only weakly."""
+_POLL_SECONDS = 0.5
+_MIN_CHECKPOINT_WAIT_SECONDS = 300.0
+"""A requested checkpoint waits this long in any case: a call that counts as hanging may only be slow."""
+_BACKGROUND_TASKS: set[asyncio.Future[Any]] = set()
+"""Keeps tasks alive for which nobody may wait any more. The event loop holds its tasks only weakly."""
 
 
 async def checkpoint_unless_hanging(run: Execution, taking: Coroutine[Any, Any, Checkpointed]) -> Checkpointed:
-    """Return the report of `taking`, or one that names the call for which its barrier waits."""
-    is_shard = run.graph._whole is not None  # its coordinator cannot wait long for an answer
+    """Run `taking`, which takes a checkpoint. Return its report, or a failed one that names the call that hangs."""
+    # A shard is a worker's part of a larger run, whose coordinator cannot wait long for an answer.
+    is_shard = run.graph._whole is not None
     if is_shard and (hangs := run.hangs()):
         taking.close()
         return Checkpointed(False, problem=str(hangs[0]))
-    taken = _go_on(taking)
+    task = _start_in_background(taking)
     if not is_shard and run.call_watches:
-        await asyncio.wait([taken], timeout=_CHECKPOINT_SECONDS)
-    hang = await _first_hang(run, taken)
-    return taken.result() if hang is None else Checkpointed(False, problem=str(hang))
+        await asyncio.wait([task], timeout=_MIN_CHECKPOINT_WAIT_SECONDS)
+    hang = await _first_hang(run, task)
+    return task.result() if hang is None else Checkpointed(False, problem=str(hang))
 
 
 async def take_turn(run: Execution, held: AsyncExitStack, *, insists: bool) -> Hang | None:
-    """Put the right to send a barrier into `held`. Unless the caller `insists`, return a call that hangs instead."""
+    """Acquire `run.changing`, let `held` release it at its exit, and return None.
+
+    If a call hangs, return that call without the lock. A caller that `insists` waits for the lock in any case.
+    """
     if not insists and (hangs := run.hangs()):
         return hangs[0]
     if insists or not run.changing.locked():
         await run.changing.acquire()
     else:
-        turn = asyncio.ensure_future(run.changing.acquire())
+        acquiring = asyncio.ensure_future(run.changing.acquire())
         try:
-            if (hang := await _first_hang(run, turn)) is not None:
+            if (hang := await _first_hang(run, acquiring)) is not None:
                 return hang
         finally:
-            turn.cancel()
+            acquiring.cancel()
     held.callback(run.changing.release)
     return None
 
@@ -52,9 +63,12 @@ async def take_turn(run: Execution, held: AsyncExitStack, *, insists: bool) -> H
 async def met_unless_hanging(
     run: Execution, held: AsyncExitStack, met: asyncio.Future[BarrierMet | None]
 ) -> Hang | None:
-    """Wait until a barrier is `met`, or return the call that it waits for. Then `held` is released when it is met."""
+    """Wait until the barrier is `met` and return None, or return the hanging call that holds it up.
+
+    In the second case a background task takes over what is in `held`, and releases it when the barrier is met.
+    """
     if (hang := await _first_hang(run, met)) is not None:
-        _go_on(_release_after(met, held.pop_all()))
+        _start_in_background(_release_after(met, held.pop_all()))
     return hang
 
 
@@ -63,17 +77,18 @@ async def _release_after(met: asyncio.Future[Any], held: AsyncExitStack) -> None
         await met
 
 
-def _go_on(work: Coroutine[Any, Any, Any]) -> asyncio.Future[Any]:
+def _start_in_background(work: Coroutine[Any, Any, Any]) -> asyncio.Future[Any]:
     task = asyncio.ensure_future(work)
-    _GOING_ON.add(task)
-    task.add_done_callback(_GOING_ON.discard)
+    _BACKGROUND_TASKS.add(task)
+    task.add_done_callback(_BACKGROUND_TASKS.discard)
     return task
 
 
 async def _first_hang(run: Execution, work: asyncio.Future[Any]) -> Hang | None:
-    """Wait until `work` is done or a call hangs."""
+    """Wait until `work` is done and return None, or until a call hangs and return that call."""
     while not work.done():
         if hangs := run.hangs():
             return hangs[0]
-        await asyncio.wait([work], timeout=_LOOK_SECONDS if run.call_watches else None)
+        can_hang = bool(run.call_watches)  # only the calls of async nodes are watched
+        await asyncio.wait([work], timeout=_POLL_SECONDS if can_hang else None)
     return None

@@ -1,11 +1,19 @@
-"""Drain or suspend a run: every source sends its last barrier, and the run ends when all nodes have met it."""
+"""The two orderly ways to end a run, each with a time limit and a report. A LocalRun creates one of them, once.
+
+Both make every source send a last barrier, a marker that follows its items through the graph. The run ends when all
+nodes have met it. In a *drain* the nodes then send what they hold, such as open windows. In a *suspend* they keep it,
+and it is saved for a later run. If the time is up before, the run is stopped by force.
+
+Creating the object begins the end. `Execution.end` calls its `finish`, which makes the report.
+"""
 
 from __future__ import annotations
 
 import asyncio
+from abc import ABC, abstractmethod
 from dataclasses import replace
 from math import inf
-from typing import Generic, TypeVar
+from typing import ClassVar, Generic, TypeVar
 
 from streamweave_lab.actor import ACTING
 from streamweave_lab.engine.core.runners.node import NodeRunner
@@ -16,191 +24,241 @@ from streamweave_lab.engine.readings.diagnosis import diagnose
 from streamweave_lab.engine.reports import Checkpointed, Drained
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.status.diagnosis.in_flight import waiting_drain
-from streamweave_lab.status.losses import (
-    losses_text,
-)
+from streamweave_lab.status.losses import losses_text
 
-R = TypeVar("R")
+Report = TypeVar("Report")
 
-_LOOKS = 30
-"""How often a drain looks whether it will end in time."""
+_FIRST_CHECK_SECONDS = 0.1
+"""When a drain first checks whether it will end in time. A quick drain is spared that diagnosis of the whole run."""
+_CHECKS_PER_TIMEOUT = 30
 
 
-class _Ending(Generic[R]):
-    """What a drain and a suspend share: a time limit, and a report when the run has stopped."""
+class _TimedEnd(ABC, Generic[Report]):
+    """The part that a drain and a suspend share: ending the sources, the time limit, and delivering the report."""
+
+    verb: ClassVar[str]
+    _force_timer: asyncio.TimerHandle
+    """Calls `_end_by_force` when the time is up. Set by `_start`."""
 
     def __init__(self, run: Execution, timeout: float) -> None:
-        self._run, self.timeout = run, timeout
-        self.began = run.core.clock.now()
-        self.report: R | None = None
+        self._run = run
         self._loop = asyncio.get_running_loop()
-        self.reported: asyncio.Future[R] = self._loop.create_future()
-        """Shield this when you await it: the run ends even if nobody waits for the report any more."""
         self._was_paused = run.lifecycle.state is State.PAUSED
+        self.began = run.core.clock.now()
+        self.timeout = timeout
+        """Seconds after `began` at which the run is stopped by force; inf for no limit."""
+        self.report: Report | None = None
+        """None until the run has ended."""
+        self._reported: asyncio.Future[Report] = self._loop.create_future()
 
-    def _start(self, *, suspend: bool, at_once: bool = False) -> None:
-        self._timer = self._loop.call_later(self.timeout, self._end_by_force)
+    async def wait_for_report(self) -> Report:
+        """Return the report when the run has ended. The run ends even if this wait is cancelled."""
+        if self.report is not None:
+            return self.report
+        return await asyncio.shield(self._reported)
+
+    def hurry(self, timeout: float) -> None:
+        """Shorten the time that is left to `timeout` seconds. Call this on the run's loop."""
+        if self.report is None and self._loop.time() + timeout < self._force_timer.when():
+            self._force_timer.cancel()
+            self.timeout = self._run.core.clock.now() - self.began + timeout
+            self._force_timer = self._loop.call_later(timeout, self._end_by_force)
+
+    def _start(self, *, at_once: bool = False) -> None:
+        self._force_timer = self._loop.call_later(self.timeout, self._end_by_force)
         if at_once:
-            self._end_sources(suspend)
-        else:  # a run that was started just now takes its first items in the turn that is due
-            self._loop.call_soon(self._end_sources, suspend)
+            self._end_sources()
+        else:  # so that a run that was started just now still takes its first items, in the turn that is due
+            self._loop.call_soon(self._end_sources)
 
-    def _end_sources(self, suspend: bool) -> None:
+    def _end_sources(self) -> None:
+        """Make the sources send their last barrier, and wake the nodes that a pause or a backoff holds up."""
         core = self._run.core
-        core.end_sources(suspend=suspend)
+        core.end_sources(suspend=self.verb == "suspend")
         if self._was_paused:  # after the sources have ended, so that nothing new comes in
             core.resume()
         if core.restarts.backoffs:
             core.restarts.restart_now()
 
-    def hurry(self, timeout: float) -> None:
-        """Shorten the time that is left to `timeout` seconds. Call this on the run's loop."""
-        if self.report is None and self._loop.time() + timeout < self._timer.when():
-            self._timer.cancel()
-            self.timeout = self._run.core.clock.now() - self.began + timeout
-            self._timer = self._loop.call_later(timeout, self._end_by_force)
-
-    def _finish(self, report: R) -> None:
-        self._timer.cancel()
+    def _deliver(self, report: Report) -> None:
+        self._force_timer.cancel()
         self.report = report
-        if not self.reported.done():
-            self.reported.set_result(report)
+        if not self._reported.done():
+            self._reported.set_result(report)
 
+    @abstractmethod
     def _end_by_force(self) -> None:
         """Stop every node now, because the time is up."""
-        raise NotImplementedError
 
 
-class Drain(_Ending[Drained]):
+class Drain(_TimedEnd[Drained]):
     """Take in nothing new, finish everything in flight, close windows, flush sinks, and report how that went."""
+
+    verb = "drain"
 
     def __init__(self, run: Execution, timeout: float) -> None:
         super().__init__(run, timeout)
-        self._held_by: tuple[str, ...] | None = None
-        """The nodes that had work when the time was up; None if it was not."""
-        self._problem: str | None = None
-        self._asked_by = ACTING.get()
+        self._has_timed_out = False
+        self._held_by: tuple[str, ...] = ()
+        """The nodes that had work when the time was up."""
+        self._checkpoint_problem: str | None = None
+        """Set if the time was up while only the last checkpoint was missing."""
+        self._requested_by = ACTING.get()
         with run.events.changing_state():
             run.lifecycle.move(State.DRAINING, "drain")
-            run.draining = self
+            run.requested_end = self
             run.events.add("run.draining", f"draining, at most {timeout:g} s")
-        self._start(suspend=False)
-        self._look = self._loop.call_soon(self._warn_if_late)
+        self._start()
+        first_check = min(_FIRST_CHECK_SECONDS, timeout / _CHECKS_PER_TIMEOUT)
+        self._check_timer = self._loop.call_later(first_check, self._warn_if_late)
 
     def phase(self) -> str:
-        """Return the phase under way."""
-        return next((name for name, group in self._groups() if not all(s.ended for s in group)), "close")
+        """Return the phase under way: "sources", "in flight", "windows", "sinks" or "close"."""
+        for phase, runners in self._runners_by_phase().items():
+            if not all(runner.ended for runner in runners):
+                return phase
+        return "close"
 
     def finish(self) -> None:
         """Make the report, and add an event that says how the drain went. The run calls this when it has stopped."""
-        run, now = self._run, self._run.core.clock.now()
-        self._look.cancel()
-        dropped, held_by = run.dropped, self._held_by or ()
-        complete = not dropped and not held_by and run.failure is None
-        problem = self._problem if run.last_checkpoint is None else run.last_checkpoint.problem
-        replaced_by, phases = run.events.replaced_by, self._phases(now)
-        self._finish(Drained(complete, now - self.began, phases, dropped, held_by, problem, replaced_by, run.losses))
-        token = ACTING.set(self._asked_by)  # the run ends in a turn of the loop, which has no author
-        if self._held_by is not None:
-            held = ", ".join(held_by) or "its last checkpoint, which is still being written"
-            lost = losses_text(run.losses, "0 items dropped")
-            said = f"the drain took more than {self.timeout:.4g} s: {lost}, held by {held}"
-            run.events.add("run.drain_timed_out", said, level="warning", dropped=dropped)
-        elif run.failure is None and all(state.ended for state in run.core.runners):  # a stop has its own event
-            run.events.drained(run.losses, problem)
+        run = self._run
+        now = run.core.clock.now()
+        self._check_timer.cancel()
+        report = Drained(
+            complete=not run.dropped and not self._held_by and run.failure is None,
+            seconds=now - self.began,
+            phases=self._seconds_by_phase(now),
+            dropped=run.dropped,
+            held_by=self._held_by,
+            problem=self._checkpoint_problem if run.last_checkpoint is None else run.last_checkpoint.problem,
+            replaced_by=run.events.replaced_by,
+            losses=run.losses,
+        )
+        self._deliver(report)
+        token = ACTING.set(self._requested_by)  # the event names who asked; the present turn of the loop has no author
+        self._add_last_event(report)
         ACTING.reset(token)
+
+    def _add_last_event(self, report: Drained) -> None:
+        """Add run.drain_timed_out or run.drained. A failure or a stop during the drain has its own event."""
+        run = self._run
+        if self._has_timed_out:
+            holders = (
+                ", ".join(report.held_by) if report.held_by else "its last checkpoint, which is still being written"
+            )
+            lost = losses_text(run.losses, "0 items dropped")
+            message = f"the drain took more than {self.timeout:.4g} s: {lost}, held by {holders}"
+            run.events.add("run.drain_timed_out", message, level="warning", dropped=report.dropped)
+        elif run.failure is None and all(runner.ended for runner in run.core.runners):
+            run.events.drained(run.losses, report.problem)
 
     def _end_by_force(self) -> None:
         run = self._run
-        if not run.lifecycle.over:
-            self._held_by = busy_nodes([state for state in run.core.runners if not state.ended])
-            if run.checkpoints is not None and run.last_checkpoint is None and not self._held_by:
-                late = f"it was not written within {self.timeout:.4g} s; the write may still complete"
-                self._problem = run.checkpoints.problem = late
-            run.end(State.STOPPED, lambda: None)
+        if run.lifecycle.over:
+            return
+        self._has_timed_out = True
+        self._held_by = busy_nodes([runner for runner in run.core.runners if not runner.ended])
+        if run.checkpoints is not None and run.last_checkpoint is None and not self._held_by:
+            self._checkpoint_problem = f"it was not written within {self.timeout:.4g} s; the write may still complete"
+            run.checkpoints.problem = self._checkpoint_problem
+        run.end(State.STOPPED, lambda: None)  # `finish` adds the event
 
     def _warn_if_late(self) -> None:
         """Warn once, as soon as it seems that the time will be up before the work is done."""
         run = self._run
-        ahead = diagnose(run.core, "draining", {}, {}).to_drain
-        waiting = ahead and waiting_drain(ahead, run.core.clock.now() - self.began, self.timeout)
-        if waiting and waiting.will_drop:
-            run.events.add("run.drain_late", waiting.sentence, level="warning", node=waiting.ahead.node)
+        work_ahead = diagnose(run.core, "draining", {}, {}).to_drain
+        elapsed = run.core.clock.now() - self.began
+        forecast = waiting_drain(work_ahead, elapsed, self.timeout) if work_ahead else None
+        if forecast and forecast.will_drop:
+            run.events.add("run.drain_late", forecast.sentence, level="warning", node=forecast.ahead.node)
         elif self.timeout < inf:
-            self._look = self._loop.call_later(self.timeout / _LOOKS, self._warn_if_late)
+            self._check_timer = self._loop.call_later(self.timeout / _CHECKS_PER_TIMEOUT, self._warn_if_late)
 
-    def _phases(self, now: float) -> dict[str, float]:
-        """Return how long each phase took. A phase is over when the last node in it has ended."""
-        phases = {"readiness off": 0.0}
-        reached = self.began
-        for name, group in self._groups():
-            ends = max([now if s.ended_at is None else s.ended_at for s in group], default=reached)
-            phases[name] = max(0.0, ends - reached)
-            reached = max(reached, ends)
-        phases["close"] = now - reached
+    def _seconds_by_phase(self, now: float) -> dict[str, float]:
+        """Return how long each phase took. A phase is over when the last of its nodes has ended."""
+        seconds = {"readiness off": 0.0}  # the run stops being ready at once
+        phase_began = self.began
+        for phase, runners in self._runners_by_phase().items():
+            end_times = [now if runner.ended_at is None else runner.ended_at for runner in runners]
+            phase_ended = max([phase_began, *end_times])
+            seconds[phase] = phase_ended - phase_began
+            phase_began = phase_ended
+        seconds["close"] = now - phase_began
+        return seconds
+
+    def _runners_by_phase(self) -> dict[str, list[NodeRunner]]:
+        """Return the phases in their order, each with the nodes that end in it."""
+        phases: dict[str, list[NodeRunner]] = {"sources": [], "in flight": [], "windows": [], "sinks": []}
+        for runner in self._run.core.runners:
+            if isinstance(runner, SourceRunner):
+                phases["sources"].append(runner)
+            elif isinstance(runner.node, Sink):
+                phases["sinks"].append(runner)
+            elif runner.node.window_granularity:
+                phases["windows"].append(runner)
+            else:
+                phases["in flight"].append(runner)
         return phases
 
-    def _groups(self) -> list[tuple[str, list[NodeRunner]]]:
-        groups: dict[str, list[NodeRunner]] = {"sources": [], "in flight": [], "windows": [], "sinks": []}
-        for state in self._run.core.runners:
-            if isinstance(state, SourceRunner):
-                groups["sources"].append(state)
-            elif isinstance(state.node, Sink):
-                groups["sinks"].append(state)
-            else:
-                groups["windows" if state.node.window_granularity else "in flight"].append(state)
-        return list(groups.items())
 
-
-class Suspend(_Ending[Checkpointed]):
+class Suspend(_TimedEnd[Checkpointed]):
     """Finish what is in flight, keep everything else in a checkpoint to resume from, and stop the run.
 
-    A suspend cannot be called off. With `at_once`, the sources have ended when it has been made.
+    A suspend cannot be called off. With `at_once`, the sources end in this call, and not in the loop's next turn.
     """
+
+    verb = "suspend"
 
     def __init__(self, run: Execution, timeout: float, *, at_once: bool = False) -> None:
         super().__init__(run, timeout)
-        self._problem = ""
+        self._timeout_problem = ""
+        """What was missing when the time was up; "" if it was not."""
         with run.events.changing_state():
             run.lifecycle.move(State.SUSPENDING, "suspend")
-            run.suspending, run.ending = self, ("suspend", self.began)
+            run.requested_end = self
             run.events.add("run.suspending", f"suspending, at most {timeout:g} s" if timeout < inf else "suspending")
-        self._start(suspend=True, at_once=at_once)
+        self._start(at_once=at_once)
 
     def finish(self) -> None:
         """Make the report. The run calls this when it has stopped."""
         run = self._run
+        report = run.last_checkpoint
+        if report is None:
+            report = Checkpointed(committed=False, problem=self._why_not_saved())
         seconds = run.core.clock.now() - self.began
-        if run.last_checkpoint is not None:
-            self._finish(replace(run.last_checkpoint, seconds=seconds, dropped=run.dropped, losses=run.losses))
-            return
-        problem = self._problem or (self._stopped_early() if run.failure is None else str(run.failure))
-        self._finish(Checkpointed(False, seconds=seconds, problem=problem, dropped=run.dropped, losses=run.losses))
+        self._deliver(replace(report, seconds=seconds, dropped=run.dropped, losses=run.losses))
 
     async def drained_within(self, timeout: float) -> Drained:
-        """Wait until the run has stopped, and stop it by force after `timeout` seconds."""
+        """Answer a drain that is requested during this suspend: wait for the end, and force it after `timeout`."""
         run = self._run
         began = run.core.clock.now()
-        await asyncio.wait([self.reported], timeout=timeout)
+        await asyncio.wait([self._reported], timeout=timeout)
         if not run.lifecycle.over:
             self.timeout = timeout
             self._end_by_force()
-        complete = not run.dropped and not any(state.node.holds for state in run.core.runners)
+        complete = not run.dropped and not any(runner.node.holds for runner in run.core.runners)
         seconds = run.core.clock.now() - began
         return Drained(complete, seconds, {}, run.dropped, replaced_by=run.events.replaced_by, losses=run.losses)
 
-    def _stopped_early(self) -> str:
-        if missing := busy_nodes([state for state in self._run.core.runners if not state.finished]):
+    def _why_not_saved(self) -> str:
+        run = self._run
+        if self._timeout_problem:
+            return self._timeout_problem
+        if run.failure is not None:
+            return str(run.failure)
+        if missing := busy_nodes([runner for runner in run.core.runners if not runner.finished]):
             return f"it was stopped before {', '.join(missing)} had met the barrier"
         return "it was stopped while its checkpoint was being written; the write may still complete"
 
     def _end_by_force(self) -> None:
-        run, awaited = self._run, self._run.awaited
+        run = self._run
         if run.lifecycle.over:
             return
-        if awaited is None or not awaited.nodes:
-            self._problem = f"its checkpoint was not written within {self.timeout:g} s; the write may still complete"
+        barrier = run.pending_barrier
+        if barrier is not None and barrier.nodes:
+            problem = f"{', '.join(barrier.nodes)} had not met the barrier within {self.timeout:g} s"
         else:
-            self._problem = f"{', '.join(awaited.nodes)} had not met the barrier within {self.timeout:g} s"
-        said = f"stopped, not suspended: {self._problem}"
-        run.end(State.STOPPED, lambda: run.emit_end("run.stopped", said, "warning", "not_suspended"))
+            problem = f"its checkpoint was not written within {self.timeout:g} s; the write may still complete"
+        self._timeout_problem = problem
+        message = f"stopped, not suspended: {problem}"
+        run.end(State.STOPPED, lambda: run.add_end_event("run.stopped", message, "warning", "not_suspended"))

@@ -1,4 +1,8 @@
-"""What remains of an ended run that nobody uses any more: its last Status, and an answer to every verb."""
+"""The small object that `sw.runs()` returns in place of an ended run that nobody refers to any more.
+
+A run holds its nodes and their items, so it must not be kept for ever. The registry makes an EndedRun for each run
+that starts, and the run fills it in when it ends. It has the last Status, and answers the way an ended run does.
+"""
 
 from __future__ import annotations
 
@@ -9,32 +13,37 @@ from pathlib import Path
 from typing import Any, NoReturn, cast
 
 from streamweave_lab.durations import Duration
+from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.engine.lifecycle import Lifecycle
 from streamweave_lab.engine.protocol import Run, Verb, check_verb
-from streamweave_lab.engine.questions.asking import Asking
-from streamweave_lab.engine.reports import Drained, Stopped
+from streamweave_lab.engine.reports import Drained, Stopped, drained_after_end
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StreamweaveError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.views.display import write_report
 
 
-class EndedRun(Asking):
+class EndedRun(AnyRun):
     """A run that has ended, without its nodes and their items."""
 
+    # Attributes that views read of any run.
     settled = True
-    config = checkpoints = waits_for = None
+    config = None
+    checkpoints = None
+    waits_for = None
 
     def __init__(self, run: Any) -> None:
-        self.working: Any = run
-        """The run itself, until it has ended and has recorded here how."""
+        self.active_run: Any = run
+        """Keeps the run alive until it has ended, even if its user drops it; None afterwards."""
         self.name: str = run.name
         self.graph: Graph = run.graph
         self.lifecycle: Lifecycle = run.lifecycle
         self.dropped: dict[str, int] = {}
         self.replaced_by = ""
+        """The text "replaced by a newer run of …" if that is why the run ended."""
         self.failure: RunFailedError | None = None
         self.last_status: Status
+        """Set when the run ends. Nobody gets this object before."""
 
     def __repr__(self) -> str:
         return f"<Run of {self.name!r}: {self.last_status.state}>"
@@ -48,19 +57,19 @@ class EndedRun(Asking):
 
     @property
     def events(self) -> tuple[EventStatus, ...]:
-        """What happened, newest first."""
+        """The last events, newest first."""
         return self.last_status.events
 
     def status(self) -> Status:
-        """The run as it was when it had ended."""
+        """Return the run as it was at its end."""
         return self.last_status
 
     def report(self, path: str | PathLike[str]) -> Path:
-        """See LocalRun. The history of the settings is not kept."""
+        """Write the run as it ended to one HTML file, and return its path. The history of the settings is missing."""
         return write_report(cast("Run", self), path)
 
     def explain(self) -> Any:
-        """See LocalRun."""
+        """Explain the last Status in sentences."""
         from streamweave_lab.status.explain import explain
 
         return explain(self.last_status)
@@ -81,36 +90,42 @@ class EndedRun(Asking):
         callback()
 
     async def done(self) -> Status:
-        """See LocalRun."""
+        """Return the last Status. Raises: RunFailedError if the run has failed."""
         if self.failure is not None:
             raise self.failure.with_traceback(None)
         return self.last_status
 
     async def drain(self, timeout: Duration = 0.0) -> Drained:
-        """Return how it ended."""
-        complete = not self.dropped and self.failure is None
-        return Drained(complete, 0.0, {}, self.dropped, replaced_by=self.replaced_by, losses=self.last_status.losses)
+        """Return what the run dropped at its end, as the report of a drain."""
+        return self._drain_report()
 
     async def stop(self) -> Stopped:
-        """Return how it ended."""
-        return Stopped(0.0, self.dropped, self.replaced_by, self.last_status.losses)
+        """Return what the run dropped at its end, as the report of a stop."""
+        return self._stop_report()
 
     def ask(self, verb: Verb, /, **_: Any) -> Future[Any]:
-        """Answer at once. Raises: ValueError for a word that is not a verb."""
+        """Return a finished future: the report for "drain" and "stop", and an IllegalMoveError for other verbs.
+
+        Raises: ValueError for a word that is not a verb.
+        """
         check_verb(verb)
         answer: Future[Any] = Future()
         if verb == "stop":
-            answer.set_result(Stopped(0.0, self.dropped, self.replaced_by, self.last_status.losses))
+            answer.set_result(self._stop_report())
         elif verb == "drain":
-            complete = not self.dropped and self.failure is None
-            answer.set_result(
-                Drained(complete, 0.0, {}, self.dropped, replaced_by=self.replaced_by, losses=self.last_status.losses)
-            )
+            answer.set_result(self._drain_report())
         else:
             answer.set_exception(IllegalMoveError(self.name, verb, self.last_status.state))
         return answer
 
+    def _drain_report(self) -> Drained:
+        has_failed = self.failure is not None
+        return drained_after_end(self.dropped, self.last_status.losses, self.replaced_by, has_failed=has_failed)
+
+    def _stop_report(self) -> Stopped:
+        return Stopped(0.0, self.dropped, self.replaced_by, self.last_status.losses)
+
 
 def without_frames(failure: RunFailedError, shown: str) -> RunFailedError:
-    """Return the failure without its item and error. The error's traceback would keep all its frames alive."""
+    """Return a copy of `failure` with the text `shown` for its error, whose traceback would keep all frames alive."""
     return RunFailedError(failure.graph, failure.node, None, StreamweaveError(shown), error_shown=shown)

@@ -1,4 +1,15 @@
-"""One execution of a graph, from its first turn to its last. It acts on the facts that the core returns."""
+"""The life of one run of a graph on one event loop, from opening its nodes to announcing its end.
+
+The Core moves items between nodes and does no I/O. It returns *facts*, such as "all nodes have ended" or "this node
+has failed", and the Execution acts on them. Users hold a LocalRun, whose methods call the Execution. In order:
+
+1. `begin` opens the nodes, with saved state if the run resumes.
+2. The loop's scheduler gives the nodes turns, and passes the facts to `act`. For a checkpoint or a new configuration,
+   `send_barrier` sends a *barrier*: a marker that follows the items through all nodes.
+3. `finish`, `stop`, `failed` or `abandon` leads to `end`, which halts the nodes, counts the losses and announces them.
+
+Call the methods on the run's loop, unless their docstring says "from any thread".
+"""
 
 from __future__ import annotations
 
@@ -7,13 +18,13 @@ import copy
 from collections.abc import AsyncIterator, Callable, Sequence
 from concurrent.futures import Future
 from contextlib import asynccontextmanager
-from typing import Any, NoReturn
+from functools import partial
+from typing import Any, NoReturn, cast
 from weakref import finalize, proxy, ref
 
 from streamweave_lab.clock import Clock
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.engine.core.failures.error_kinds import kind_of_error
 from streamweave_lab.engine.core.interfaces import (
     NO_ITEM,
     AllEnded,
@@ -28,48 +39,44 @@ from streamweave_lab.engine.core.interfaces import (
 from streamweave_lab.engine.core.opening import open_nodes, take_apart
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.pending_calls import Hang
-from streamweave_lab.engine.core.snapshots.capture import UNSAVED
-from streamweave_lab.engine.core.snapshots.own_state import lost_state_warning, note_first_values, renew
+from streamweave_lab.engine.core.snapshots.own_state import note_first_values, renew
 from streamweave_lab.engine.core.turns import Core
-from streamweave_lab.engine.event_loop import LoopMonitor
-from streamweave_lab.engine.events.abandoned import progress, say, told_where
+from streamweave_lab.engine.events.abandoned import describe_drops, describe_progress, report_abandoned
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.events.recording import Recording
-from streamweave_lab.engine.execution_parts import Draining, Ending, Pausing, Reloads, Resume, Saving, Stored
+from streamweave_lab.engine.events.run_failure import add_failure_events, explain_failure
+from streamweave_lab.engine.execution_parts import (
+    Checkpointer,
+    CheckpointResults,
+    Draining,
+    Ending,
+    Pausing,
+    Reloads,
+    Resume,
+)
 from streamweave_lab.engine.lifecycle import Lifecycle, PendingBarrier, Purpose, State, busy_nodes
+from streamweave_lab.engine.loop_monitor import LoopMonitor
 from streamweave_lab.engine.questions.peek import Peeks
-from streamweave_lab.engine.queue import QueueRunner
 from streamweave_lab.engine.readings.diagnosis import Estimates
 from streamweave_lab.engine.readings.read_losses import read_losses
 from streamweave_lab.engine.readings.read_progress import ProgressReader
 from streamweave_lab.engine.readings.read_servers import Outside
 from streamweave_lab.engine.replacing.succession import Succession
 from streamweave_lab.engine.reports import Checkpointed
-from streamweave_lab.engine.resuming.describe_changes import OLD_RESULTS, say_under_the_cell, what_changed, what_is_new
-from streamweave_lab.engine.starting.begin_sinks import gaps_of
-from streamweave_lab.errors import (
-    AbandonedError,
-    ConfigError,
-    RunFailedError,
-    StateError,
-    StreamweaveError,
-    user_failure,
-)
-from streamweave_lab.graph.batch import Failure
+from streamweave_lab.engine.starting.resume_events import announce_resume
+from streamweave_lab.errors import AbandonedError, ConfigError, RunFailedError, StateError, user_failure
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.showing import how_many, show, show_text
+from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import EndCause
-from streamweave_lab.status.losses import (
-    Loss,
-    advice_of,
-    by_the_end,
-    losses_text,
-)
+from streamweave_lab.status.losses import Loss, advice_of, by_the_end, losses_text
 
 
 class Execution:
-    """The core of a run, what has happened in it, and how it ends."""
+    """The core of a run, what has happened in it, and how it ends.
+
+    `host` gives the core its turns and timers. `where` is the word for that host in the Status: "loop", "thread" or
+    "virtual". `loop` is None for a run in virtual time that needs none. A `batch_size` makes the run deterministic.
+    """
 
     def __init__(
         self,
@@ -82,65 +89,158 @@ class Execution:
         loop: asyncio.AbstractEventLoop | None,
         batch_size: int | None = None,
     ) -> None:
-        self.graph, self.name, self.config, self.host, self.loop = graph, graph.name, config, where, loop
+        self.graph = graph
+        self.name = graph.name
+        self.config = config
+        self.host = where
+        self.loop = loop
         self.lifecycle = Lifecycle(graph.name)
-        self._used_before = {node.name: note_first_values(node) for node in graph if graph.cluster_run is None}
-        """By node: the attributes that it shares with an earlier run."""
+
+        # The run works on shallow copies of the nodes. So it shares a list that a node's `__init__` has made with
+        # earlier runs of the graph, until `renew_first_values` replaces that list.
+        self._shared_attributes = {node.name: note_first_values(node) for node in graph if graph.cluster_run is None}
         self.core = Core(graph, [copy.copy(node) for node in graph], clock, host, batch_size)
-        self.queues: list[QueueRunner] = []
+
+        # For those who watch the run
         self.secrets = Secrets()
         self.secrets.learn(config, graph)
         self.events = Events(graph.name, clock, graph.redact, self.secrets, self.lifecycle.lock)
-        for state in self.core.runners:
-            if state.gauge is not None:
-                state.gauge.write = self.events.texts.item
-        self.call_watches = [state.calls for state in self.core.runners if isinstance(state, AsyncRunner)]
-        for calls in self.call_watches:
-            calls.report, calls.write = self.events.add, self.events.texts.item
-        self.core.clean_ups.report = self.events.add
+        self.call_watches = [runner.calls for runner in self.core.runners if isinstance(runner, AsyncRunner)]
+        """For each async node: its unfinished calls, some of which may hang."""
+        self._connect_core_to_events()
         self.peeks = Peeks(self.core, self.events)
         self.progress = ProgressReader(self.core)
         self.outside = Outside(self)
         self.estimates: Estimates | None = None
-        """The last that were made for a console."""
+        """The latest diagnosis and progress, which a console reuses for about a second."""
         self.monitor: LoopMonitor | None = None
+        """Finds out what blocks the loop. None in virtual time."""
         self.recording: Recording | None = None
-        """None for a shard, and in virtual time unless `run_to_end` has a store."""
-        self.reloads = Reloads()
-        self.checkpoints: Stored | None = None
-        self.checkpointer: Saving | None = None
-        self.draining: Draining | None = None
-        self.suspending: Ending | None = None
-        self.pausing: Pausing | None = None
-        """The latest pause."""
+        """Writes the run's history. None for a shard, and in virtual time unless `run_to_end` has a store."""
+
+        # The beginning
         self.resume_from: Resume | None = None
         self.waits_for: Any = None
         """The run that this one replaces, until that has ended."""
-        self.succession = Succession()
-        self.is_handed_over = False
-        """Whether it has ended in a suspend without a store, so that a newer run has its state."""
         self.waits_to_begin = ""
-        """Why the store cannot be read yet."""
+        """Why the store cannot be read yet; "" if the run does not wait for it."""
         self.started_at: float | None = None
+        """Wall time in seconds; None until `begin`."""
         self.started_now: float | None = None
+        """The same moment on the monotonic clock."""
+
+        # While it runs
+        self.reloads = Reloads()
+        self.pausing: Pausing | None = None
+        """The latest pause."""
+        self.checkpoints: CheckpointResults | None = None
+        """None without a store."""
+        self.checkpointer: Checkpointer | None = None
+        """None if the run has neither a store nor a node that commits."""
+        self.changing = asyncio.Lock()
+        """Held while a barrier passes through the graph, so that only one is under way at a time."""
+        self._barrier_sent: tuple[Purpose, float] | None = None
+        """The purpose of that barrier, and when it was sent."""
+        self._barrier_met: asyncio.Future[BarrierMet | None] | None = None
+
+        # The end
+        self.requested_end: Ending | None = None
+        """The drain or suspend, once one has begun. It stays after the end, with its report."""
         self.ended_at: float | None = None
+        """Wall time in seconds; None until `end`."""
         self.ended_now: float | None = None
+        """The same moment on the monotonic clock."""
         self.failure: RunFailedError | None = None
-        self.dropped: dict[str, int] = {}
         self.losses: tuple[Loss, ...] = ()
-        """Once the run has ended: all that it has lost. `dropped` is the part that its end has caused."""
+        """Once the run has ended: all items that it has lost, for whatever reason."""
+        self.dropped: dict[str, int] = {}
+        """The part of `losses` that the end itself has caused, by edge and by node."""
         self.last_checkpoint: Checkpointed | None = None
         """The result of the checkpoint that the run ended with."""
-        self.ending: tuple[Purpose, float] | None = None
-        """What the barrier under way is for, and when it was sent."""
-        self.changing = asyncio.Lock()
-        """Held while a barrier passes through the graph, so that barriers follow each other."""
-        self._barrier_met: asyncio.Future[BarrierMet | None] | None = None
-        self._is_ending = False
-        self._over: Future[None] = Future()
+        self.is_handed_over = False
+        """Whether the run has ended in a suspend without a store, so that a newer run takes its state from memory."""
+        self.succession = Succession()
+        """Knows the run that continues from the state of this one."""
+        self._has_entered_end = False
+        self._before_halt: list[Callable[[], object]] = []
         self._on_end: list[Callable[[], object]] = []
+        self._ended: Future[None] = Future()
 
-    # Turns
+    def _connect_core_to_events(self) -> None:
+        """Let the parts of the core that quote items or report by themselves use this run's events and redaction."""
+        for runner in self.core.runners:
+            if runner.gauge is not None:
+                runner.gauge.write = self.events.texts.item
+        for calls in self.call_watches:
+            calls.report = self.events.add
+            calls.write = self.events.texts.item
+        self.core.clean_ups.report = self.events.add
+
+    def error_shown(self, error: BaseException) -> str:
+        """Return as much of an error as the graph's `redact` allows, without secrets of the configuration."""
+        return self.secrets.hide(self.graph.error_shown(error))
+
+    # --- The beginning ---
+
+    def begin(self, resumed: Callable[[], Resume | None]) -> None:
+        """Open every node and let the sources bring in items. `resumed()` returns the state to resume from, or None.
+
+        Raises: StateError if the run cannot resume from there; ConfigError if a node refuses the configuration;
+        RunFailedError if a node cannot be opened.
+        """
+        core = self.core
+        self.started_at = core.clock.wall()
+        self.started_now = core.clock.now()
+        try:
+            self.resume_from = resumed()
+            self._open_nodes()
+        except KeyboardInterrupt as error:
+            self.refuse_start(error)
+        except user_failure() as error:
+            self.refuse_start(error)
+        self.progress.begin()
+        self.act(core.take_facts())
+        self._announce_start()
+        if self.checkpointer is None:
+            core.open_sources()
+        else:
+            self.checkpointer.begin()
+
+    def _open_nodes(self) -> None:
+        if self.resume_from is None:
+            self.renew_first_values()
+            open_nodes(self.core, self.config, {})
+        else:
+            open_nodes(self.core, self.config, self.resume_from.kept)
+        if self.checkpointer is not None:
+            self.checkpointer.prepare()
+
+    def _announce_start(self) -> None:
+        resume = self.resume_from
+        with self.events.changing_state():
+            self.lifecycle.move(State.RUNNING, "start")
+            origin = "" if resume is None else f", {resume.told}"
+            self.events.add("run.started", f"started with {how_many(len(self.graph.nodes), 'node')}{origin}")
+        if self.recording is not None:
+            self.recording.open()
+        if resume is not None:
+            announce_resume(self, resume, self._shared_attributes)
+
+    def renew_first_values(self) -> None:
+        """Give the nodes the values that their `__init__` had made, without the changes of earlier runs. Acts once."""
+        shared, self._shared_attributes = self._shared_attributes, {}
+        for name, attributes in shared.items():
+            renew(self.graph[name], self.core.by_name[name].node, attributes)
+
+    def refuse_start(self, error: BaseException) -> NoReturn:
+        """Fail the run, because `error` keeps it from beginning. Raises: the errors of `begin`."""
+        self.failed(self.core.opening or "", NO_ITEM, error)
+        if isinstance(error, ConfigError | StateError | KeyboardInterrupt):
+            raise error
+        assert self.failure is not None  # noqa: S101 - `failed` has set it
+        raise self.failure from error
+
+    # --- While it runs ---
 
     def take_turns(self, now: float, until: float) -> None:
         """Give the nodes turns until the clock passes `until`, and act on what happened."""
@@ -157,10 +257,12 @@ class Execution:
                 case ItemsRefused():
                     self.events.refused(fact)
                 case BarrierMet():
-                    if self._barrier_met is not None and not self._barrier_met.done():
-                        self._barrier_met.set_result(fact)
+                    self._resolve_barrier(fact)
                 case AllEnded():
-                    self.checkpointer.end() if self.checkpointer is not None else self.finish()
+                    if self.checkpointer is None:
+                        self.finish()
+                    else:
+                        self.checkpointer.end()  # it writes the last checkpoint, and then calls `finish`
                 case RunFailed(node, error, item, why, interrupts):
                     self.failed(node, item, error, why)
                     if interrupts:
@@ -171,144 +273,192 @@ class Execution:
     def send_barrier(
         self, *, config: Config | None = None, snapshot: bool = False
     ) -> asyncio.Future[BarrierMet | None]:
-        """Send a barrier. The result is there when every node has met it; it is None if the run ended before."""
+        """Send a barrier. The future is done when every node has met it; its result is None if the run ended before."""
         met: asyncio.Future[BarrierMet | None] = asyncio.get_running_loop().create_future()
         self._barrier_met = met
         if self.lifecycle.over or self.core.send_barrier(config=config, snapshot=snapshot) is None:
             met.set_result(None)
         return met
 
+    def _resolve_barrier(self, met: BarrierMet | None) -> None:
+        if self._barrier_met is not None and not self._barrier_met.done():
+            self._barrier_met.set_result(met)
+
     @asynccontextmanager
-    async def ending_for(self, purpose: Purpose) -> AsyncIterator[None]:
-        """While this block runs, `awaited` reports a barrier for `purpose`, unless a suspend is under way."""
-        before, mine = self.ending, (purpose, self.core.clock.now())
-        if before is None or before[0] != "suspend":
-            self.ending = mine
+    async def barrier_pending_for(self, purpose: Purpose) -> AsyncIterator[None]:
+        """While this block runs, `pending_barrier` reports a barrier for `purpose`, unless a suspend is under way."""
+        sent = (purpose, self.core.clock.now())
+        self._barrier_sent = sent
         try:
             yield
         finally:
-            if self.ending is mine:
-                self.ending = None
+            if self._barrier_sent is sent:
+                self._barrier_sent = None
 
     @property
-    def awaited(self) -> PendingBarrier | None:
-        """The nodes that have not met the barrier under way, and when it was sent. From any thread.
+    def pending_barrier(self) -> PendingBarrier | None:
+        """The barrier under way, and the nodes that have not met it. From any thread.
 
         None if no barrier is under way and no checkpoint is being written.
         """
-        ending, states = self.ending, self.core.runners
-        if ending is None or self.lifecycle.over:
+        if self.lifecycle.over:
             return None
-        purpose, since = ending
-        if purpose == "suspend":
-            missing = [state for state in states if not state.finished]
-        else:
-            missing = [states[index] for index in sorted(self.core.missing.copy())]
+        runners, end, sent = self.core.runners, self.requested_end, self._barrier_sent
+        if end is not None and end.verb == "suspend":
+            unfinished = [runner for runner in runners if not runner.finished]
+            return PendingBarrier("suspend", end.began, busy_nodes(unfinished))
+        if sent is None:
+            return None
+        purpose, since = sent
+        missing = [runners[index] for index in sorted(self.core.missing.copy())]
         return PendingBarrier(purpose, since, busy_nodes(missing))
 
     def hangs(self) -> list[Hang]:
-        """Return a call that hangs for each node that has one. From any thread."""
+        """Return one hanging call for each async node that has any. From any thread."""
         return [hang for calls in self.call_watches if (hang := calls.hang) is not None]
 
-    # --- The beginning ---
-
-    def begin(self, resumed: Callable[[], Resume | None]) -> None:
-        """Open every node and let the sources bring in items. `resumed` returns what to resume from.
-
-        Raises: StateError if the run cannot resume from there; ConfigError if a node refuses the configuration;
-        RunFailedError if a node cannot be opened.
-        """
-        core = self.core
-        self.started_at, self.started_now = core.clock.wall(), core.clock.now()
-        try:
-            self.resume_from = resume = resumed()
-            if resume is None:
-                self.renew_first_values()
-            open_nodes(core, self.config, {} if resume is None else resume.kept)
-            if self.checkpointer is not None:
-                self.checkpointer.prepare()
-        except KeyboardInterrupt as error:
-            self.refuse_start(error)
-        except user_failure() as error:
-            self.refuse_start(error)
-        self.progress.begin()
-        self.act(core.take_facts())
-        with self.events.changing_state():
-            self.lifecycle.move(State.RUNNING, "start")
-            from_where = "" if resume is None else f", {resume.told}"
-            self.events.add("run.started", f"started with {how_many(len(self.graph.nodes), 'node')}{from_where}")
-        if self.recording is not None:
-            self.recording.open()
-        if resume is not None and resume.damaged:
-            self.events.add("checkpoint.damaged", "; ".join(resume.damaged), level="warning")
-        if resume is not None and resume.differs:
-            self.events.add("config.differs", resume.differs, level="warning")
-        if resume is not None and resume.closed:
-            self.events.add("run.windows_closed", resume.closed)
-            for state in core.runners:
-                state.was_cut_short = True
-        for event, said, level, about in resume.way_back.events() if resume and resume.way_back else ():
-            self.events.add(event, said, level=level, node=about)
-        for event, node, gap in () if resume is None or resume.way_back else gaps_of(core, resume):
-            self.events.add(event, gap, level="warning", node=node)
-        if resume is not None:
-            self._say_what_changed(resume)
-        if self.checkpointer is None:
-            core.open_sources()
-        else:
-            self.checkpointer.begin()
-
-    def renew_first_values(self) -> None:
-        """Give the nodes what their `__init__` had made, without the changes of earlier runs. Only once."""
-        used, self._used_before = self._used_before, {}
-        for name, attributes in used.items():
-            renew(self.graph[name], self.core.by_name[name].node, attributes)
-
-    def refuse_start(self, error: BaseException) -> NoReturn:
-        """Fail, because `error` keeps the run from beginning. Raises: what `begin` does."""
-        self.failed(self.core.opening or "", NO_ITEM, error)
-        if isinstance(error, ConfigError | StateError | KeyboardInterrupt):
-            raise error
-        assert self.failure is not None  # noqa: S101 - that is what `failed` makes
-        raise self.failure from error
-
-    def _say_what_changed(self, resume: Resume) -> None:
-        for name, kept in resume.kept.items():
-            shared = self._used_before.get(name, [])
-            if warning := lost_state_warning(self.graph[name], kept.marks.get(UNSAVED, []), shared):
-                self.events.add("node.state_lost", warning, level="warning", node=name)
-        if self.graph.cluster_run is not None:  # each shard has positions of its own, and all must say the same
-            if line := what_is_new(self.graph, resume.kept):
-                self.events.add("run.changed", line)
-            return
-        line = resume.changed or what_changed(self.graph, resume.kept, resume.gone)
-        self.events.add("run.changed", line)
-        if not resume.changed and line.endswith(OLD_RESULTS):
-            say_under_the_cell(self.name, line)
+    # --- The ways to end ---
 
     @property
-    def successor(self) -> Any:
-        """The run that has continued from the state of this one; None if there is none."""
-        return self.succession.successor
+    def draining(self) -> Draining | None:
+        """The requested end, if it is a drain."""
+        end = self.requested_end
+        return cast("Draining", end) if end is not None and end.verb == "drain" else None
 
-    def on_successor(self, callback: Callable[[Any], object]) -> None:
-        """Call `callback` with the run that continues from the state of this one, when it has begun."""
-        self.succession.on_successor(callback)
+    @property
+    def is_suspend_requested(self) -> bool:
+        """Whether the requested end is a suspend."""
+        return self.requested_end is not None and self.requested_end.verb == "suspend"
 
-    # --- Events ---
+    @property
+    def is_suspending(self) -> bool:
+        """Whether windows stay open at the end: in a suspend, or with `at_end="suspend"` unless the run is drained."""
+        return self.lifecycle.state is State.SUSPENDING or (self.core.keeps_open and self.draining is None)
 
-    def emit_end(
+    def finish(self) -> None:
+        """End the run, because every node has ended and the last checkpoint, if there is one, is written."""
+        if not self.lifecycle.over:
+            self.is_handed_over = self.is_suspend_requested and self.checkpoints is None
+        self.end(State.STOPPED, self._add_finished_event)
+
+    def _add_finished_event(self) -> None:
+        last = self.last_checkpoint
+        if self.is_handed_over:
+            self.events.ended_in_order("that run continues from its state", "suspended", self.losses)
+        elif self.is_suspend_requested and last is not None:
+            self.events.ended_in_order(f"suspended; checkpoint {last.id} holds its state", "suspended", self.losses)
+        elif self.is_suspending and last is not None:
+            message = f"all sources have ended; checkpoint {last.id} keeps what is still open"
+            self.events.ended_in_order(message, "finished", self.losses)
+        elif self.draining is None:  # a drain adds its own event
+            self.events.ended_in_order("all sources have ended, and everything is finished", "finished", self.losses)
+
+    def stop(self) -> None:
+        """End the run now, because someone asked for it."""
+        self.end(State.STOPPED, self._add_stopped_event)
+
+    def _add_stopped_event(self) -> None:
+        self.add_end_event("run.stopped", "stopped", "warning" if self.losses else "info", "stopped")
+
+    def failed(self, node: str, item: Any, error: BaseException, why: str = "") -> None:
+        """End the run because `node` failed; "" if no single node did. `item` is NO_ITEM if one item is not the cause.
+
+        `why` says why supervision could not restart the node.
+        """
+        if self._is_ending_or_over:
+            return
+        self.failure = explain_failure(self, node, item, error, why)
+        self.end(State.FAILED, partial(add_failure_events, self, node, item, error))
+
+    def abandon(self, why: str = "its event loop ended") -> None:
+        """Fail a run that was still active when its event loop or the program ended, and report that on stderr."""
+        if self._is_ending_or_over:
+            return
+        unfinished = [source for source in self.core.sources if not source.finished]
+        self.failed("", NO_ITEM, AbandonedError(why, describe_progress(unfinished)))
+        if self.events.newest:
+            message = self.events.newest[0].message
+            if not advice_of(self.losses):
+                message += describe_drops(self.dropped)
+            report_abandoned(self.name, message)
+
+    def add_end_event(
         self, event: str, said: str, level: str, cause: EndCause | None = None, quotes: str | None = None
     ) -> None:
-        """Add the event that says how the run ended, with what it dropped."""
+        """Add the event that says how the run ended. Its message is `said`, followed by the losses."""
         message = f"{said}; {losses_text(self.losses, '0 items dropped')}"
         self.events.add(event, message, level=level, dropped=self.dropped, cause=cause, quotes=quotes)
 
-    def error_shown(self, error: BaseException) -> str:
-        """Return as much of an error as the graph's `redact` allows, without secrets of the configuration."""
-        return self.secrets.hide(self.graph.error_shown(error))
+    # --- The end itself ---
 
-    # --- The end ---
+    def end(self, state: State, describe: Callable[[], None]) -> None:
+        """End the run in `state`, STOPPED or FAILED. Calling this again does nothing.
+
+        `describe` adds the event that says how the run ended. The state changes after the losses are counted, so an
+        ended run always shows what it dropped. The run ends even if `describe` or a callback of `on_end` fails.
+        """
+        if self._is_ending_or_over:
+            return
+        self._has_entered_end = True
+        self._halt()
+        self._account()
+        self._announce_end(state, describe)
+
+    @property
+    def _is_ending_or_over(self) -> bool:
+        return self._has_entered_end or self.lifecycle.over
+
+    def _halt(self) -> None:
+        """Give no node another turn, and drop the items that are left."""
+        callbacks, self._before_halt = self._before_halt, []
+        for callback in callbacks:
+            callback()
+        # Nodes that have ended may still hold items for a later run. These are lost too if the state was not saved.
+        last = self.last_checkpoint
+        must_be_saved = self.is_suspend_requested or self.core.keeps_open or self.graph.cluster_run is not None
+        is_saved = self.is_handed_over or (last is not None and last.committed)
+        self.core.halt(unkept=must_be_saved and not is_saved)
+
+    def _account(self) -> None:
+        """Count the losses, note the time, and act on the last facts of the core."""
+        core = self.core
+        self.progress.end()
+        self.losses = read_losses(core)
+        self.dropped = by_the_end(self.losses)
+        self.ended_at = core.clock.wall()
+        self.ended_now = core.clock.now()
+        self._resolve_barrier(None)
+        if core.facts:
+            self.act(core.take_facts())
+
+    def _announce_end(self, state: State, describe: Callable[[], None]) -> None:
+        """Add the last event, change the state, and notify everyone who waits for the end."""
+        with self.events.changing_state():
+            try:
+                describe()
+            except Exception as trouble:
+                message = f"{state.value}; how it ended cannot be described ({type(trouble).__name__})"
+                if state is State.FAILED:
+                    self.add_end_event("run.failed", message, "error")
+                else:
+                    self.add_end_event("run.stopped", message, "error", "stopped")
+            finally:
+                if self.requested_end is not None:
+                    self.requested_end.finish()
+                self.lifecycle.move(state, state.value)
+        core = self.core
+        core.barrier_snapshots, core.final_snapshots, core.newest_snapshots = {}, {}, {}  # these may be large
+        callbacks, self._on_end = self._on_end, []
+        for callback in callbacks:
+            try:
+                callback()
+            except user_failure() as error:
+                self.events.blame("a callback of run.on_end", error)
+        self._ended.set_result(None)
+
+    def before_halt(self, callback: Callable[[], object]) -> None:
+        """Call `callback` when the end begins, while events can still be added and before lost items are counted."""
+        self._before_halt.append(callback)
 
     def on_end(self, callback: Callable[[], object]) -> None:
         """Call `callback` once when the run has ended, or now if it already has. From any thread."""
@@ -318,110 +468,24 @@ class Execution:
                 return
         callback()
 
+    # --- After the end ---
+
     async def over(self) -> None:
         """Wait until the run has ended, in whatever way, and its tasks have cleaned up."""
-        await asyncio.shield(asyncio.wrap_future(self._over))
-        await self.tidied()
+        await asyncio.shield(asyncio.wrap_future(self._ended))
+        await self.wait_for_clean_up()
 
-    async def tidied(self, *, waits_for_record: bool = True) -> None:
-        """After the end, wait for the clean-up of tasks, and briefly for the last write of the record."""
+    async def wait_for_clean_up(self, *, waits_for_record: bool = True) -> None:
+        """After the end, wait for the clean-up of the nodes' tasks, and briefly for the last write of the history."""
         await self.core.clean_ups.over()
         if waits_for_record and self.recording is not None:
             await self.recording.written()
 
-    @property
-    def is_suspending(self) -> bool:
-        """Whether windows stay open at the end that is under way."""
-        return self.lifecycle.state is State.SUSPENDING or (self.core.keeps_open and self.draining is None)
-
-    def finish(self) -> None:
-        """End the run, because every node has ended and the last checkpoint, if there is one, is written."""
-        if not self.lifecycle.over:
-            self.is_handed_over = self.suspending is not None and self.checkpoints is None
-        self.end(State.STOPPED, self._say_finished)
-
-    def stop(self) -> None:
-        """End the run now, because someone asked for it."""
-        self.end(State.STOPPED, self._say_stopped)
-
-    def failed(self, node: str, item: Any, error: BaseException, why: str = "") -> None:
-        """End the run because `node` failed; "" if no single node did. `item` is NO_ITEM if one item is not the cause.
-
-        `why` says why supervision could not restart the node.
-        """
-        if self.lifecycle.over or self._is_ending:
-            return
-        try:
-            self.failure = self._explained(node, item, error, why)
-        except Exception as trouble:  # the run fails even if it cannot say why
-            shown = f"{type(error).__name__}, which cannot be described: {type(trouble).__name__}"
-            self.failure = RunFailedError(self.name, node, None, error, error_shown=shown)
-        self.failure.__cause__ = error
-        self.end(State.FAILED, lambda: self._say_failed(node, item, error))
-
-    def abandon(self, why: str = "its event loop ended") -> None:
-        """Fail a run that was still working when its event loop or the program ended, and report that on stderr."""
-        if self.lifecycle.over or self._is_ending:
-            return
-        unfinished = [state for state in self.core.sources if not state.finished]
-        self.failed("", NO_ITEM, AbandonedError(why, progress(unfinished)))
-        if self.events.newest:
-            say(
-                self.name,
-                f"{self.events.newest[0].message}{'' if advice_of(self.losses) else told_where(self.dropped)}",
-            )
-
-    def end(self, state: State, describe: Callable[[], None]) -> None:
-        """Stop every node, count what is dropped, and have `describe` report the end. Calling this again does nothing.
-
-        The state changes last, so a finished run always shows what it dropped. The run ends even if the report or a
-        callback fails.
-        """
-        if self.lifecycle.over or self._is_ending:
-            return
-        self._is_ending = True
-        if self.recording is not None:
-            self.recording.tell()
-        core, last = self.core, self.last_checkpoint
-        is_kept = self.is_handed_over or (last is not None and last.committed)
-        for queue in self.queues:
-            queue.leave(could_not_start=state is State.FAILED and not core.sources_open)
-        needs_commit = self.suspending is not None or core.keeps_open or self.graph.cluster_run is not None
-        core.halt(unkept=needs_commit and not is_kept)
-        self.progress.end()
-        self.losses = read_losses(core)
-        self.dropped = by_the_end(self.losses)
-        self.ended_at, self.ended_now = core.clock.wall(), core.clock.now()
-        if self._barrier_met is not None and not self._barrier_met.done():
-            self._barrier_met.set_result(None)
-        if core.facts:
-            self.act(core.take_facts())
-        with self.events.changing_state():
-            try:
-                describe()
-            except Exception as trouble:
-                said = f"{state.value}; how it ended cannot be described ({type(trouble).__name__})"
-                if state is State.FAILED:
-                    self.emit_end("run.failed", said, "error")
-                else:
-                    self.emit_end("run.stopped", said, "error", "stopped")
-            finally:
-                if (ending := self.draining or self.suspending) is not None:
-                    ending.finish()
-                self.lifecycle.move(state, state.value)
-        if self.recording is not None:
-            self.recording.end()
-        core.barrier_snapshots, core.final_snapshots, core.newest_snapshots = {}, {}, {}
-        callbacks, self._on_end = self._on_end, []
-        for callback in callbacks:
-            try:
-                callback()
-            except user_failure() as error:
-                self.events.blame("a callback of run.on_end", error)
-        self._over.set_result(None)
-
     def release(self, parts: Sequence[Any]) -> None:
-        """Make the parts of an ended run refer to it weakly, so that it is freed as soon as nobody uses it."""
+        """Break the reference cycles of an ended run, so that its items are freed as soon as nobody uses it.
+
+        `parts` are the objects that refer to this Execution as their `_run`; None among them is skipped.
+        """
         if self.checkpointer is None or self.checkpointer.is_idle:
             weak = proxy(self)
             for part in parts:
@@ -430,55 +494,14 @@ class Execution:
             # A weak reference, because the core may refer to the run: by the traceback of an item in a sink.
             finalize(self, _take_apart, ref(self.core)).atexit = False
 
-    # Inside
-
-    def _explained(self, node: str, item: Any, error: BaseException, why: str) -> RunFailedError:
-        has_error_port = node in self.graph.nodes and "error" in self.graph[node].outputs
-        shown = None
-        if item is not NO_ITEM:
-            plain = self.graph.redact is show_item
-            shown = show(item, 80) if plain else show_text(self.graph.shown(f"{node}.in", item))
-        return RunFailedError(
-            self.name,
-            node,
-            None if item is NO_ITEM else item,
-            error,
-            has_error_port=has_error_port,
-            why=why,
-            item_shown=shown,
-            error_shown=self.error_shown(error),
-        )
-
-    def _say_stopped(self) -> None:
-        self.emit_end("run.stopped", "stopped", "warning" if self.losses else "info", "stopped")
-
-    def _say_finished(self) -> None:
-        last = self.last_checkpoint
-        if self.is_handed_over:
-            self.events.ended_in_order("that run continues from its state", "suspended", self.losses)
-        elif self.suspending is not None and last is not None:
-            self.events.ended_in_order(f"suspended; checkpoint {last.id} holds its state", "suspended", self.losses)
-        elif self.is_suspending and last is not None:
-            said = f"all sources have ended; checkpoint {last.id} keeps what is still open"
-            self.events.ended_in_order(said, "finished", self.losses)
-        elif self.draining is None:
-            self.events.ended_in_order("all sources have ended, and everything is finished", "finished", self.losses)
-
-    def _say_failed(self, node: str, item: Any, error: BaseException) -> None:
-        assert self.failure is not None  # noqa: S101 - it is why the run has ended
-        if not node:
-            said = str(error) if isinstance(error, StreamweaveError) else self.error_shown(error)
-            self.emit_end("run.failed", said, "error", quotes=said)
-            return
-        if item is not NO_ITEM and node in self.core.by_name:
-            kind = kind_of_error(error, self.core.by_name[node].error_kinds)
-            self.events.examples.add_fatal(kind, Failure(node, item, error))
-        quoted = self.error_shown(error)
-        said = f"{node}: {quoted}{self.failure.why and '; ' + self.failure.why}"
-        self.events.add("node.failed", said, level="error", node=node, item=item, error=error, quotes=quoted)
-        self.emit_end("run.failed", f"failed in {node}", "error")
+    # TRANSITION
+    ending_for = barrier_pending_for
+    awaited = pending_barrier
+    ending = pending_barrier
+    suspending = is_suspend_requested
+    # END TRANSITION
 
 
-def _take_apart(core: ref[Core]) -> None:
-    if (left := core()) is not None:
-        take_apart(left)
+def _take_apart(weak_core: ref[Core]) -> None:
+    if (core := weak_core()) is not None:
+        take_apart(core)

@@ -1,10 +1,13 @@
-"""What an execution knows of its checkpoints, its drain or suspend, its pause, and its configuration changes."""
+"""The types of the parts that an Execution (one run of a graph) holds: its resume, checkpoints, end, pause and reloads.
+
+The classes behind the protocols import the Execution, so it knows them only by these protocols.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, ClassVar, Protocol
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.reports import Drained
@@ -16,11 +19,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Resume:
-    """What a run resumes from, and how to describe it."""
+    """The saved state from which a run resumes, and the sentences that describe it to the user."""
 
     id: int
+    """The number of the checkpoint."""
     kept: Mapping[str, NodeSnapshot]
+    """The saved state of each node that continues, by its name."""
     told: str
+    """The part of the event run.started that says where the state is from."""
     secured: bool = False
     """Whether a crash before the next checkpoint loses nothing: this one is the newest, and has the same nodes."""
     is_final: bool = False
@@ -32,27 +38,33 @@ class Resume:
     differs: str = ""
     """A sentence saying how the configuration differs from the one at the checkpoint; "" if it does not."""
     gone: tuple[str, ...] = ()
-    """The nodes that the graph has no more."""
+    """The nodes that have saved state and are no longer in the graph."""
     changed: str = ""
-    """The line that says what has changed, if the cell was told already."""
+    """The line that says what has changed, if it was printed in the notebook already; "" otherwise."""
     way_back: WayBack | None = None
-    """Set if the run goes back to a savepoint."""
+    """Set if the run goes back to a savepoint, which is a named checkpoint."""
     effects: tuple[Effect, ...] = ()
-    """What happens to the rows that shards have written after this state, if it is no savepoint."""
+    """The fate of the rows that workers have written after this state. Empty for a savepoint."""
     damaged: tuple[str, ...] = ()
     """A sentence for each newer checkpoint that is damaged."""
 
 
-class Stored(Protocol):
+class CheckpointResults(Protocol):
     """The results of a run's checkpoints."""
 
     every: float | None
+    """Seconds between two regular checkpoints; None if the run takes none."""
     committed: int
+    """How many were written."""
     failed: int
+    """How many could not be written."""
     last_id: int | None
     last_at: float | None
+    """Wall time of the last one that was written."""
     problem: str | None
+    """Why the latest attempt has failed; None if it has not."""
     positions: Mapping[str, int]
+    """By source: how many items it had read at the last checkpoint."""
 
     @property
     def lost(self) -> bool:
@@ -60,19 +72,24 @@ class Stored(Protocol):
 
 
 class Ending(Protocol):
-    """A drain or a suspend under way."""
+    """A drain or a suspend that has begun."""
 
+    verb: ClassVar[str]
+    """Either "drain" or "suspend"."""
     began: float
+    """Seconds on the run's monotonic clock."""
     timeout: float
+    """Seconds after `began` at which the run is stopped by force."""
 
     def finish(self) -> None:
         """Make the report. The execution calls this when no node gets another turn."""
 
 
 class Draining(Ending, Protocol):
-    """A drain under way."""
+    """A drain that has begun."""
 
     report: Drained | None
+    """None until the run has ended."""
 
     def phase(self) -> str:
         """Return the phase under way."""
@@ -85,9 +102,10 @@ class Pausing(Protocol):
     """A pause."""
 
     sources: tuple[str, ...]
+    """The names of the sources that it holds up."""
 
     def status(self) -> PauseStatus:
-        """Return what the pause costs so far."""
+        """Return how long the pause has lasted, and how much input has piled up meanwhile."""
 
 
 @dataclass
@@ -97,22 +115,23 @@ class Reloads:
     version: int = 1
     """The number of the present version."""
     epoch: int = 0
-    """The epoch with which it began."""
+    """The number of the barrier with which that version took effect."""
     applied: int = 0
     rejected: int = 0
     rolled_back: int = 0
     last_successful: bool | None = None
+    """Whether the latest change was applied; None before the first."""
     last_at: float | None = None
     """Wall time of the last successful change."""
     status: tuple[object, ConfigStatus] | None = None
-    """The last ConfigStatus, and a key that changes whenever it must be made again."""
+    """A cache: a key that changes with the configuration, and the ConfigStatus that was made for that key."""
 
     def counts(self) -> dict[str, int]:
         """Return how many changes had which result."""
         return {"applied": self.applied, "rejected": self.rejected, "rolled_back": self.rolled_back}
 
 
-class Saving(Protocol):
+class Checkpointer(Protocol):
     """Takes the checkpoints of a run."""
 
     @property
@@ -120,7 +139,7 @@ class Saving(Protocol):
         """Whether no checkpoint is being written or waited for."""
 
     def waits(self) -> Iterator[str]:
-        """Yield a sentence for each database for which the run waits."""
+        """Yield a sentence for each store or server that is unavailable, and for which the run waits."""
 
     def prepare(self) -> None:
         """Take the snapshots with which the run begins, and check its sinks."""

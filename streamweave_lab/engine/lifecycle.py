@@ -1,4 +1,4 @@
-"""The states of a run, and which follow each other."""
+"""The states of a run and the moves between them, and a description of the barrier that a run is waiting for."""
 
 from __future__ import annotations
 
@@ -62,10 +62,9 @@ Purpose = Literal["checkpoint", "configuration", "suspend"]
 
 @dataclass(frozen=True)
 class PendingBarrier:
-    """A barrier that a run is waiting for."""
+    """A barrier under way: a marker that follows the items through the graph, and that every node must meet."""
 
     purpose: Purpose
-    """What the barrier is for."""
     since: float
     """When the barrier was sent, on the run's clock (seconds)."""
     nodes: tuple[str, ...]
@@ -75,9 +74,12 @@ class PendingBarrier:
     """
 
 
-def busy_nodes(states: Sequence[NodeRunner]) -> tuple[str, ...]:
-    """Return the nodes that have work; if none has, all of them.
+def busy_nodes(runners: Sequence[NodeRunner]) -> tuple[str, ...]:
+    """Return the names of those of these nodes that have work; if none has, of all of them.
 
-    The others wait for room, or for items from these.
+    Use this to name the nodes that hold something up. The others only wait for room, or for items from the busy ones.
     """
-    return tuple(state.node.name for state in [s for s in states if s.activity is BUSY] or states)
+    busy = [runner for runner in runners if runner.activity is BUSY]
+    if not busy:
+        busy = list(runners)
+    return tuple(runner.node.name for runner in busy)

@@ -1,4 +1,11 @@
-"""A run in this process, and everything that can be asked of it."""
+"""LocalRun: the object that a user holds while a graph runs on one event loop of this process.
+
+Its methods check their arguments and the run's state, and pass the work on: to the Execution, which runs the nodes, to
+a Drain or Suspend, or to the scheduler of checkpoints. Async methods that act on the run are called its *verbs*.
+
+A *barrier* is a marker that follows the items through the graph; each node saves its state when the barrier reaches it.
+The *frontier* is the event time up to which the run expects no more items.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.engine.base_run import REPLACED_SECONDS, OwnRun, on_own_loop
+from streamweave_lab.engine.base_run import REPLACED_SECONDS, OwnRun
 from streamweave_lab.engine.behind_hangs import checkpoint_unless_hanging
 from streamweave_lab.engine.checkpoints.savepoint import save
 from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
@@ -19,13 +26,15 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.former_names import former_attribute
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.protocol import Verb, check_verb
+from streamweave_lab.engine.questions.routing import LocalInsight
 from streamweave_lab.engine.questions.tap import Tapped, tap
 from streamweave_lab.engine.readings.build_status import build_status
 from streamweave_lab.engine.readings.read_losses import read_losses
 from streamweave_lab.engine.reconfigure.changes import Changes
 from streamweave_lab.engine.reconfigure.target import BarrierTarget
-from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
+from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped, drained_after_end
 from streamweave_lab.engine.step import Pause, Stepped, Stepper
+from streamweave_lab.engine.verb_decorators import on_own_loop
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError
 from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.operators.values.tabular import from_run
@@ -35,9 +44,13 @@ from streamweave_lab.status.document import Status
 from streamweave_lab.status.losses import Loss
 
 if TYPE_CHECKING:
+    from streamweave_lab.engine.events.recording import Recording
     from streamweave_lab.operators.sinks import Collect
     from streamweave_lab.state.savepoints import Savepoint
     from streamweave_lab.state.store import Reason
+
+_STOP_WAITS_FOR_CHECKPOINT_SECONDS = 5.0
+_STOP_WAITS_FOR_SINKS_SECONDS = 1.0
 
 
 class LocalRun(OwnRun):
@@ -48,27 +61,30 @@ class LocalRun(OwnRun):
     """
 
     def __init__(self, execution: Execution, checkpoints: CheckpointWriter | None) -> None:
-        self._target = BarrierTarget(execution)
-        changes = Changes(execution.graph, execution, self._target, execution.core.clock)
+        self._config_target = BarrierTarget(execution)
+        changes = Changes(execution.graph, execution, self._config_target, execution.core.clock)
         super().__init__(execution.graph, execution.loop, execution, changes, has_store=checkpoints is not None)
-        self.execution, self.core = execution, execution.core
+        self.execution = execution
+        self.core = execution.core
         self.stepper = Stepper()
-        self.checkpoints = execution.checkpoints = checkpoints
-        self.checkpointer: CheckpointScheduler | None = None
+        self.checkpoints = checkpoints
+        """Writes checkpoints to the store; None without one."""
         self._scheduler: CheckpointScheduler | None = None
+        """Takes checkpoints. A run without a store has one too if a node commits, because it does so at checkpoints."""
+        execution.checkpoints = checkpoints
         if checkpoints is not None or any(isinstance(node, Committing) for node in self.graph):
-            self._scheduler = execution.checkpointer = CheckpointScheduler(execution, checkpoints)
-            self.checkpointer = None if checkpoints is None else self._scheduler
-        self._drain: Drain | None = None
-        self._suspend: Suspend | None = None
+            self._scheduler = CheckpointScheduler(execution, checkpoints)
+            execution.checkpointer = self._scheduler
+        self.checkpointer = None if checkpoints is None else self._scheduler
+        """The same scheduler, but only if the run has a store."""
         self.replacing: asyncio.Task[None] | None = None
-        """Waits until the run that this one replaces has ended."""
-        execution.on_end(self._leave)
+        """The task that begins this run later: when the run that it replaces has ended, or its store is available."""
+        execution.on_end(self._record_and_release)
 
     if not TYPE_CHECKING:
 
         def __getattr__(self, name: str) -> Any:
-            """Return attributes that had another name in the first version."""
+            """Return attributes that a run had in the first release."""
             if "execution" not in vars(self):  # the object is being made or copied
                 raise AttributeError(name)
             if name in ("scheduler", "spread"):
@@ -94,12 +110,13 @@ class LocalRun(OwnRun):
 
     def __getitem__(self, name: str) -> Any:
         """Return the node `name` as it is in this run."""
-        state = self.core.by_name.get(name)
-        if state is None:
+        runner = self.core.by_name.get(name)
+        if runner is None:
             raise KeyError(f"run {self.name!r} has no node {name!r}; it has {', '.join(self.graph.nodes)}")
+        # The node's table calls this to warn that its results may be incomplete.
         trouble = partial(trouble_of, self, lambda run: read_losses(run.core))
         # Editors complete from this annotation, so it names the commonest result. Type checkers get Any.
-        node: Collect[Any] = from_run(cast("Any", state.node), self, self.execution.secrets, trouble)
+        node: Collect[Any] = from_run(cast("Any", runner.node), self, self.execution.secrets, trouble)
         return node
 
     # --- Looking at the run ---
@@ -110,7 +127,8 @@ class LocalRun(OwnRun):
 
     def heartbeat(self) -> float:
         """Return when the run's event loop last answered, in seconds of the system's monotonic clock."""
-        return self.core.clock.now() if self.execution.monitor is None else self.execution.monitor.beat_at
+        monitor = self.execution.monitor
+        return self.core.clock.now() if monitor is None else monitor.beat_at
 
     # --- Acting on the run ---
 
@@ -134,30 +152,24 @@ class LocalRun(OwnRun):
         await in a `finally` or `__aexit__`. The event node.close_failed reports a clean-up that fails or is cut off.
         """
         timeout = seconds_if_duration("drain", "timeout", timeout)
-        ends_it = not self.lifecycle.over  # else `ask` may have no loop to wait on
-        report = await self._drained(timeout)
-        await self.execution.tidied(waits_for_record=ends_it)
+        was_active = not self.lifecycle.over  # otherwise `ask` may have no loop to wait on
+        report = await self._drain_and_report(timeout)
+        await self.execution.wait_for_clean_up(waits_for_record=was_active)
         return report
 
-    async def _drained(self, timeout: float) -> Drained:
+    async def _drain_and_report(self, timeout: float) -> Drained:
         execution = self.execution
-        if self._drain is None:
-            if self._suspend is not None and not self.lifecycle.over:
-                return await self._suspend.drained_within(timeout)
-            if self.lifecycle.state is State.STARTING:
-                execution.end(State.STOPPED, lambda: None)
-            if self.lifecycle.over:
-                complete = not execution.dropped and execution.failure is None
-                return Drained(
-                    complete,
-                    0.0,
-                    {},
-                    execution.dropped,
-                    replaced_by=execution.events.replaced_by,
-                    losses=execution.losses,
-                )
-            self._drain = Drain(execution, timeout)
-        return self._drain.report or await asyncio.shield(self._drain.reported)
+        under_way = execution.requested_end
+        if isinstance(under_way, Drain):
+            return await under_way.wait_for_report()
+        if isinstance(under_way, Suspend) and not self.lifecycle.over:
+            return await under_way.drained_within(timeout)
+        if self.lifecycle.state is State.STARTING:
+            execution.end(State.STOPPED, lambda: None)
+        if self.lifecycle.over:
+            replaced_by, has_failed = execution.events.replaced_by, execution.failure is not None
+            return drained_after_end(execution.dropped, execution.losses, replaced_by, has_failed=has_failed)
+        return await Drain(execution, timeout).wait_for_report()
 
     @on_own_loop
     async def checkpoint(self, *, reason: Reason = "demand") -> Checkpointed:
@@ -168,7 +180,7 @@ class LocalRun(OwnRun):
 
         Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
         """
-        checkpointer = self._kept_somewhere("checkpoint")
+        checkpointer = self._require_store("checkpoint")
         await self._until_started()
         if self.lifecycle.state is not State.RUNNING:
             raise IllegalMoveError(self.name, "checkpoint", self.lifecycle.state.value)
@@ -184,7 +196,7 @@ class LocalRun(OwnRun):
         Raises: StateError if the name is invalid or taken, the run has no store, or the state cannot be written;
         IllegalMoveError unless the run is running or paused.
         """
-        checkpointer = self._kept_somewhere("savepoint")
+        checkpointer = self._require_store("savepoint")
         await self._until_started()
         if self.settled:  # `ask` then has no loop on which a task could run
             raise IllegalMoveError(self.name, "savepoint", self.lifecycle.state.value)
@@ -202,13 +214,13 @@ class LocalRun(OwnRun):
         Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
         """
         timeout = seconds_if_duration("suspend", "timeout", timeout)
-        self._kept_somewhere("suspend")
+        self._require_store("suspend")
         await self._until_started()
-        ends_it = not self.lifecycle.over
-        if self._suspend is None:
-            self._suspend = Suspend(self.execution, timeout)
-        report = self._suspend.report or await asyncio.shield(self._suspend.reported)
-        await self.execution.tidied(waits_for_record=ends_it)
+        was_active = not self.lifecycle.over
+        under_way = self.execution.requested_end
+        suspend = under_way if isinstance(under_way, Suspend) else Suspend(self.execution, timeout)
+        report = await suspend.wait_for_report()
+        await self.execution.wait_for_clean_up(waits_for_record=was_active)
         return report
 
     @on_own_loop
@@ -219,15 +231,15 @@ class LocalRun(OwnRun):
         For a write of a sink that is under way it waits at most 1 s, and for the clean-up of async nodes 5 s.
         """
         began = self.core.clock.now()
-        if ends_it := not self.lifecycle.over:
+        was_active = not self.lifecycle.over
+        if was_active:
             self.execution.stop()
             if self._scheduler is not None:
-                await self._scheduler.written_within(5.0)
-                await self._scheduler.commits.closed_within(1.0)
-        await self.execution.tidied(waits_for_record=ends_it)
-        return Stopped(
-            self.core.clock.now() - began, self.dropped, self.execution.events.replaced_by, self.execution.losses
-        )
+                await self._scheduler.written_within(_STOP_WAITS_FOR_CHECKPOINT_SECONDS)
+                await self._scheduler.commits.closed_within(_STOP_WAITS_FOR_SINKS_SECONDS)
+        await self.execution.wait_for_clean_up(waits_for_record=was_active)
+        seconds = self.core.clock.now() - began
+        return Stopped(seconds, self.dropped, self.execution.events.replaced_by, self.execution.losses)
 
     @on_own_loop
     async def pause(self) -> None:
@@ -294,18 +306,27 @@ class LocalRun(OwnRun):
         Returns: a future of the verb's report. Raises: ValueError for an unknown verb.
         """
         check_verb(verb)
-        loop, asked = self.loop, getattr(self, verb)
+        loop, method = self.loop, getattr(self, verb)
         if self.settled and not self.core.clean_ups.under_way:
-            return _carried_out_at_once(asked(*args, **kwargs))
+            return _run_without_loop(method(*args, **kwargs))
         if loop is None or loop.is_closed():
             raise IllegalMoveError(self.name, verb, self.lifecycle.state.value)
-        return asyncio.run_coroutine_threadsafe(asked(*args, **kwargs), loop)
+        return asyncio.run_coroutine_threadsafe(method(*args, **kwargs), loop)
 
-    # Inside
+    # --- For views and the engine ---
+
+    @property
+    def _recording(self) -> Recording | None:
+        return self.execution.recording
+
+    def _insight(self) -> LocalInsight:
+        """Return the object that answers questions about nodes, such as `state_of` and `profile`."""
+        return LocalInsight(self.execution)
 
     def _node_to_complete(self, name: str) -> object:
-        state = self.core.by_name.get(name)
-        return state and state.node
+        """Return the node whose attributes Tab shall offer after `run[name].`; None for an unknown name."""
+        runner = self.core.by_name.get(name)
+        return None if runner is None else runner.node
 
     async def _until_started(self) -> None:
         # Only the earlier run is waited for, because a store may stay away for ever.
@@ -326,21 +347,22 @@ class LocalRun(OwnRun):
             self.execution.events.add("run.stopped", "it had not begun", cause="not_begun")
         return await super()._give_way(verb, seconds)
 
-    def _leave(self) -> None:
-        """Record how the run ended, and release what only a working run needs."""
+    def _record_and_release(self) -> None:
+        """Record how the run ended, and release what only an active run needs."""
         execution = self.execution
         self._write_record(lambda failure: execution.error_shown(failure.error))
-        commits = self._scheduler and self._scheduler.commits
-        execution.release((self.changes, self._target, self._scheduler, commits, self._drain, self._suspend))
+        commits = None if self._scheduler is None else self._scheduler.commits
+        execution.release((self.changes, self._config_target, self._scheduler, commits, execution.requested_end))
 
-    def _kept_somewhere(self, verb: str) -> CheckpointScheduler:
+    def _require_store(self, verb: str) -> CheckpointScheduler:
+        """Return the scheduler of checkpoints. Raises: StateError, which names `verb`, if the run has no store."""
         if self.checkpointer is None:
             raise StateError(f"run {self.name!r} cannot {verb}: it was started without a store; pass store= to start")
         return self.checkpointer
 
 
-def _carried_out_at_once(verb: Coroutine[Any, Any, Any]) -> Future[Any]:
-    """Return the result of a verb that has nothing to wait for, because the run has ended."""
+def _run_without_loop(verb: Coroutine[Any, Any, Any]) -> Future[Any]:
+    """Run the coroutine of a verb in one step, and return its outcome. The run has ended, so it awaits nothing."""
     answer: Future[Any] = Future()
     try:
         verb.send(None)

@@ -1,4 +1,7 @@
-"""What can be asked of a run, in this process or in another."""
+"""The interface that every run of a graph has, wherever its nodes are. Consoles, servers and commands use only this.
+
+The methods that act on a run are called its *verbs*. LocalRun documents their arguments and errors in full.
+"""
 
 from __future__ import annotations
 
@@ -53,10 +56,10 @@ class Run(Protocol):
 
     @property
     def settled(self) -> bool:
-        """Whether the run has ended, with its account made."""
+        """Whether the run has ended, and its losses are counted."""
 
     def status(self) -> Status:
-        """Return the run as it is now, or as it was last heard of. Returns at once, from any thread."""
+        """Return the run as it is now, or as its process last reported it. Returns at once, from any thread."""
 
     def observe(self, observer: Callable[[EventStatus], None]) -> Callable[[], None]:
         """Call `observer` with each event from now on. Return a function that ends this."""
@@ -68,45 +71,45 @@ class Run(Protocol):
         """Call a verb from any thread. Raises: ValueError for an unknown verb."""
 
     async def drain(self, timeout: Duration = 30.0) -> Drained:
-        """See LocalRun."""
+        """Take in nothing new, finish everything in flight, close windows, and end."""
 
     async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:
-        """See LocalRun."""
+        """Finish what is in flight, save everything else in a checkpoint, and end."""
 
     async def stop(self) -> Stopped:
-        """See LocalRun."""
+        """End now. Items in flight are lost, and counted."""
 
     async def configure(
         self, config: Config | Mapping[str, Any] | None = None, verify: Duration = 0.0, /, **changes: Any
     ) -> Reloaded:
-        """See LocalRun."""
+        """Apply a new configuration, or some changes of the present one."""
 
     async def reload(self, verify: Duration = 0.0) -> Reloaded:
-        """See LocalRun."""
+        """Read the configuration's file and environment again, and apply all changes or none."""
 
     async def rollback(self, version: int | None = None, *, verify: Duration = 0.0) -> Reloaded:
-        """See LocalRun."""
+        """Restore the values of an earlier configuration version."""
 
     async def plan(self) -> Plan:
-        """See LocalRun."""
+        """Return what `reload` would change now, and change nothing."""
 
     async def checkpoint(self) -> Checkpointed:
-        """See LocalRun."""
+        """Save the state of the whole graph in the run's store."""
 
     async def pause(self) -> None:
-        """See LocalRun."""
+        """Hold all items where they are, until `resume`."""
 
     async def step(self, items: int | None = None, *, until: float | None = None, timeout: Duration = 30.0) -> Stepped:
-        """See LocalRun."""
+        """While the run is paused, bring in one batch or some items, and process them completely."""
 
     async def resume(self) -> None:
-        """See LocalRun."""
+        """Continue after `pause`."""
 
     async def tap(self, pattern: str, n: int = 10, seconds: Duration | None = None, every: int = 1) -> Tapped:
-        """See LocalRun."""
+        """Return the next `n` items at each port whose name matches `pattern`."""
 
     async def done(self) -> Status:
-        """See LocalRun."""
+        """Wait until the run has ended, and return its last Status."""
 
 
 __all__ = ["VERBS", "Run", "Verb", "check_verb"]

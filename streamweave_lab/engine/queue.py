@@ -1,4 +1,11 @@
-"""Queue: the source that a cell, a widget or a web application feeds."""
+"""Queue: the source that a cell, a widget or a web application feeds, and the runner that drives it in a run.
+
+Each run works on its own copy of a node. All copies of a Queue share one Inbox, which is thread-safe and has a *lane*
+of waiting items for each run. `put` adds to the newest lane, and a run's copy polls its own lane.
+
+A *barrier* is a marker that a source sends after its items, for a checkpoint or at the end of the run. Since a Queue
+cannot read its items again, those that wait at a barrier are saved with the checkpoint, or sent ahead of the barrier.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +30,7 @@ from streamweave_lab.showing import how_many, show
 
 T = TypeVar("T")
 
-_QUIET_SECONDS = 60.0
+_IDLE_POLL_SECONDS = 60.0
 """Seconds between polls of an empty queue. A put ends the wait."""
 
 
@@ -32,11 +39,13 @@ class Queue(Source[T]):
 
         orders = sw.Queue("orders", size=100)
 
-    At most `size` items wait in it. `time`, `zone`, `lag`, `idle_after` and `ahead` are as for `Replay`.
+    At most `size` items wait in it. `time`, `zone`, `lag`, `idle_after` and `ahead` say how the items get their event
+    time, as for `Replay`.
 
     Items may be put before the first start. After that they go to the newest run of the graph, and are refused once
-    that run is ending. A drain processes the items that wait, a checkpoint or suspend saves them, and a stop or failure
-    counts them as dropped. A crash loses the items that were put after the last checkpoint.
+    that run is ending. A drain processes the items that wait, and a checkpoint or suspend saves them; saved items come
+    first after the resume. A stop, a failure or the timeout of a drain counts them in `run.dropped`. A crash loses the
+    items that were put after the last checkpoint.
 
     A Queue feeds one graph at a time, in this process; it does not run on workers.
 
@@ -60,10 +69,13 @@ class Queue(Source[T]):
         if isinstance(size, bool) or not isinstance(size, int) or size < 1:
             raise GraphError(f"{self!r}: size= needs a whole number of items above 0, not {show(size)}")
         self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
-        self.time, self.ahead = time_function(self, time, zone), seconds_if_duration(self, "ahead", ahead)
-        self._inbox = Inbox(repr(self), size)  # one for the copies of all runs
+        self.time = time_function(self, time, zone)
+        self.ahead = seconds_if_duration(self, "ahead", ahead)
+        self._inbox = Inbox(repr(self), size)  # the copies of all runs share it
         self._lane = Lane()
+        """The items for the run that has this copy. Its runner sets this."""
         self._wake: Callable[[], None] | None = None
+        """Makes that run poll again, from any thread. None in virtual time, where no put can come."""
         self._saved: list[T] = []
         """The items that belong to the checkpoint that is being taken, or was just restored."""
 
@@ -108,7 +120,7 @@ class Queue(Source[T]):
             if self._wake is None:
                 raise GraphError(f"{self!r} would never end: call its close() before run_to_end(), or use start()")
             self._lane.wake = self._wake
-            return Wait(_QUIET_SECONDS)
+            return Wait(_IDLE_POLL_SECONDS)
 
     def snapshot(self) -> Any:
         """Return the position and the items that wait."""
@@ -121,6 +133,7 @@ class Queue(Source[T]):
             self._lane.items.extendleft(reversed(self._saved))
 
     def _goes_back(self) -> bool:
+        """Return False: items that were taken cannot be read again after a crash."""
         return False
 
     def _engine_runner(self, core: Turns, index: int) -> QueueRunner:
@@ -133,35 +146,43 @@ class QueueRunner(SourceRunner):
     source: Queue[Any]
 
     def join(self, run: str, loop: asyncio.AbstractEventLoop | None) -> None:
-        """Receive the items that are put from now on."""
+        """Give the run with this name its lane, which receives the items that are put from now on."""
         queue = self.source
-        queue._lane, queue._saved, queue.position = queue._inbox.join(run), [], 0
+        queue._lane = queue._inbox.join(run)
+        queue._saved = []
+        queue.position = 0
         self._loop = loop
         queue._wake = self._wake_from_any_thread if self.core.clock is SYSTEM_CLOCK else None
 
     def leave(self, *, could_not_start: bool) -> None:
-        """Accept no more items, so that those that are left can be counted."""
+        """Accept no more items, so that those that are left can be counted as dropped.
+
+        If the run `could_not_start`, they are not dropped: they go back to the inbox, for another run.
+        """
         queue = self.source
         with queue._inbox.lock:
+            items_left = 0
             if could_not_start:
-                queue._inbox.take(queue._lane, len(queue._saved))  # these are still in the checkpoint
-            left = len(queue._lane.items) if could_not_start else 0
+                queue._inbox.take(queue._lane, len(queue._saved))  # restored ones are still in the checkpoint
+                items_left = len(queue._lane.items)
             queue._inbox.leave(queue._lane, hand_back=could_not_start)
             has_no_run = queue._inbox.newest.run is None
         queue._wake = None
-        if left and has_no_run:
-            said = f"{queue.name} keeps {how_many(left, 'item')} for its next run; a Queue that is made anew lacks them"
-            self.tell("source.items_left", said, "warning")
+        if items_left and has_no_run:
+            items = how_many(items_left, "item")
+            message = f"{queue.name} keeps {items} for its next run; a Queue that is made anew lacks them"
+            self.tell("source.items_left", message, "warning")
 
     def inject(self, barrier: Barrier) -> None:
-        """Send a barrier. Waiting items are saved with it, or sent before it if they cannot stay."""
+        """Send a barrier. Waiting items are saved with it; in a drain, or if they cannot be encoded, they go first."""
         queue = self.source
         if not self.finished and (barrier.last or barrier.snapshot):
             with queue._inbox.lock:
                 if barrier.last:
                     queue._inbox.refuse(queue._lane, "its run takes in nothing new")
                 items = list(queue._lane.items)
-            if (barrier.last and not barrier.suspend) or not _can_be_saved(items):
+            is_drain = barrier.last and not barrier.suspend
+            if is_drain or not _can_be_saved(items):
                 queue.position += len(items)
                 self.deliver(queue._inbox.take(queue._lane, len(items)))
                 items = []
@@ -169,7 +190,7 @@ class QueueRunner(SourceRunner):
         super().inject(barrier)
 
     def begin_again(self, kept: NodeSnapshot | None) -> None:
-        """Restart without `kept`, because the queue still has its items."""
+        """Restart after a failure. The snapshot `kept` is ignored, because the lane still has its items."""
         with self.source._inbox.lock:
             super().begin_again(None)
 
@@ -179,7 +200,8 @@ class QueueRunner(SourceRunner):
                 self._loop.call_soon_threadsafe(self._poll_soon, context=Context())
 
     def _poll_soon(self) -> None:
-        if vars(self) and not self.core.halted:  # an ended run may have been taken apart meanwhile
+        is_released = not vars(self)  # the runners of an ended run lose all attributes, to free their items
+        if not is_released and not self.core.halted:
             self.ask_again()
             self.core.mark_changed(self.bit)
 

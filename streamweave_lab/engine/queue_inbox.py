@@ -1,4 +1,11 @@
-"""The items of a Queue, between the threads that put them and the run that takes them."""
+"""The items of a `sw.Queue`, between the threads that put them and the run that takes them.
+
+The Inbox has one *lane* for each run that reads the queue. Usually that is one. While a new run replaces an earlier
+one there are two: the earlier run empties its lane, and new items already go to the newer. Items that are put before
+any run has started wait in a lane without a run, which the first run takes over.
+
+A put that finds its lane full waits in line, on its own event loop. One lock guards everything.
+"""
 
 from __future__ import annotations
 
@@ -21,34 +28,38 @@ class Lane:
     run: str | None = None
     """The name of the run; None until one starts."""
     refusal: str | None = None
-    """Why no more items are accepted."""
+    """Why no more items are accepted; None while they are."""
     wake: Callable[[], None] | None = None
-    """Set while the run waits for an item."""
+    """Makes the run poll again. It is set while the run waits for an item, and called once."""
 
 
 class Inbox:
-    """The part of a Queue that all its copies share. Every method may be called from any thread.
+    """The part of a Queue that the copies in all runs share. Every method may be called from any thread.
 
-    Puts go to the newest lane. There are several while one run replaces another.
+    `owner` names the queue in errors, and `size` is how many items a lane may have.
     """
 
     def __init__(self, owner: str, size: int) -> None:
-        self._owner, self._size = owner, size
+        self._owner = owner
+        self._size = size
         self.lock = RLock()
         self._lanes = [Lane()]
-        self._ended = Lane(refusal="its run has ended")
-        self._putters: deque[tuple[asyncio.AbstractEventLoop, asyncio.Event]] = deque()
+        """The oldest first."""
+        self._closed_lane = Lane(refusal="its run has ended")
+        """Stands in while there is no lane, and refuses every put."""
+        self._waiting_puts: deque[tuple[asyncio.AbstractEventLoop, asyncio.Event]] = deque()
+        """For each put that waits for room, in order: its loop, and the event that says that it is its turn."""
 
     @property
     def newest(self) -> Lane:
         """The lane to which puts go."""
         with self.lock:
-            return self._lanes[-1] if self._lanes else self._ended
+            return self._lanes[-1] if self._lanes else self._closed_lane
 
     def put_nowait(self, item: Any) -> None:
         """Accept `item` now. Raises: QueueFullError; QueueClosedError."""
         with self.lock:
-            if not self._offer(item):
+            if not self._try_append(item):
                 raise QueueFullError(
                     f"{self._owner} is full with {how_many(self._size, 'item')}; "
                     "wait for room with `await queue.put(item)`, or give a larger size="
@@ -57,24 +68,24 @@ class Inbox:
     async def put(self, item: Any) -> None:
         """Accept `item` when there is room, after the puts that already wait. Raises: QueueClosedError."""
         with self.lock:
-            if not self._putters and self._offer(item):
+            if not self._waiting_puts and self._try_append(item):
                 return
             turn = asyncio.Event()
-            putter = asyncio.get_running_loop(), turn
-            self._putters.append(putter)
+            waiting_put = asyncio.get_running_loop(), turn
+            self._waiting_puts.append(waiting_put)
             self.notify()
         try:
             while True:
                 await turn.wait()
                 turn.clear()
-                # The putter adds the item itself and awaits nothing after that, so a cancelled put has added nothing.
+                # Nothing is awaited after the item is added, so a cancelled put has added nothing.
                 with self.lock:
-                    if self._offer(item):
+                    if self._try_append(item):
                         return
         finally:
             with self.lock:
-                if putter in self._putters:
-                    self._putters.remove(putter)
+                if waiting_put in self._waiting_puts:
+                    self._waiting_puts.remove(waiting_put)
                 self.notify()
 
     def refuse(self, lane: Lane, why: str) -> None:
@@ -100,7 +111,11 @@ class Inbox:
             return self.newest
 
     def leave(self, lane: Lane, *, hand_back: bool) -> None:
-        """End `lane`. With `hand_back`, its items go to the run that continues, or else to the next one."""
+        """Remove `lane`, because its run ends.
+
+        With `hand_back` (the run could not start), its items and its being closed pass to the earlier run, if that
+        still accepts items, and else to the next run that starts.
+        """
         with self.lock:
             self._lanes.remove(lane)
             if hand_back and (lane.items or lane.refusal):
@@ -118,15 +133,16 @@ class Inbox:
         if lane.wake is not None and (lane.items or lane.refusal):
             wake, lane.wake = lane.wake, None
             wake()
-        while self._putters and (lane.refusal or len(lane.items) < self._size):
-            loop, turn = self._putters[0]
+        while self._waiting_puts and (lane.refusal or len(lane.items) < self._size):
+            loop, turn = self._waiting_puts[0]
             try:
                 loop.call_soon_threadsafe(turn.set)
                 return
             except RuntimeError:  # its loop is closed
-                self._putters.popleft()
+                self._waiting_puts.popleft()
 
-    def _offer(self, item: Any) -> bool:
+    def _try_append(self, item: Any) -> bool:
+        """Add `item` to the newest lane, unless that is full. Return whether it was added. Call this with the lock."""
         lane = self.newest
         if lane.refusal:
             raise QueueClosedError(

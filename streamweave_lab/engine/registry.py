@@ -1,6 +1,8 @@
-"""The runs of this process, by the name of their graph.
+"""The runs of this process, by the name of their graph: the table behind `sw.runs()`.
 
-A run is kept while it works. After its end only its users keep it, and a small record stays here.
+Starting a graph enters its run here, in entry of the earlier run of that name. A run is kept alive until it ends.
+After that only its users keep it, and a small summary (an EndedRun) stays here. Runs that are still active when the
+interpreter exits are failed and reported, so that a script does not lose items silently.
 """
 
 from __future__ import annotations
@@ -14,9 +16,9 @@ from weakref import ref
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.base_run import OwnRun
 from streamweave_lab.engine.ended_run import EndedRun
-from streamweave_lab.engine.events.abandoned import progress, say, set_exit_code
+from streamweave_lab.engine.events.abandoned import describe_progress, report_abandoned, set_exit_code
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.replacing.succession import LeftState
+from streamweave_lab.engine.replacing.succession import HandedOverState
 from streamweave_lab.errors import AbandonedError
 from streamweave_lab.recording.writer import wait_for_last_writes
 
@@ -25,11 +27,12 @@ _EXIT_SECONDS = 2.0
 _PROGRAM_ENDED = "the program ended"
 
 
-class _Place:
+class _Entry:
     """The newest run of one name."""
 
-    def __init__(self, run: OwnRun, left: LeftState) -> None:
-        self._run, self.left = ref(run), left
+    def __init__(self, run: OwnRun, handed_over: HandedOverState) -> None:
+        self._run = ref(run)  # the summary keeps it alive until it ends
+        self.handed_over = handed_over
         if run.record is None:
             run.record = EndedRun(run)
         self._record = run.record
@@ -39,11 +42,11 @@ class _Place:
         return self._run()
 
     def run_or_record(self) -> LocalRun:
-        """Return the run, or its record if the run is gone."""
+        """Return the run, or its summary if the run is gone."""
         return cast("LocalRun", self._run() or self._record)
 
 
-_RUNS: dict[str, _Place] = {}
+_RUNS: dict[str, _Entry] = {}
 
 
 def runs() -> dict[str, LocalRun]:
@@ -52,81 +55,86 @@ def runs() -> dict[str, LocalRun]:
     Runs on workers are among them. If nothing else refers to an ended run, there is only a record with its last
     `status()`. To look at its nodes later, keep the run: `run = graph.start()`.
     """
-    return {name: place.run_or_record() for name, place in _RUNS.items()}
+    return {name: entry.run_or_record() for name, entry in _RUNS.items()}
 
 
-def working() -> list[OwnRun]:
+def active_runs() -> list[OwnRun]:
     """Return every run of this process that has not ended, including those that are being replaced."""
-    found: list[OwnRun] = []
-    for place in tuple(_RUNS.values()):
-        run = place.run()
+    active: list[OwnRun] = []
+    for entry in tuple(_RUNS.values()):
+        run = entry.run()
         while run is not None:
             if not run.lifecycle.over:
-                found.append(run)
+                active.append(run)
             run = run._waits_for
-    return found
+    return active
 
 
-def left_by(name: str) -> LeftState:
-    """Return the place for the state that runs of this name hand over."""
-    return _RUNS[name].left if name in _RUNS else LeftState()
+def handed_over_state(name: str) -> HandedOverState:
+    """Return the holder of the state that runs of this name pass to each other in memory. It may be empty."""
+    return _RUNS[name].handed_over if name in _RUNS else HandedOverState()
 
 
-def enter(run: OwnRun, left: LeftState | None = None) -> OwnRun | None:
+def enter(run: OwnRun, handed_over: HandedOverState | None = None) -> OwnRun | None:
     """Make `run` the run of its name. Return the run that it replaces, if there is one.
 
-    Without `left`, state that was handed over and not used is forgotten.
+    Without `handed_over`, state that was handed over and not used is forgotten.
     """
     _register_exit()
     earlier = _RUNS.get(run.name)
-    _RUNS[run.name] = _Place(run, left or LeftState())
+    _RUNS[run.name] = _Entry(run, HandedOverState() if handed_over is None else handed_over)
     return None if earlier is None else earlier.run()
 
 
 def put_back(run: OwnRun, earlier: OwnRun) -> None:
     """Make `earlier` the run of its name again, because `run` could not replace it."""
     if run.name in _RUNS and _RUNS[run.name].run() is run:
-        _RUNS[run.name] = _Place(earlier, _RUNS[run.name].left)
+        _RUNS[run.name] = _Entry(earlier, _RUNS[run.name].handed_over)
+
+
+class _ExitHook:
+    """Remembers in which process `_at_exit` is registered. A forked child inherits the hook, but none of the runs."""
+
+    process_id = 0
 
 
 def _register_exit() -> None:
-    if _Exit.process != os.getpid():
+    if _ExitHook.process_id != os.getpid():
         atexit.unregister(_at_exit)
         atexit.register(_at_exit)
-        _Exit.process = os.getpid()
-
-
-class _Exit:
-    process = 0
-    """The process that registered this. A fork of it has no threads, and so none of the runs."""
+        _ExitHook.process_id = os.getpid()
 
 
 def _at_exit() -> None:
-    """Fail the runs that still work when the interpreter ends, and report them on stderr."""
-    if _Exit.process != os.getpid():
+    """Fail the runs that are still active when the interpreter ends, and report them on stderr."""
+    if _ExitHook.process_id != os.getpid():
         return
-    for run in working():
-        if not isinstance(run, LocalRun):
+    for run in active_runs():
+        if not isinstance(run, LocalRun):  # it runs on workers
             fate = "its shards continue on the cluster" if run._outlives_process else "its shards end too"
-            say(run.name, str(AbandonedError(_PROGRAM_ENDED, fate)))
-            continue
-        if run.core.clock is not SYSTEM_CLOCK:  # a test in virtual time, which nobody waits for
-            continue
-        loop = run.loop
-        if loop is None or loop.is_closed() or not loop.is_running():
-            run.execution.abandon(_PROGRAM_ENDED)
-            continue
-        said: Future[None] = Future()
-        loop.call_soon_threadsafe(_abandon_and_tell, run, said)
-        try:
-            said.result(_EXIT_SECONDS)
-        except TimeoutError:
-            sources = [state for state in run.core.sources if not state.finished]
-            say(run.name, f"{AbandonedError(_PROGRAM_ENDED, progress(sources))}; its thread does not answer")
+            report_abandoned(run.name, str(AbandonedError(_PROGRAM_ENDED, fate)))
+        elif run.core.clock is SYSTEM_CLOCK:  # otherwise it is a test in virtual time, which nobody waits for
+            _abandon(run)
     wait_for_last_writes()
     set_exit_code()
 
 
-def _abandon_and_tell(run: LocalRun, said: Future[None]) -> None:
-    run.execution.abandon(_PROGRAM_ENDED)
-    said.set_result(None)
+def _abandon(run: LocalRun) -> None:
+    """Fail a run: directly if its loop has stopped, and else in the thread in which that loop still runs."""
+    loop = run.loop
+    if loop is None or loop.is_closed() or not loop.is_running():
+        run.execution.abandon(_PROGRAM_ENDED)
+        return
+    abandoned: Future[None] = Future()
+
+    def abandon_on_loop() -> None:
+        run.execution.abandon(_PROGRAM_ENDED)
+        abandoned.set_result(None)
+
+    loop.call_soon_threadsafe(abandon_on_loop)
+    try:
+        abandoned.result(_EXIT_SECONDS)
+    except TimeoutError:
+        unfinished = [source for source in run.core.sources if not source.finished]
+        error = AbandonedError(_PROGRAM_ENDED, describe_progress(unfinished))
+        report_abandoned(run.name, f"{error}; its thread does not answer")

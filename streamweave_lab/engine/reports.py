@@ -1,13 +1,11 @@
-"""The frozen reports that the verbs of a run return."""
+"""The frozen reports that a run returns from `drain`, `stop`, `suspend`, `checkpoint` and configuration changes."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
 
 from streamweave_lab.config.diff import Change
-from streamweave_lab.status.losses import (
-    Loss,
-)
+from streamweave_lab.status.losses import Loss
 
 
 @dataclass(frozen=True)
@@ -15,7 +13,7 @@ class Drained:
     """The report of a drain."""
 
     complete: bool
-    """Whether the drain dropped no item. Late items and those that supervision dropped are only in `losses`."""
+    """Whether the drain dropped no item. Items lost earlier, as late ones, are only in `losses`."""
     seconds: float
     phases: dict[str, float]
     """How many seconds each phase took, in order: readiness off, sources, in flight, windows, sinks, close."""
@@ -26,9 +24,17 @@ class Drained:
     problem: str | None = None
     """Why the last checkpoint was not written. A run that resumes repeats what came after the checkpoint before."""
     replaced_by: str = ""
-    """"replaced by a newer run of …" if that is why the run ended; "" otherwise."""
+    """The text "replaced by a newer run of …" if that is why the run ended; "" otherwise."""
     losses: tuple[Loss, ...] = field(default=(), compare=False)
     """Everything that the run has dropped, as in `Status.losses`. It includes `dropped`."""
+
+
+def drained_after_end(
+    dropped: dict[str, int], losses: tuple[Loss, ...], replaced_by: str, *, has_failed: bool
+) -> Drained:
+    """Return the report of a drain that is requested when the run has already ended in another way."""
+    complete = not dropped and not has_failed
+    return Drained(complete, seconds=0.0, phases={}, dropped=dropped, replaced_by=replaced_by, losses=losses)
 
 
 @dataclass(frozen=True)
@@ -51,19 +57,22 @@ class Checkpointed:
     """Whether the checkpoint is written completely and durably."""
     id: int | None = None
     epoch: int | None = None
-    """The epoch that the checkpoint ends. It contains everything before that barrier and nothing after it."""
+    """The number of its barrier, the marker that follows the items through the graph.
+
+    The checkpoint contains the effect of every item before that barrier, and of none after it.
+    """
     seconds: float = 0.0
     bytes: int = 0
     problem: str | None = None
     """Why the checkpoint was not written, and what to do."""
     dropped: dict[str, int] = field(default_factory=dict)
-    """Of a suspend: the rest of a pipe and, if nothing was saved, the items that were left, by edge and node.
+    """Only after a suspend: the items that were dropped, by edge and node.
 
-    A run that resumes from an earlier checkpoint has the items from before it, and those that sources can bring in
-    again.
+    These are items that were left unread in a pipe and, if nothing was saved, all that the run still had. A run that
+    resumes from an earlier checkpoint gets back those from before it, and those that its sources can read again.
     """
     losses: tuple[Loss, ...] = field(default=(), compare=False)
-    """Of a suspend: as in `Drained`."""
+    """Only after a suspend: as in `Drained`."""
 
 
 @dataclass(frozen=True)
@@ -75,7 +84,7 @@ class Reloaded:
     version: int
     """The present configuration version."""
     epoch: int | None = None
-    """The epoch from which an applied change holds in the whole graph."""
+    """The number of the barrier from which an applied change holds in the whole graph."""
     changes: tuple[Change, ...] = ()
     refused: tuple[str, ...] = ()
     """Why the change was refused, a sentence for each field with its value and its limit; or why it was rolled back."""

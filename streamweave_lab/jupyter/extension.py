@@ -11,9 +11,9 @@ import inspect
 from typing import Any, Literal
 
 from streamweave_lab.engine.base_run import OwnRun
-from streamweave_lab.engine.events.abandoned import progress, say
+from streamweave_lab.engine.events.abandoned import describe_progress, report_abandoned
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.registry import runs, working
+from streamweave_lab.engine.registry import active_runs, runs
 from streamweave_lab.engine.replacing.notebook_edits import watch_cells
 from streamweave_lab.errors import AbandonedError, IllegalMoveError
 from streamweave_lab.jupyter.lab.kernel import leave_pictures, listen
@@ -100,7 +100,7 @@ async def end_runs(budget: float = BUDGET) -> None:
     """
     interrupted = [
         (run, [state for state in run.core.sources if not state.finished])
-        for run in working()
+        for run in active_runs()
         if isinstance(run, LocalRun) and run.checkpoints is None
     ]
     asked = [asked for run in runs().values() if (asked := _ask(run, budget)) is not None]
@@ -108,8 +108,8 @@ async def end_runs(budget: float = BUDGET) -> None:
         await asyncio.wait(asked, timeout=budget + _GRACE)
     for run, sources in interrupted:
         dropped = losses_text(run.execution.losses, "0 items dropped", places=True)
-        error = AbandonedError("the kernel shut down", progress(sources))
-        say(run.name, f"{error}, in the last cell; {dropped}")
+        error = AbandonedError("the kernel shut down", describe_progress(sources))
+        report_abandoned(run.name, f"{error}, in the last cell; {dropped}")
 
 
 def _ask(run: OwnRun, budget: float) -> asyncio.Future[Any] | None:

@@ -42,8 +42,8 @@ def on_successor(run: object, go_on: Callable[[LocalRun], None]) -> None:
 
     It is not called if that has happened already: whoever asks for a view of the older run then wants to see that one.
     """
-    if isinstance(run, LocalRun) and run.execution.successor is None:
-        run.execution.on_successor(go_on)
+    if isinstance(run, LocalRun) and run.execution.succession.successor is None:
+        run.execution.succession.on_successor(go_on)
 
 
 def _own_past(run: Run) -> Past:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.engine.core.turns import Core
-from streamweave_lab.engine.event_loop import HURRIED, RUNNING, Guest, Scheduler, use
+from streamweave_lab.engine.event_loop import HURRIED, RUNNING, HostedRun, Scheduler, install_scheduler
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.starting.virtual_time import VirtualLoop
 from streamweave_lab.graph.graph import Graph
@@ -58,7 +58,7 @@ class Interleaver(Scheduler):
             self._waiting.append((number, reached))
             await reached
 
-    def remove(self, run: Guest) -> None:
+    def remove(self, run: HostedRun) -> None:
         """Give this run no more turns."""
         super().remove(run)
         self._wake_waiting()
@@ -134,7 +134,7 @@ def run_interleaved(
         loop = asyncio.get_running_loop()
         assert isinstance(loop, VirtualLoop)  # noqa: S101 - the runner below made it
         interleaver = Interleaver(loop, dice)
-        use(interleaver)
+        install_scheduler(interleaver)
         run = graph.start(config, store=store, resume=resume)
         if witness is not None:
             interleaver.after_turn = witness(run)

@@ -17,7 +17,6 @@ import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
-from streamweave_lab.engine.events.recording import note_signal
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import book
 from streamweave_lab.recording.entries import MOMENT, Entry, unpacked
@@ -86,7 +85,7 @@ def test_run_to_end_records_real_times_and_mentions_only_a_bad_end(store, read):
 
 KILLED = """
 import asyncio, os, sys, streamweave_lab as sw
-from streamweave_lab.engine import recorded
+from streamweave_lab.engine.events import recording as recorded
 from streamweave_lab.recording import recorder
 recorded.FIRST_SECONDS = 60.0
 recorder.LOOK_SECONDS, recorder.BEHIND_SECONDS = 0.02, 0.05
@@ -129,7 +128,7 @@ def test_a_process_that_gets_sigkill_leaves_its_figures_and_the_next_run_says_th
 @pytest.mark.usefixtures("hurried")
 def test_the_record_names_the_line_that_blocks_the_loop_and_the_signal_that_waits(store):
     def blocking(_):
-        note_signal(runs[0], "SIGTERM")
+        runs[0]._recording.note_signal("SIGTERM")
         for _ in range(3000):
             seen[:] = [end := sw.read_record(store).runs[0].end]
             # A stall that began before this call is laid to other code, until most of it has been spent here.

@@ -21,12 +21,12 @@ from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.resuming.beginning import Beginning
 from streamweave_lab.cluster.shard.tables import ShardLog, Wanted
 from streamweave_lab.cluster.virtual import VirtualShards
-from streamweave_lab.engine.event_loop import LoopMonitor
 from streamweave_lab.engine.events.recording import RECORD_BYTES, Recording
 from streamweave_lab.engine.events.virtual_recording import VirtualRecording
 from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.loop_monitor import LoopMonitor
 from streamweave_lab.engine.resuming.resume import CheckpointOptions
-from streamweave_lab.engine.starting.start import Asked, begin_on, made_for
+from streamweave_lab.engine.starting.start import StartOptions, begin_on
 from streamweave_lab.launch.resume import find_resume
 from streamweave_lab.state.store import Info
 from tests.troubles.services import Settings
@@ -91,8 +91,8 @@ class OneLoop(Host):
             if store is None
             else CheckpointOptions(store, CHECKPOINT_SECONDS, resume, find_resume=find_resume)
         )
-        asked = Asked(graph, Settings(), None, "virtual", keeping)  # this kind of run has a record in virtual time
-        self.run = run = made_for(loop, asked)
+        options = StartOptions(graph, Settings(), None, "virtual", keeping)  # such a run has a record in virtual time
+        self.run = run = options.create_run_on(loop)
         self.runs, self.recording = [run], run.execution.recording
         self._monitor = run.execution.monitor = LoopMonitor(loop)
         self._monitor._runs.append(run.execution)
@@ -100,7 +100,7 @@ class OneLoop(Host):
             run.checkpointer.gate = asyncio.Event()
             run.checkpointer.gate.set()
         run.lifecycle.move(State.STARTING, "start")
-        begin_on(run, loop, partial(asked.resumed, run))
+        begin_on(run, loop, partial(options.find_resume, run))
 
     @property
     def has_ended(self) -> bool:
@@ -115,8 +115,8 @@ class OneLoop(Host):
     def block(self, wait: Callable[[], None]) -> None:
         """Do what the heartbeat and the watchdog do while `wait` keeps the event loop."""
         monitor = self._monitor
-        monitor.beat_at, monitor.blocked_by, self._is_blocked = self.world.now, monitor._at_work(), True
-        monitor._found = {monitor.blocked_by: 1.0}
+        monitor.beat_at, monitor.blocked_by, self._is_blocked = self.world.now, monitor._running_now(), True
+        monitor._seconds_by_suspect = {monitor.blocked_by: 1.0}
         wait()
         monitor._beat()
         assert monitor._timer is not None

@@ -97,11 +97,12 @@ class ServedProcess(process.Process):
     def _scrape(self, at: float) -> process.Scrape:
         scrape = super()._scrape(at)
         if scrape.status is not None:
-            with patch.object(series_limit, "emit_event", self._tell):
+            with patch.object(self.host, "_tell", self._tell, create=True):
                 series_limit.report_folded(self.host, scrape.status, self.world.metric_ports)
         return scrape
 
-    def _tell(self, host: Any, event: str, message: str, level: str) -> None:
+    def _tell(self, event: str, message: str, level: str) -> None:
+        host = self.host
         parts = host._coordinator if self.on_shards else host.run.execution
         parts.events.add(event, message, level=level)
 

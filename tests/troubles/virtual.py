@@ -38,7 +38,7 @@ def virtual_process(clock: VirtualClock) -> Iterator[None]:
         (message_source, "_ENDLESS_AFTER", inf),
         # The trial has the recorder look, instead of its thread.
         (Recorder, "_live", lambda _: None),
-        (VirtualRecording, "_mentions", lambda *_: True),
+        (VirtualRecording, "_is_worth_mentioning", lambda *_: True),
         # Fewer polls and attempts, so that hours are cheap.
         (split_source, "_READ_TIMEOUT", POLL_SECONDS),
         (split_source, "_MAX_LISTENING_GAP", 2 * POLL_SECONDS),

@@ -22,7 +22,6 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.base_run import OwnRun
 from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS
 from streamweave_lab.engine.events.event_log import announce
-from streamweave_lab.engine.events.recording import note_forced_end
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.profiling.sources import own_line_of, own_sources
 from streamweave_lab.ops.logs.logs import flush_logs
@@ -105,7 +104,7 @@ class LastResort:
 
     def _note_ending(self, now: float) -> None:
         run = self._run
-        if isinstance(run, LocalRun) and (ending := run.execution.draining or run.execution.suspending):
+        if isinstance(run, LocalRun) and (ending := run.execution.requested_end):
             self._limits.add(ending.began + ending.timeout)
         if run.settled and self._ended_at == inf:
             self._ended_at = now
@@ -159,7 +158,8 @@ class LastResort:
 
         def last_words() -> None:
             event = EventStatus(at=SYSTEM_CLOCK.wall(), event="run.ended_by_force", level="error", message=said)
-            note_forced_end(self._run, said)
+            if self._run._recording is not None:
+                self._run._recording.end_by_force(said)
             announce(self._run.name, event)
             flush_logs(_LAST_WORDS_SECONDS / 2)
             with suppress(OSError):

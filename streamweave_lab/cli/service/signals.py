@@ -22,7 +22,6 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import files_of
 from streamweave_lab.engine.base_run import OwnRun
 from streamweave_lab.engine.event_loop import in_kernel
-from streamweave_lab.engine.events.recording import note_signal
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.errors import IllegalMoveError
@@ -60,7 +59,8 @@ def handle_signals(
         # loop.add_signal_handler would not say when a signal came, or that it came at all while the loop is blocked.
         came = signal.Signals(number)
         if came in ENDING:
-            note_signal(run, came.name)
+            if run._recording is not None:
+                run._recording.note_signal(came.name)
             last_resort.hear(came)
         loop.call_soon_threadsafe(actions[number], came, SYSTEM_CLOCK.now())
         waiting = threading.Timer(UNHEARD_SECONDS, _unheard, (run, came, say))

@@ -1,4 +1,8 @@
-"""What stderr and the exit code say if runs were still working when their event loop, thread or program ended."""
+"""Report *abandoned* runs: those that were still active when their event loop, their thread or the program ended.
+
+Such a run has dropped items, and usually nobody is left to ask it. So a line goes to stderr, and a script that would
+exit with code 0 exits with 120. The engine calls `set_exit_code` in its `atexit` hook.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +18,17 @@ from streamweave_lab.engine.events.event_log import reading
 from streamweave_lab.showing import how_many, printable
 
 
-def say(name: str, what: str) -> None:
-    """Write a line about a run to stderr, and make the script exit with a nonzero code."""
-    _Exit.is_failure = True
-    line = printable(f"run {name!r}: {what}\n")
+class _ExitState:
+    """Process-wide flags that decide the exit code."""
+
+    has_abandoned_run = False
+    program_sets_code = False
+
+
+def report_abandoned(name: str, message: str) -> None:
+    """Write a line about the run `name` to stderr, and note that the script shall exit with a nonzero code."""
+    _ExitState.has_abandoned_run = True
+    line = printable(f"run {name!r}: {message}\n")
     with suppress(Exception):  # stderr may be closed
         if in_kernel():  # to the kernel's terminal, because the notebook may be closed and its cells have finished
             os.write(sys.stderr.fileno(), line.encode())
@@ -26,20 +37,22 @@ def say(name: str, what: str) -> None:
             sys.stderr.flush()
 
 
-def told_where(dropped: Mapping[str, int]) -> str:
-    """Return where items were dropped, as " (3 in parse.out -> end.in)"."""
+def describe_drops(dropped: Mapping[str, int]) -> str:
+    """Return where items were dropped, as " (3 in parse.out -> end.in)"; "" if none were."""
     places = ", ".join(f"{items:,} in {place}" for place, items in dropped.items() if items)
     return f" ({places})" if places else ""
 
 
-def progress(sources: Sequence[SourceRunner]) -> str:
+def describe_progress(sources: Sequence[SourceRunner]) -> str:
     """Return how far sources have come, as "rows had brought in 1 of 200,000 items"."""
-    told = []
-    for state in sources:
-        came, total = state.items_out["out"], reading(state.source, "total")
-        of = f"{came:,} of {how_many(total, 'item')}" if total else how_many(came, "item")
-        told.append(f"{state.node.name} had brought in {of}")
-    return ", ".join(told) or "items were still in flight"
+    if not sources:
+        return "items were still in flight"
+    phrases = []
+    for runner in sources:
+        sent, total = runner.items_out["out"], reading(runner.source, "total")
+        amount = f"{sent:,} of {how_many(total, 'item')}" if total else how_many(sent, "item")
+        phrases.append(f"{runner.node.name} had brought in {amount}")
+    return ", ".join(phrases)
 
 
 # --- The exit code ---
@@ -47,32 +60,23 @@ def progress(sources: Sequence[SourceRunner]) -> str:
 
 def keep_exit_code() -> None:
     """Leave the exit code to the program, which reports itself how its runs ended."""
-    _Exit.has_own_code = True
-
-
-class _Exit:
-    has_own_code = False
-    is_failure = False
+    _ExitState.program_sets_code = True
 
 
 def set_exit_code() -> None:
-    """Make a script that lost a run exit with a nonzero code, unless the program reports the end itself."""
-    # Leave alone the exit code of an uncaught error, of a test runner, and of an interactive prompt.
-    has_own_code = (
-        _Exit.has_own_code
-        or hasattr(sys, "last_value")
-        or "pytest" in sys.modules
-        or hasattr(sys, "ps1")
-        or in_kernel()
-    )
-    if _Exit.is_failure and not has_own_code:
+    """Make a script that has abandoned a run exit with a nonzero code, unless something else decides that code."""
+    has_uncaught_error = hasattr(sys, "last_value")
+    is_interactive = hasattr(sys, "ps1") or in_kernel()
+    is_decided = _ExitState.program_sets_code or has_uncaught_error or is_interactive or "pytest" in sys.modules
+    if _ExitState.has_abandoned_run and not is_decided:
         _fail_exit()
 
 
 def _fail_exit() -> None:
     """Make the exit code 120, which Python uses if a stream cannot be flushed at its end.
 
-    `os._exit` could do that too, but files that the program still has open would lose their buffered data.
+    An `atexit` hook has no plain way to set the code. `os._exit` could, but files that the program still has open
+    would lose their buffered data.
     """
     if sys.stderr is not None:
         sys.stderr = _Unflushable(sys.stderr)

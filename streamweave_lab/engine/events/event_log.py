@@ -1,12 +1,20 @@
-"""The events of a run, and the functions that observe them."""
+"""The events of a run, such as run.started or node.failed, and the functions that observe them.
+
+Every event passes through `Events.add`, on the run's loop. It is redacted there, kept among the newest 200 for the
+Status, and passed to the *observers*: first to those of this run (`run.observe`), then to those of all runs in the
+process (`observe_all`), such as a log. An observer that raises is reported once, and never affects the run.
+
+A run on workers has one Events for each *shard* (a worker's copy of the graph), and one that collects theirs.
+"""
 
 from __future__ import annotations
 
 import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from threading import RLock
-from typing import Any
+from typing import Any, NamedTuple
 
 from streamweave_lab.actor import ACTING, NOBODY
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock, VirtualClock
@@ -29,7 +37,9 @@ from streamweave_lab.status.losses import (
 )
 
 Observer = Callable[[str, EventStatus, float], None]
+"""Gets the name of the run, the event, and the real wall time."""
 Blame = Callable[[str, BaseException], None]
+"""Reports that a user's callback, given by a description, has raised this error."""
 
 _WARNED: dict[Any, Any] = {}
 """The texts that were shown already. Python's `warnings` fills this in, and shows each text only once."""
@@ -48,7 +58,7 @@ def warn(message: str) -> None:
 
 
 class Observing:
-    """A function that is called with events. When it first raises, `blame(its name, the error)` is called."""
+    """Wraps an observer, so that its errors are caught. When it first raises, `blame` is called to report that."""
 
     def __init__(self, function: Callable[..., object], blame: Blame = warn_of) -> None:
         if (kind := kind_of(function)) is not None:
@@ -56,23 +66,27 @@ class Observing:
                 f"an observer must be a plain function, not the {kind} function {_name_of(function)}; "
                 f"for long work, start a task in a plain function"
             )
-        self._function, self._blame = function, blame
-        self._has_failed = self._is_blamed = False
+        self._function = function
+        self._blame = blame
+        self._has_failed = False
+        self._is_being_blamed = False
+        """True while `blame` runs, which adds an event."""
 
     def call(self, *args: Any) -> None:
         """Call the function, but not with the event about its own failure. Errors that it raises are caught."""
-        if self._is_blamed:
+        if self._is_being_blamed:
             return
         try:
             self._function(*args)
         except callback_failure() as error:
             if not self._has_failed:
-                self._has_failed = self._is_blamed = True
+                self._has_failed = True
+                self._is_being_blamed = True
                 self._blame(f"the observer {_name_of(self._function)}", error)
-                self._is_blamed = False
+                self._is_being_blamed = False
 
 
-_EVERYONE: list[Observing] = []
+_PROCESS_OBSERVERS: list[Observing] = []
 
 
 def observe_all(observer: Observer) -> Callable[[], None]:
@@ -82,19 +96,24 @@ def observe_all(observer: Observer) -> Callable[[], None]:
     function that ends this. An error in the observer does not affect the run; a warning reports it once.
     """
     observing = Observing(observer)
-    _EVERYONE.append(observing)
-    return lambda: _EVERYONE.remove(observing) if observing in _EVERYONE else None
+    _PROCESS_OBSERVERS.append(observing)
+    return partial(_unsubscribe, _PROCESS_OBSERVERS, observing)
+
+
+def _unsubscribe(observers: list[Observing], observing: Observing) -> None:
+    if observing in observers:
+        observers.remove(observing)
 
 
 def is_process_observed() -> bool:
-    """Return whether something, such as a log, is told of the events of all runs."""
-    return bool(_EVERYONE)
+    """Return whether something, such as a log, observes the events of all runs."""
+    return bool(_PROCESS_OBSERVERS)
 
 
 def announce(run: str, event: EventStatus, at: float | None = None) -> None:
     """Call every observer of the process. `at` is needed only if it differs from the time of the event."""
     when = event.at if at is None else at
-    for observing in tuple(_EVERYONE):
+    for observing in tuple(_PROCESS_OBSERVERS):
         observing.call(run, event, when)
 
 
@@ -104,20 +123,32 @@ def _name_of(function: Callable[..., object]) -> str:
 
 
 KEPT = 200
-_ENDS = {"run.stopped", "run.drained", "run.drain_timed_out"}
+"""How many events a run keeps."""
+_END_EVENTS = {"run.stopped", "run.drained", "run.drain_timed_out"}
 """Events that say how a run has ended."""
-_FEW = {"checkpoint.committed": 1, "node.item_refused": 10, "node.item_skipped": 10}
-"""How many events of these kinds are kept for each node. More would push out others, and the Status has their counts.
-"""
-_SAID_ONCE = LOSS_WARNINGS | {"node.state_lost", "run.changed"}
+_MAX_PER_NODE = {"checkpoint.committed": 1, "node.item_refused": 10, "node.item_skipped": 10}
+"""How many of these frequent events are kept for each node. More would push out others, and the Status counts them."""
+_ONCE_PER_MESSAGE = LOSS_WARNINGS | {"node.state_lost", "run.changed"}
+"""Events that every shard adds with the same message. Only the first is kept."""
 _SECONDS_BETWEEN_REFUSALS = 1.0
 
 
+class _RefusalEvent(NamedTuple):
+    """When a node last had an event about an item that it refused, and how many it has refused since without one."""
+
+    at: float
+    suppressed: int
+
+
 class Events:
-    """The newest events of a run, and its observers."""
+    """The newest events of a run, and its observers. `lock` is the one that guards the run's state."""
 
     def __init__(self, run: str, clock: Clock, redact: Redact, secrets: Secrets, lock: RLock) -> None:
-        self._run, self._clock, self._redact, self._secrets, self._lock = run, clock, redact, secrets, lock
+        self._run_name = run
+        self._clock = clock
+        self._redact = redact
+        self._secrets = secrets
+        self._lock = lock
         self.texts = ItemTexts(redact, secrets)
         self.examples = RefusalExamples(self.texts, clock)
         self.newest: tuple[EventStatus, ...] = ()
@@ -125,37 +156,39 @@ class Events:
         self.replaced_by = ""
         """Why the run ends, if another replaces it: "replaced by a newer run of …". The last event begins with this."""
         self._observers: list[Observing] = []
-        self._refusals: dict[str, tuple[float, int]] = {}
-        self._warned_of: set[str] = set()
-        self._held: list[EventStatus] | None = None
-        """Events of which the observers have not been told yet."""
+        self._last_refusal_by_node: dict[str, _RefusalEvent] = {}
+        self._seen_messages: set[str] = set()
+        self._held_back: list[EventStatus] | None = None
+        """During `changing_state`: the events that the observers have yet to get. Otherwise None."""
 
     def observe(self, observer: Callable[[EventStatus], None]) -> Callable[[], None]:
         """Call `observer` with each event. Return a function that ends this."""
         observing = Observing(observer, self.blame)
         self._observers.append(observing)
-        return lambda: self._observers.remove(observing) if observing in self._observers else None
+        return partial(_unsubscribe, self._observers, observing)
 
     def blame(self, what: str, error: BaseException) -> None:
         """Report, as an event and a warning, that an observer or callback of the user's has raised an error."""
-        said = f"{what} raised {redact_error(self._redact, error)}; the run is not affected, and this is reported once"
-        happened = self.add("run.observer_failed", said, level="warning", error=error)
-        warn(f"run {self._run!r}: {happened.message}\n{happened.traceback}")
+        message = (
+            f"{what} raised {redact_error(self._redact, error)}; the run is not affected, and this is reported once"
+        )
+        entry = self.add("run.observer_failed", message, level="warning", error=error)
+        warn(f"run {self._run_name!r}: {entry.message}\n{entry.traceback}")
 
     @contextmanager
     def changing_state(self) -> Iterator[None]:
-        """While this block runs, other threads do not see the change of state; afterwards they see all of it.
+        """Change the run's state and add the events about that in this block. Other threads see both or neither.
 
         Observers are called with the events after the block.
         """
-        self._held = []
+        self._held_back = []
         try:
             with self._lock:
                 yield
         finally:
-            held, self._held = self._held, None
-            for happened in held:
-                self._pass_on(happened)
+            held_back, self._held_back = self._held_back, None
+            for entry in held_back:
+                self._notify_observers(entry)
 
     def add(
         self,
@@ -175,15 +208,17 @@ class Events:
         """Add an event that happened now, perhaps to an item.
 
         The graph's `redact` decides how much of items and errors is shown, and secrets are hidden. `quotes` is the part
-        of the message that quotes an error.
+        of the message that quotes an error, so that a log can leave it out. `suppressed` counts the similar events
+        that were not added.
         """
         shown = None if item is NO_ITEM else self._hide(show_text(redact_item(self._redact, f"{node}.in", item)))
-        told = None if error is None else self.texts.traceback(error)
-        asked = ACTING.get()
-        if self.replaced_by and event in _ENDS:
+        traceback = None if error is None else self.texts.traceback(error)
+        actor = ACTING.get()
+        if self.replaced_by and event in _END_EVENTS:
             message = f"{self.replaced_by}; {message}"
-        message = self._hide(message) if self._secrets.any else message
-        happened = EventStatus(
+        if self._secrets.any:
+            message = self._hide(message)
+        entry = EventStatus(
             at=self._clock.wall(),
             event=event,
             level=level,
@@ -192,79 +227,82 @@ class Events:
             node=node,
             port=port,
             item=shown,
-            error=quotes and self._hide(quotes),
+            error=self._hide(quotes) if quotes else quotes,
             suppressed=suppressed or None,
-            traceback=told,
-            by=None if asked is NOBODY else asked.who,
-            why=asked.why or None,
-            request_id=asked.request_id,
+            traceback=traceback,
+            by=None if actor is NOBODY else actor.who,
+            why=actor.why or None,
+            request_id=actor.request_id,
             dropped=dropped or None,
         )
-        self.adopt(happened)
-        return happened
+        self.adopt(entry)
+        return entry
 
-    def ended_in_order(self, said: str, cause: EndCause, losses: tuple[Loss, ...]) -> None:
+    def ended_in_order(self, message: str, cause: EndCause, losses: tuple[Loss, ...]) -> None:
         """Add the last event of a run that has finished or was suspended, with its losses if it has any."""
-        dropped, said = by_the_end(losses), f"{said}; {losses_text(losses)}" if losses else said
-        self.add("run.stopped", said, level="warning" if dropped else "info", cause=cause, dropped=dropped)
+        dropped = by_the_end(losses)
+        if losses:
+            message += f"; {losses_text(losses)}"
+        self.add("run.stopped", message, level="warning" if dropped else "info", cause=cause, dropped=dropped)
 
     def drained(self, losses: tuple[Loss, ...], problem: str | None = None) -> None:
         """Add the last event of a run that was drained in time. `problem` is that of its last checkpoint."""
-        dropped, said = by_the_end(losses), f"drained, {losses_text(losses)}"
+        dropped = by_the_end(losses)
+        message = f"drained, {losses_text(losses)}"
         if problem is not None:
-            said += f"; its last checkpoint is not written: {problem}"
-        self.add("run.drained", said, level="warning" if dropped or problem else "info", dropped=dropped)
+            message += f"; its last checkpoint is not written: {problem}"
+        self.add("run.drained", message, level="warning" if dropped or problem else "info", dropped=dropped)
 
-    def adopt(self, happened: EventStatus) -> None:
+    def adopt(self, entry: EventStatus) -> None:
         """Add an event that is already redacted, such as one from a worker."""
-        before, event, node = self.newest, happened.event, happened.node
-        if event in _SAID_ONCE:
-            if happened.message in self._warned_of:  # by another shard
+        if entry.event in _ONCE_PER_MESSAGE:
+            if entry.message in self._seen_messages:
                 return
-            self._warned_of.add(happened.message)
-        if event in _FEW:
-            same = [earlier for earlier in before if (earlier.event, earlier.node) == (event, node)]
-            forgotten = same[_FEW[event] - 1 :]
-            before = tuple(earlier for earlier in before if not any(earlier is old for old in forgotten))
-        self.newest = (happened, *before[: KEPT - 1])
-        if self._held is None:
-            self._pass_on(happened)
+            self._seen_messages.add(entry.message)
+        older = self.newest
+        if entry.event in _MAX_PER_NODE:
+            similar = [each for each in older if (each.event, each.node) == (entry.event, entry.node)]
+            surplus = {id(each) for each in similar[_MAX_PER_NODE[entry.event] - 1 :]}
+            older = tuple(each for each in older if id(each) not in surplus)
+        self.newest = (entry, *older[: KEPT - 1])
+        if self._held_back is None:
+            self._notify_observers(entry)
         else:
-            self._held.append(happened)
+            self._held_back.append(entry)
 
     def refused(self, refused: ItemsRefused) -> None:
-        """Report rejected or dropped items: at most one event a second for each node, which counts the others."""
+        """Report items for which a node has raised an error: at most one event a second, which counts the others."""
         failure, now = refused.failure, self._clock.now()
         self.examples.add(refused.kind, (failure, *refused.following))
-        last, suppressed = self._refusals.get(failure.node, (None, 0))
-        if last is not None and now - last < _SECONDS_BETWEEN_REFUSALS:
-            self._refusals[failure.node] = (last, suppressed + refused.count)
+        last = self._last_refusal_by_node.get(failure.node)
+        if last is not None and now - last.at < _SECONDS_BETWEEN_REFUSALS:
+            self._last_refusal_by_node[failure.node] = _RefusalEvent(last.at, last.suppressed + refused.count)
             return
-        self._refusals[failure.node] = (now, refused.count - 1)
+        self._last_refusal_by_node[failure.node] = _RefusalEvent(now, refused.count - 1)
         error = self._hide(redact_error(self._redact, failure.error))[:200]
-        event, port = ("node.item_skipped", None) if refused.dropped else ("node.item_refused", "error")
         self.add(
-            event,
+            "node.item_skipped" if refused.dropped else "node.item_refused",
             f"{failure.node}: {error}",
             level="warning",
             node=failure.node,
-            port=port,
+            port=None if refused.dropped else "error",
             item=failure.item,
             error=failure.error,
             quotes=error,
-            suppressed=suppressed,
+            suppressed=0 if last is None else last.suppressed,
         )
 
     def _hide(self, text: str) -> str:
         return self._secrets.hide(text)
 
-    def _pass_on(self, happened: EventStatus) -> None:
+    def _notify_observers(self, entry: EventStatus) -> None:
         for observing in tuple(self._observers):
-            observing.call(happened)
-        announce(self._run, happened, SYSTEM_CLOCK.wall() if isinstance(self._clock, VirtualClock) else None)
+            observing.call(entry)
+        real_time = SYSTEM_CLOCK.wall() if isinstance(self._clock, VirtualClock) else None
+        announce(self._run_name, entry, real_time)
 
 
-_LARGEST = 2**63 - 1
+_LARGEST_COUNT = 2**63 - 1
 """The largest number that JSON readers, databases and metrics accept."""
 
 
@@ -276,10 +314,10 @@ def reading(node: Node, name: str) -> int | None:
     """
     try:
         value = getattr(node, name)
-        if value is None or (type(value) is int and abs(value) <= _LARGEST):
+        if value is None or (type(value) is int and abs(value) <= _LARGEST_COUNT):
             return value
         if isinstance(value, int):
-            return int(value) if abs(value) <= _LARGEST else None
+            return int(value) if abs(value) <= _LARGEST_COUNT else None
         raise TypeError(f"it must be a whole number or None, not {show(value)}")
     except user_failure() as error:
         warned: set[str] = node.__dict__.setdefault("_unreadable", set())

@@ -1,4 +1,8 @@
-"""Write items and errors for people: as the graph's `redact` allows, without secrets, and of bounded length."""
+"""Turn items and errors into short texts for events, the Status and the console.
+
+Items may be private or huge. So each text is first limited by the graph's `redact` function, which decides how much of
+an item may be shown. Then the values of the configuration's secrets are masked in it, and last it is cut to length.
+"""
 
 from __future__ import annotations
 
@@ -9,33 +13,36 @@ from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_i
 from streamweave_lab.showing import LONGEST, show_briefly, show_text
 
 _LONGEST_SECRET = 4000
-"""So many more characters are written before secrets are hidden, because half a secret would not be found."""
-_ERROR, _TRACEBACK = 300, 4000
+"""A text is first made this many characters too long: a secret that is cut in half could not be found and masked."""
+_MAX_ERROR_CHARACTERS = 300
+_MAX_TRACEBACK_CHARACTERS = 4000
 
 
 class ItemTexts:
     """Writes the items and errors of one run. No method raises."""
 
     def __init__(self, redact: Redact, secrets: Secrets) -> None:
-        self.redact, self.secrets = redact, secrets
+        self.redact = redact
+        self.secrets = secrets
 
     def item(self, port: str, item: Any, limit: int = LONGEST) -> str:
         """Return at most `limit` characters about an item at a port."""
-        longer = limit + _LONGEST_SECRET * self.secrets.any
-        if self.redact is show_item:
-            return self._cut(show_briefly(item, longer), limit)
+        draft_limit = limit + _LONGEST_SECRET if self.secrets.any else limit
+        if self.redact is show_item:  # nothing is redacted
+            return self._mask_and_cut(show_briefly(item, draft_limit), limit)
         shown = redact_item(self.redact, port, item)
-        write = show_briefly if type(shown) in (dict, list, tuple) else show_text  # their `str` is their `repr`
-        return self._cut(write(shown, longer), limit)
+        # The `str` of a container is its `repr`, which `show_briefly` writes without going through all of it.
+        write = show_briefly if type(shown) in (dict, list, tuple) else show_text
+        return self._mask_and_cut(write(shown, draft_limit), limit)
 
     def error(self, error: BaseException) -> str:
         """Return the class and the beginning of the text of an error."""
-        return self._cut(redact_error(self.redact, error), _ERROR)
+        return self._mask_and_cut(redact_error(self.redact, error), _MAX_ERROR_CHARACTERS)
 
     def traceback(self, error: BaseException) -> str:
         """Return the end of the traceback of an error."""
-        return self.secrets.hide(redact_traceback(self.redact, error))[-_TRACEBACK:]
+        return self.secrets.hide(redact_traceback(self.redact, error))[-_MAX_TRACEBACK_CHARACTERS:]
 
-    def _cut(self, text: str, limit: int) -> str:
+    def _mask_and_cut(self, text: str, limit: int) -> str:
         text = self.secrets.hide(text)
         return text if len(text) <= limit else f"{text[: limit - 1]}…"

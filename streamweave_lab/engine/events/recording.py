@@ -1,4 +1,14 @@
-"""Connect a run to its record: say how the run before ended, and record this one from its first item to its end."""
+"""Connect a run to its *record*: the history of Statuses and events that a store keeps next to the checkpoints.
+
+A Recording owns two helpers, each with a thread: a Recorder samples the run's Status, and a Writer writes the samples
+to the store. The run calls, in this order:
+
+1. `keep_in` and `open`. The Writer reads how the previous run ended, which becomes the event run.previous.
+2. `begin`, when the start can no longer be refused. Only now is anything written.
+3. `end` and `written`.
+
+Trouble with the record never fails the run; it causes one warning.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +23,8 @@ from dataclasses import replace
 from typing import Any, Protocol
 from weakref import ref
 
+from pydantic import ByteSize, TypeAdapter
+
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.lifecycle import Lifecycle
 from streamweave_lab.recording.entries import last_pulse
@@ -26,27 +38,29 @@ from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd
 
 RECORD_BYTES = 20_000_000
-_LEAST_BYTES = 100_000
-_SIZE = re.compile(r"(\d+(?:\.\d+)?) ?(kb|mb|gb|kib|mib|gib)", re.IGNORECASE)
-_UNITS = {"kb": 10**3, "mb": 10**6, "gb": 10**9, "kib": 2**10, "mib": 2**20, "gib": 2**30}
+"""The size of a record unless `record=` gives another."""
+_MIN_RECORD_BYTES = 100_000
+_SIZE_TEXT = re.compile(r"\d+(\.\d+)? ?[kmg]i?b", re.IGNORECASE)
+"""The spellings that are accepted. ByteSize alone would also take "50m", which may be meant as minutes."""
 
 
 def record_bytes(record: object, *, has_store: bool = True) -> int:
-    """Return the size that `record=` asks for; 0 for no record. Raises: ValueError."""
+    """Return the size that the option `record=` asks for; 0 for no record. Raises: ValueError."""
     if isinstance(record, bool):
         return RECORD_BYTES if record else 0
-    found = _SIZE.fullmatch(record.strip()) if isinstance(record, str) else None
-    size = int(float(found[1]) * _UNITS[found[2].lower()]) if found else record
-    if not isinstance(size, int) or size < _LEAST_BYTES:
-        least = byte_size(_LEAST_BYTES)
+    size = record
+    if isinstance(record, str) and _SIZE_TEXT.fullmatch(record.strip()):
+        size = int(TypeAdapter(ByteSize).validate_python(record))
+    if not isinstance(size, int) or size < _MIN_RECORD_BYTES:
+        least = byte_size(_MIN_RECORD_BYTES)
         raise ValueError(f'record= needs False, or a size of at least {least} such as "50MB", not {show(record)}')
     if not has_store:
         raise ValueError("record= needs a store=, such as sw.SqliteStore(path), to keep the record in")
     return size
 
 
-class _Parts(Protocol):
-    """What a run on one loop and the coordinator of a run on workers have in common."""
+class _RunParts(Protocol):
+    """The attributes of the recorded run: an Execution, or the coordinator of a run on workers."""
 
     name: str
     events: Events
@@ -60,37 +74,53 @@ class Recording:
     """
 
     def __init__(
-        self, run: _Parts, status: Callable[[Any], Status], loop: asyncio.AbstractEventLoop | None = None
+        self, run: _RunParts, status: Callable[[Any], Status], loop: asyncio.AbstractEventLoop | None = None
     ) -> None:
-        self._run, self._status, self._loop = ref(run), status, loop
+        self._run = ref(run)
+        self._status = status
+        self._loop = loop
         self.previous: RunEnd | None = None
         """How the run before ended, once that is known."""
         self.store: Store | None = None
+        """None if no record is written."""
+        self._max_bytes = 0
+        self._has_lease: Callable[[], bool] = lambda: False
+        self._checkpoint_bytes: Callable[[], int] = lambda: 0
         self._writer: Writer | None = None
         self._recorder: Recorder | None = None
-        self._has_warned = self._is_slow = False
+        self._has_warned = False
+        self._skips_last_wait = False
+        """Whether `written` returns at once: the store hangs, or the last write was waited for already."""
         self._lock = threading.Lock()
+        """Held while the recorder is created, which any thread may do."""
 
     def keep_in(
-        self, store: Store, limit: int, has_lease: Callable[[], bool], checkpoint_bytes: Callable[[], int] = int
+        self, store: Store, limit: int, has_lease: Callable[[], bool], checkpoint_bytes: Callable[[], int] = lambda: 0
     ) -> None:
-        """Say where the record is kept, and in at most how many bytes; with 0 it is not."""
-        self.store, self._terms = store if limit else None, (limit, has_lease, checkpoint_bytes)
+        """Keep the record in `store`, in at most `limit` bytes; with 0, keep none.
+
+        `has_lease()` says whether the run may write there now. `checkpoint_bytes()` is the size of its last checkpoint.
+        """
+        self.store = store if limit else None
+        self._max_bytes = limit
+        self._has_lease = has_lease
+        self._checkpoint_bytes = checkpoint_bytes
 
     def open(self) -> None:
         """Begin to read how the run before ended. This changes nothing in the store."""
         run = self._run()
         try:
-            shelf = shelf_of(self.store)
+            storage = shelf_of(self.store)
         except Exception as error:  # of a user's own store
             self._warn(f"record_shelf() has raised {type(error).__name__}")
             return
-        if shelf is None or run is None:
+        if storage is None or run is None:
             return
-        writer = Writer(Keeping(shelf, run.name, *self._terms), self._tell_soon)
+        destination = Keeping(storage, run.name, self._max_bytes, self._has_lease, self._checkpoint_bytes)
+        writer = Writer(destination, self._add_pending_events_soon)
         with self._lock:
             self._writer = writer
-            self._hearing(run).writer = writer
+            self._ensure_recorder(run).writer = writer
         writer.start()
 
     @property
@@ -106,14 +136,14 @@ class Recording:
         if self._recorder is not None and self._writer is not None and not self._recorder.is_over:
             self._recorder.begin(writes=True)
             await self._wait_for(self._writer.first, FIRST_SECONDS)
-            self.tell()
+            self.add_pending_events()
 
     def keep_recent(self) -> None:
         """Keep the last ten minutes in memory from now on, also without a store. From any thread."""
         with self._lock:
             if (run := self._run()) is None or run.lifecycle.over:
                 return
-            recorder = self._hearing(run)
+            recorder = self._ensure_recorder(run)
         recorder.begin(writes=False)
 
     def note_signal(self, name: str) -> None:
@@ -121,30 +151,31 @@ class Recording:
         if self._recorder is not None:
             self._recorder.signal = name
 
-    def end_by_force(self, said: str) -> None:
+    def end_by_force(self, message: str) -> None:
         """Record that the process exits because its run cannot end, and wait briefly for the write. From any thread."""
         if self._recorder is not None and self._writer is not None:
-            self._recorder.end_by_force(said)
+            self._recorder.end_by_force(message)
             wait([self._writer.done], FIRST_SECONDS / 2)
 
     def end(self) -> None:
         """Record how the run ended."""
         if self._recorder is not None:
             self._recorder.end()
-        self._is_slow = self._writer is not None and self._writer.is_slow(FIRST_SECONDS)
+        self._skips_last_wait = self._writer is not None and self._writer.is_slow(FIRST_SECONDS)
 
     async def written(self) -> None:
-        """After the end, wait briefly for the last write, unless the shelf hangs."""
-        if self._writer is not None and not self._is_slow:
+        """After the end, wait briefly for the last write, unless the storage hangs."""
+        if self._writer is not None and not self._skips_last_wait:
             await self._wait_for(self._writer.done, LAST_SECONDS)
-            self._is_slow = True
+            self._skips_last_wait = True
 
-    def tell(self) -> None:
+    def add_pending_events(self) -> None:
         """Add the events about the run before and about a record that cannot be written, each at most once."""
         run, writer = self._run(), self._writer
         if run is None or writer is None or run.lifecycle.over:
             return
-        if self.previous is None and (before := writer.previous) is not None and self._mentions(before):
+        before = writer.previous
+        if self.previous is None and before is not None and self._is_worth_mentioning(before):
             self.previous = before
             level = "warning" if before.is_bad else "info"
             quotes = printable(before.error) if before.node and before.error else None  # a log leaves it out
@@ -158,10 +189,12 @@ class Recording:
         if recent is None or run is None:
             return None
         earlier: list[RecordedRun] = []
-        with suppress(Exception):  # the present is worth showing alone
-            if self.store is not None and (shelf := shelf_of(self.store)) is not None:
-                with closing(shelf):
-                    earlier = [each for each in read_shelf(shelf, run.name).runs if each.end.number < recent.end.number]
+        with suppress(Exception):  # this run is worth showing even without the earlier ones
+            if self.store is not None and (storage := shelf_of(self.store)) is not None:
+                with closing(storage):
+                    earlier = [
+                        each for each in read_shelf(storage, run.name).runs if each.end.number < recent.end.number
+                    ]
         return Record(run.name, "memory", (*earlier, recent))
 
     def recent(self) -> RecordedRun | None:
@@ -170,69 +203,64 @@ class Recording:
             return None
         entries = self._recorder.recent()
         end = last_pulse(entries) or RunEnd("unknown")
-        return RecordedRun(entries, replace(end, number=(self._writer and self._writer.number) or 1))
+        number = 1  # its place among the runs in the store
+        if self._writer is not None and self._writer.number:
+            number = self._writer.number
+        return RecordedRun(entries, replace(end, number=number))
 
-    def _hearing(self, run: _Parts) -> Recorder:
+    def _ensure_recorder(self, run: _RunParts) -> Recorder:
+        """Return the recorder. A new one gets the events so far, and all later ones. Call this with the lock."""
         if self._recorder is None:
-            self._recorder = Recorder(self._look, self._check)
+            self._recorder = Recorder(self._read_status, self._check_writer)
             for event in reversed(run.events.newest):
-                self._hear(event)
-            run.events.observe(self._hear)
+                self._record_event(event)
+            run.events.observe(self._record_event)
         return self._recorder
 
-    def _hear(self, event: EventStatus) -> None:
+    def _record_event(self, event: EventStatus) -> None:
         if self._recorder is not None:
             self._recorder.hear(event)
 
-    def _mentions(self, before: RunEnd) -> bool:
+    def _is_worth_mentioning(self, before: RunEnd) -> bool:
+        """Return whether this end of the previous run gets an event. A subclass leaves some out."""
         return True
 
     async def _wait_for(self, future: Future[None], seconds: float) -> None:
         if not future.done():
             await asyncio.wait([asyncio.wrap_future(future)], timeout=seconds)
 
-    def _look(self) -> Status | None:
-        run, is_closed = self._run(), self._loop is not None and self._loop.is_closed()
-        return None if run is None or (is_closed and not run.lifecycle.over) else self._status(run)
+    def _read_status(self) -> Status | None:
+        """Return the run's Status for the recorder's thread; None if the run is gone, or can never end."""
+        run = self._run()
+        if run is None:
+            return None
+        if self._loop is not None and self._loop.is_closed() and not run.lifecycle.over:
+            return None
+        return self._status(run)
 
-    def _check(self) -> None:
+    def _check_writer(self) -> None:
         if self._writer is not None and self._writer.problem and not self._has_warned:
-            self._tell_soon()
+            self._add_pending_events_soon()
 
-    def _tell_soon(self) -> None:
+    def _add_pending_events_soon(self) -> None:
         with suppress(RuntimeError):  # the loop is closed
-            if self._loop is not None:  # else the run asks at its beginning and its end
-                self._loop.call_soon_threadsafe(self.tell, context=Context())
+            if self._loop is not None:  # without a loop, they are added at the run's beginning and its end
+                self._loop.call_soon_threadsafe(self.add_pending_events, context=Context())
 
     def _warn(self, problem: str) -> None:
         if not self._has_warned and (run := self._run()) is not None:
             self._has_warned = True
-            said = f"the record is not being written; the run is not affected, and tries again: {problem}"
-            run.events.add("record.failed", said, level="warning")
+            message = f"the record is not being written; the run is not affected, and tries again: {problem}"
+            run.events.add("record.failed", message, level="warning")
 
 
-def _recording_of(run: object) -> Recording | None:
-    return getattr(getattr(run, "_parts", None), "recording", None)
+# TRANSITION
+def keep_recent(run: Any) -> None:
+    """Have a run of this process keep its last ten minutes in memory."""
+    getattr(run, "_keep_recent", int)()
 
 
-def keep_recent(run: object) -> None:
-    """Have a run of this process keep its last ten minutes in memory, because others may attach to it."""
-    if (recording := _recording_of(run)) is not None:
-        recording.keep_recent()
-
-
-def note_signal(run: object, name: str) -> None:
-    """Note in the record of a run that a signal has asked it to end, even if its loop is blocked."""
-    if (recording := _recording_of(run)) is not None:
-        recording.note_signal(name)
-
-
-def note_forced_end(run: object, said: str) -> None:
-    """Note in the record of a run that its process exits now, although its loop is blocked."""
-    if (recording := _recording_of(run)) is not None:
-        recording.end_by_force(said)
-
-
-def past_of(run: object) -> Record | None:
-    """Return the earlier runs in the store, and the last ten minutes of this run if they are kept. This may block."""
-    return None if (recording := _recording_of(run)) is None else recording.past()
+def past_of(run: Any) -> Record | None:
+    """Return the earlier runs in the store, and the last ten minutes of this run."""
+    recording: Recording | None = getattr(run, "_recording", None)
+    return None if recording is None else recording.past()

@@ -1,4 +1,8 @@
-"""In a kernel, print the failure of a run once, unless a console shows it or a call raises it."""
+"""In a Jupyter kernel, print the failure of a run once, unless a console shows it or a call raises it.
+
+A run works in the background, so its failure could pass unnoticed. When a run fails, it is put on a list. After half a
+second, or when the present cell ends, its error is printed under the newest cell, if nobody has seen it by then.
+"""
 
 from __future__ import annotations
 
@@ -26,71 +30,77 @@ R = TypeVar("R", bound="OwnRun")
 
 _GRACE_SECONDS = 0.5
 """How long a failure waits for a console or `done()`, which the next line or the next cell of Run All may bring."""
-_MOST_PLACES = 5
+_MAX_FRAMES = 5
 
 
 class _Notebook:
+    """The state of this module. A kernel has one notebook."""
+
     lock = threading.Lock()
-    waiting: list[OwnRun] = []  # noqa: RUF012 - there is one notebook
-    """Runs that have failed a moment ago."""
-    cell: Context | None = None
+    failed_runs: list[OwnRun] = []  # noqa: RUF012 - there is one notebook
+    """Runs that have failed a moment ago, and wait to be printed."""
+    cell_context: Context | None = None
     """The context of the newest cell. A kernel sends what is printed in it to that cell, where the user is looking.
 
-    Otherwise it would go to the cell that woke the run, or with a click or a Tab, and then Jupyter does not show it.
+    Otherwise the text would go to whatever last woke the run: an old cell, or a click, for which Jupyter shows nothing.
     """
 
 
 def show_failure_if_unseen(run: R) -> R:
-    """Return `run`. Call this when its start can no longer raise. Outside a kernel it does nothing."""
+    """Watch `run` for a failure, and return it. Call this when its start can no longer raise. Only acts in a kernel."""
     if not in_kernel() or running_shell() is None:
         return run
-    if _Notebook.cell is None:
+    if _Notebook.cell_context is None:  # the first run of this kernel
         _note_cell()
         running_shell().events.register("pre_run_cell", _note_cell)
         running_shell().events.register("post_run_cell", _after_cell)
-    run.on_end(partial(_ended, ref(run)))
+    run.on_end(partial(_on_run_end, ref(run)))
     return run
 
 
 def _note_cell(*_: object) -> None:
-    _Notebook.cell = copy_context()
+    _Notebook.cell_context = copy_context()
 
 
 def _after_cell(*_: object) -> None:
-    for run in tuple(_Notebook.waiting):
-        _show(run)
+    for run in tuple(_Notebook.failed_runs):
+        _print_if_unseen(run)
 
 
-def _ended(ended: ref[OwnRun]) -> None:
-    if (run := ended()) is not None and run.failure is not None:
-        _show_soon(run)
+def _on_run_end(weak_run: ref[OwnRun]) -> None:
+    run = weak_run()
+    if run is not None and run.failure is not None:
+        _print_soon(run)
 
 
-def _show_soon(run: OwnRun) -> None:
+def _print_soon(run: OwnRun) -> None:
     with _Notebook.lock:
-        _Notebook.waiting.append(run)
-    timer = threading.Timer(_GRACE_SECONDS, _show, [run])  # a thread, because a cell may block the loop
+        _Notebook.failed_runs.append(run)
+    timer = threading.Timer(_GRACE_SECONDS, _print_if_unseen, [run])  # a thread, because a cell may block the loop
     timer.daemon = True
     timer.start()
 
 
-def _show(run: OwnRun) -> None:
+def _print_if_unseen(run: OwnRun) -> None:
     with _Notebook.lock:
-        if run not in _Notebook.waiting:
+        if run not in _Notebook.failed_runs:
             return
-        _Notebook.waiting.remove(run)
-    if run._awaited_by:  # it raises the failure after the clean-up of the nodes, unless it is cancelled before
-        _show_soon(run)
+        _Notebook.failed_runs.remove(run)
+    if run._awaited_by:  # a waiting call will raise the failure after the nodes' clean-up, unless it is cancelled
+        _print_soon(run)
     elif has_no_viewer(run) and not run._has_raised and (failure := run.failure) is not None:
-        text = printable("\n".join(_lines(run, failure)))
-        (_Notebook.cell or Context()).copy().run(print, text, file=sys.stderr, flush=True)
+        text = printable("\n".join(_failure_lines(run, failure)))
+        context = Context() if _Notebook.cell_context is None else _Notebook.cell_context.copy()
+        context.run(print, text, file=sys.stderr, flush=True)
 
 
-def _lines(run: OwnRun, failure: RunFailedError) -> list[str]:
+def _failure_lines(run: OwnRun, failure: RunFailedError) -> list[str]:
+    """Return the error, the last frames that are in the user's own code, and how to open the debugger."""
     lines = [f"RunFailedError: {failure}"]
-    places = _places(run, failure)
-    sources = own_sources(file for file, _, _ in places)
-    for file, number, function in [place for place in places if place[0] in sources][-_MOST_PLACES:]:
+    frames = _frames_of(run, failure)
+    sources = own_sources(file for file, _, _ in frames)
+    own_frames = [(file, number, function) for file, number, function in frames if file in sources]
+    for file, number, function in own_frames[-_MAX_FRAMES:]:
         lines.append(f"  {sources[file].name}, line {number}, in {function}")
         lines += [f"    {line.strip()}" for line in sources[file].lines[number - 1 : number]]
     if can_debug(failure):
@@ -98,8 +108,8 @@ def _lines(run: OwnRun, failure: RunFailedError) -> list[str]:
     return lines
 
 
-def _places(run: OwnRun, failure: RunFailedError) -> list[tuple[str, int, str]]:
-    """Return the file, line and function of each frame of the failing call. Of another process there is only a text."""
+def _frames_of(run: OwnRun, failure: RunFailedError) -> list[tuple[str, int, str]]:
+    """Return the file, line and function of each frame of the failing call. A worker's are read from the Status."""
     if can_debug(failure):
         frames = walk_tb(failing_call(failure.error))
         return [(frame.f_code.co_filename, number, frame.f_code.co_name) for frame, number in frames]
@@ -107,6 +117,7 @@ def _places(run: OwnRun, failure: RunFailedError) -> list[tuple[str, int, str]]:
 
 
 def _how_to_debug(run: OwnRun) -> str:
+    """Return a hint that uses the name of the user's own variable for the run, if there is one."""
     names = [name for name, value in running_shell().user_ns.copy().items() if value is run and name[0] != "_"]
     if not names:
         return "After run = graph.start(), run.debug() opens the debugger in that call."

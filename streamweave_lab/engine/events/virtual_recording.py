@@ -1,4 +1,8 @@
-"""The record of `run_to_end()`, whose run has virtual time but whose process lives and dies in real time."""
+"""The recorded history of `run_to_end(store=…)`, whose run has virtual time: a clock that jumps instead of waiting.
+
+The history lies in the store next to that of ordinary runs, and tells when the process ran and how it ended. So all
+times in it are replaced by real ones.
+"""
 
 from __future__ import annotations
 
@@ -23,21 +27,23 @@ class VirtualRecording(Recording):
     def end(self) -> None:
         """Record how the run ended, and wait briefly until that is written."""
         super().end()
-        if self._writer is not None and not self._is_slow:
+        if self._writer is not None and not self._skips_last_wait:
             wait([self._writer.done], LAST_SECONDS)
-            self._is_slow = True
+            self._skips_last_wait = True
 
-    def _hear(self, event: EventStatus) -> None:
-        super()._hear(event.model_copy(update={"at": SYSTEM_CLOCK.wall()}))
+    def _record_event(self, event: EventStatus) -> None:
+        super()._record_event(event.model_copy(update={"at": SYSTEM_CLOCK.wall()}))
 
-    def _mentions(self, before: RunEnd) -> bool:
-        return before.is_bad  # its real times would make each Status differ from that of the run before
+    def _is_worth_mentioning(self, before: RunEnd) -> bool:
+        # The event has real times, so it would make the Status of a deterministic run differ each time.
+        return before.is_bad
 
     async def _wait_for(self, future: Future[None], seconds: float) -> None:
         wait([future], seconds)
 
-    def _look(self) -> Status | None:
-        if (status := super()._look()) is None:
+    def _read_status(self) -> Status | None:
+        status = super()._read_status()
+        if status is None:
             return None
         now, began = SYSTEM_CLOCK.wall(), self._started_at
         ended_at = None if status.ended_at is None else now

@@ -1,6 +1,10 @@
-"""Let `run["name"]` show results while the run still waits for the one that it replaces.
+"""Let `run["name"]` show results while a new run still waits for the end of the run that it replaces.
 
-The earlier run may still be writing, so a sink must not be opened if that could change anything outside it.
+A sink such as Collect creates its list of results in its hook `opened`, and gets saved ones in its hook `restore`. A
+cell may ask for them right after `start()`, so these hooks are called early. But the earlier run may still be writing,
+so a hook must be *harmless*: it may change nothing but the node itself, and open no file, for example.
+
+The hooks of the built-in in-memory sinks are harmless. For a user's class, the bytecode of the hook decides.
 """
 
 from __future__ import annotations
@@ -18,90 +22,111 @@ from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.operators.reduce import TopK
 from streamweave_lab.operators.sinks import Collect, Count, Latest
 
-_IN_MEMORY = frozenset(base for kind in (Collect, Count, Latest, TopK) for base in kind.__mro__)
-_VALUES = (bool, int, float, str, bytes, type(None))
-_MAKERS = (
-    *(*_VALUES, super, list, dict, set, tuple),
-    *(collections.Counter, collections.OrderedDict, collections.defaultdict, collections.deque),
+_HARMLESS_CLASSES = frozenset(base for cls in (Collect, Count, Latest, TopK) for base in cls.__mro__)
+_PLAIN_TYPES = (bool, int, float, str, bytes, type(None))
+_HARMLESS_CALLABLES = (
+    *_PLAIN_TYPES,
+    super,
+    list,
+    dict,
+    set,
+    tuple,
+    collections.Counter,
+    collections.OrderedDict,
+    collections.defaultdict,
+    collections.deque,
 )
 _UNKNOWN = object()
+"""Stands for a value that is missing or cannot be known."""
 
 
 class EarlyResults:
     """The results of a waiting run. Errors of hooks are ignored here: they come again when the run begins."""
 
-    def __init__(self, states: Iterable[NodeRunner]) -> None:
+    def __init__(self, runners: Iterable[NodeRunner]) -> None:
         """Give the sinks their empty results."""
-        self._states = tuple(states)
+        self._runners = tuple(runners)
         self._opened: list[NodeRunner] = []
+        """The sinks whose whole hook `opened` has run, and need not run again."""
         self._restored: list[tuple[NodeRunner, dict[str, object]]] = []
         """The nodes that show a checkpoint, with the earlier values of the attributes that this has changed."""
-        for state in self._states:
-            if isinstance(node := state.node, Sink):
+        for runner in self._runners:
+            node = runner.node
+            if isinstance(node, Sink):
                 with suppress(Exception):
-                    _harmless_part(node, "opened")(node)
+                    _nearest_harmless_hook(node, "opened")(node)
                     if _is_harmless(node, "opened"):
-                        self._opened.append(state)
+                        self._opened.append(runner)
 
     def show(self, kept: Mapping[str, NodeSnapshot]) -> None:
         """Show the results of a checkpoint. The earlier run may write a newer one when it ends."""
-        for state in self._states:
-            node, saved = state.node, kept.get(state.node.name)
-            if saved and saved.state is not None and _is_harmless(node, "opened") and _is_harmless(node, "restore"):
+        for runner in self._runners:
+            node, saved = runner.node, kept.get(runner.node.name)
+            if not saved or saved.state is None:
+                continue
+            if _is_harmless(node, "opened") and _is_harmless(node, "restore"):
                 before = dict(vars(node))
                 with suppress(Exception):
                     node.restore(node.brought_up(saved.state, saved.version))
                 changed = [name for name, value in vars(node).items() if before.get(name, _UNKNOWN) is not value]
-                self._restored.append((state, {name: before.get(name, _UNKNOWN) for name in changed}))
+                self._restored.append((runner, {name: before.get(name, _UNKNOWN) for name in changed}))
 
-    def hand_over(self) -> None:
+    def prepare_for_begin(self) -> None:
         """Prepare the nodes for the beginning of the run. Only those that show a checkpoint are opened again."""
-        for state in self._opened:
-            state.open = True  # not earlier, because `closed` may write the results somewhere
-        for state, before in self._restored:
+        for runner in self._opened:
+            runner.open = True  # not earlier, because `closed` may write the results somewhere
+        for runner, before in self._restored:
             for name, value in before.items():  # `opened` does not reset what `__init__` has set
                 if value is _UNKNOWN:
-                    delattr(state.node, name)
+                    delattr(runner.node, name)
                 else:
-                    setattr(state.node, name, value)
-            state.open = False
+                    setattr(runner.node, name, value)
+            runner.open = False
 
 
 def _is_harmless(node: Node, hook: str) -> bool:
-    return _harmless_part(node, hook) is getattr(type(node), hook)
+    """Return whether the node's method with the name `hook` is harmless, together with those of its bases."""
+    return _nearest_harmless_hook(node, hook) is getattr(type(node), hook)
 
 
-def _harmless_part(node: Node, hook: str) -> Callable[..., None]:
-    """Return the hook of the most derived class that is known to change nothing but the node, as do all its bases."""
-    found: Callable[..., None] = getattr(Node, hook)
-    for kind in reversed(type(node).__mro__):
-        if hook in vars(kind):
-            if kind not in _IN_MEMORY and not _only_assigns(node, vars(kind)[hook], hook):
+def _nearest_harmless_hook(node: Node, hook: str) -> Callable[..., None]:
+    """Go from the node's bases towards its own class, and return the last version of `hook` before a doubtful one."""
+    harmless_hook: Callable[..., None] = getattr(Node, hook)
+    for cls in reversed(type(node).__mro__):
+        if hook in vars(cls):
+            if cls not in _HARMLESS_CLASSES and not _only_assigns(node, vars(cls)[hook], hook):
                 break
-            found = vars(kind)[hook]
-    return found
+            harmless_hook = vars(cls)[hook]
+    return harmless_hook
 
 
 def _only_assigns(node: Node, method: object, hook: str) -> bool:
-    """Return whether a method can reach nothing but plain values, new containers and the same hook of its base."""
+    """Return whether a method can reach nothing but plain values, new containers and the same hook of its base.
+
+    So it may look like `super().opened(); self.seen = set()`. Every name in its bytecode is resolved and checked.
+    """
     if not isinstance(method, FunctionType) or method.__defaults__ or method.__kwdefaults__:
         return False
     code = method.__code__
-    if set(code.co_freevars) - {"__class__"} or any(isinstance(each, CodeType) for each in code.co_consts):
+    uses_closure = bool(set(code.co_freevars) - {"__class__"})  # `super()` needs that one
+    has_inner_function = any(isinstance(each, CodeType) for each in code.co_consts)
+    if uses_closure or has_inner_function:
         return False
-    value: object = _UNKNOWN
-    for step in dis.get_instructions(code):
-        if step.opcode not in dis.hasname or step.argval == hook:
+    value: object = _UNKNOWN  # what the name in the latest instruction stands for
+    for instruction in dis.get_instructions(code):
+        if instruction.opcode not in dis.hasname or instruction.argval == hook:
             value = _UNKNOWN
             continue
-        if step.opname == "STORE_ATTR":
-            value = getattr(type(node), step.argval, None)  # a property would run code
-        elif step.opname == "LOAD_GLOBAL":
-            value = method.__globals__.get(step.argval, vars(builtins).get(step.argval, _UNKNOWN))
-        elif step.opname in ("LOAD_ATTR", "LOAD_METHOD"):
-            value = vars(value if isinstance(value, ModuleType) else node).get(step.argval, _UNKNOWN)
+        if instruction.opname == "STORE_ATTR":
+            value = getattr(type(node), instruction.argval, None)  # a property would run code
+        elif instruction.opname == "LOAD_GLOBAL":
+            value = method.__globals__.get(instruction.argval, vars(builtins).get(instruction.argval, _UNKNOWN))
+        elif instruction.opname in ("LOAD_ATTR", "LOAD_METHOD"):
+            owner = value if isinstance(value, ModuleType) else node  # as in `collections.deque` or `self.limit`
+            value = vars(owner).get(instruction.argval, _UNKNOWN)
         else:
             return False
-        if type(value) not in (*_VALUES, ModuleType) and not any(value is maker for maker in _MAKERS):
+        is_plain = type(value) in (*_PLAIN_TYPES, ModuleType)
+        if not is_plain and not any(value is each for each in _HARMLESS_CALLABLES):
             return False
     return True

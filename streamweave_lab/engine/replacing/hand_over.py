@@ -1,4 +1,12 @@
-"""`start(resume=True)` without a store: the new run resumes from the state of the earlier one, held in memory."""
+"""`start(resume=True)` without a store: the new run resumes from the state of the earlier run of its name, in memory.
+
+This lets a notebook's user edit a cell and go on. HandOver overrides steps of Replacing, which `start` calls in order:
+
+1. `check` tries the new graph on a copy of the earlier run's state, while that run continues.
+2. `after_start` begins to suspend the earlier run, and prints one line under the cell about what continues.
+3. `end_earlier_runs` waits for the suspend, which leaves the last snapshots of all nodes (a Cut) in the registry.
+4. `find_resume` gives them to the new run, and `after_begin` removes them from the registry.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +30,11 @@ from streamweave_lab.engine.replacing.replace_run import (
     PATIENCE_SECONDS,
     NotKnownYetError,
     Replacing,
-    is_at_work,
+    is_running_or_paused,
     on_loop_of,
     until_begun,
 )
-from streamweave_lab.engine.replacing.succession import LeftState, Succession
+from streamweave_lab.engine.replacing.succession import HandedOverState, Succession
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell, what_changed
 from streamweave_lab.engine.resuming.resume import CheckpointOptions
 from streamweave_lab.errors import StateError
@@ -35,66 +43,72 @@ from streamweave_lab.threads import outcome_of
 
 
 class HandOver(Replacing):
-    """Suspends the earlier run into memory. If none works, the new run begins anew."""
+    """Suspends the earlier run into memory. If none is active, the new run begins anew."""
 
-    def __init__(self, graph: Graph, config: Config | None, keeping: CheckpointOptions, verb: str | None) -> None:
+    def __init__(self, graph: Graph, config: Config | None, checkpointing: CheckpointOptions, verb: str | None) -> None:
         if verb in ("drain", "stop"):
             raise StateError(
                 f'resume=True without a store takes over the state of the earlier run, which replace="{verb}" would '
                 f"end; leave out one of the two"
             )
-        super().__init__(graph, config, keeping, verb)
-        self._left = registry.left_by(graph.name)
+        super().__init__(graph, config, checkpointing, verb)
+        self._handed_over = registry.handed_over_state(graph.name)
         self._start_has_returned: Future[None] = Future()
-        self._found: Future[Resume] | None = None
-        self._said = ""
+        self._prepared_resume: Future[Resume] | None = None
+        """The outcome of preparing the handed-over state for the new graph, once the earlier run has ended."""
+        self._printed_line = ""
+        """The latest line that this start has printed under the cell."""
 
-    def enter(self, run: LocalRun) -> None:
+    def register(self, run: LocalRun) -> None:
         """Make `run` the run of its name. State that no run has begun with stays for it."""
-        registry.enter(run, self._left)
+        registry.enter(run, self._handed_over)
 
     def after_start(self, run: LocalRun) -> None:
         """End the input of the earlier run now, so that the cell can say where the new one continues."""
         try:
-            if self._tried is not None:
+            if self._trial_resume is not None:
                 with suppress(TimeoutError):
-                    if (positions := self._suspend(self.earlier[0]).result(PATIENCE_SECONDS)) is not None:
-                        self._say(self._changes_at(self._tried, positions))
+                    positions = self._suspend(self.earlier[0]).result(PATIENCE_SECONDS)
+                    if positions is not None:
+                        self._print_line(self._describe_changes(self._trial_resume, positions))
         finally:
             self._start_has_returned.set_result(None)
 
-    def resumed(self, with_store: Callable[[], Resume | None]) -> Resume | None:
+    def find_resume(self, find_in_store: Callable[[], Resume | None]) -> Resume | None:
         """Return the state that an earlier run has left, if there is any. Raises: StateError."""
-        if self._left.cut is None:
-            self._say(f"begins anew, because {self._why_anew()}")  # now, because a sink may refuse to begin anew
+        if self._handed_over.cut is None:
+            self._print_line(f"begins anew, because {self._why_anew()}")  # now, because a sink may refuse to begin anew
             return None
-        resume = self._resume_from(self._left.cut) if self._found is None else self._found.result()
-        return replace(resume, changed=self._said or what_changed(self.graph, resume.kept, resume.gone))
+        if self._prepared_resume is None:  # the state is left from a start that has failed
+            resume = self._resume_from(self._handed_over.cut)
+        else:
+            resume = self._prepared_resume.result()
+        return replace(resume, changed=self._printed_line or what_changed(self.graph, resume.kept, resume.gone))
 
-    def begun(self, run: LocalRun) -> None:
+    def after_begin(self, run: LocalRun) -> None:
         """Say where `run` has begun, and let the views of the earlier run follow it."""
-        resume, left = run.execution.resume_from, self._left
+        resume = run.execution.resume_from
         if run.failure is not None:
             return
         if resume is None:
-            run.execution.events.add("run.began_anew", self._said)
+            run.execution.events.add("run.began_anew", self._printed_line)
             return
-        self._say(resume.changed)
+        self._print_line(resume.changed)
         self._warn_of_other_items(run, resume)
-        cut, succession = left.take()
+        cut, succession = self._handed_over.take()
         succession.continued_by(run, run.execution.events.blame)
         if not run.core.sources_open:  # a sink may still refuse to begin
-            run.on_end(partial(_keep_if_unused, run.core, left, cut, run.execution.succession))
+            run.on_end(partial(_keep_if_unused, run.core, self._handed_over, cut, run.execution.succession))
 
     # --- Before the earlier run ends ---
 
-    def _try_state(self) -> Resume | None:
-        earlier = self._checked(self.earlier[0])
-        if not is_at_work(earlier):
+    def _try_resume(self) -> Resume | None:
+        earlier = self._require_hand_over_from(self.earlier[0])
+        if not is_running_or_paused(earlier):
             raise NotKnownYetError  # it has not begun yet, or is ending
-        return self._tried_on(on_loop_of(earlier, partial(state_now, earlier)).result(PATIENCE_SECONDS))
+        return self._try_resume_from(on_loop_of(earlier, partial(state_now, earlier)).result(PATIENCE_SECONDS))
 
-    def _checked(self, earlier: OwnRun) -> LocalRun:
+    def _require_hand_over_from(self, earlier: OwnRun) -> LocalRun:
         """Return the earlier run. Raises: StateError if it cannot hand its state over in memory."""
         name = self.graph.name
         if not isinstance(earlier, LocalRun):
@@ -110,65 +124,74 @@ class HandOver(Replacing):
         check_sources(self.graph, earlier.graph.nodes)
         return earlier
 
-    def _changes_at(self, tried: Resume, positions: Mapping[str, int]) -> str:
-        kept = {name: replace(each, position=positions.get(name)) for name, each in tried.kept.items()}
-        return what_changed(self.graph, kept, tried.gone)
+    def _describe_changes(self, trial: Resume, positions: Mapping[str, int]) -> str:
+        """Return the line for the cell, with the `positions` at which the sources have really stopped."""
+        kept = {name: replace(each, position=positions.get(name)) for name, each in trial.kept.items()}
+        return what_changed(self.graph, kept, trial.gone)
 
-    # --- Its end ---
+    # --- Ending the earlier run ---
 
-    async def _end_earlier(self, run: LocalRun) -> str:
+    async def _end_and_describe(self, run: LocalRun) -> str:
         if not self._start_has_returned.done():
             await asyncio.wrap_future(self._start_has_returned)
         for earlier in self.earlier:
             await until_begun(earlier)
             if run.lifecycle.over:
                 break
-            if is_at_work(earlier):
-                await self._try_and_suspend(self._checked(earlier))
-            await self._saying_why(run, earlier, earlier._until_over())
-        if (cut := self._left.cut) is None:
+            if is_running_or_paused(earlier):
+                await self._try_and_suspend(self._require_hand_over_from(earlier))
+            await self._wait_with_notice(run, earlier, earlier._until_over())
+        cut = self._handed_over.cut
+        if cut is None:
             return "which has left no state"
-        find = partial(outcome_of, partial(self._resume_from, cut))
-        # Encoding a large state takes seconds, in which the loop shall answer.
-        self._found = await asyncio.to_thread(find) if run.core.clock is SYSTEM_CLOCK else find()
+        prepare = partial(self._resume_from, cut)
+        if run.core.clock is SYSTEM_CLOCK:  # encoding a large state takes seconds, in which the loop shall answer
+            self._prepared_resume = await asyncio.to_thread(outcome_of, prepare)
+        else:
+            self._prepared_resume = outcome_of(prepare)
         return "which has handed over its state; nothing was dropped"
 
     async def _try_and_suspend(self, earlier: LocalRun) -> None:
-        if self._tried is None or earlier is not self.earlier[0]:
-            self._tried_on(await asyncio.wrap_future(on_loop_of(earlier, partial(state_now, earlier))))
+        """Suspend `earlier`. If `check` could not try its state, do that first."""
+        if self._trial_resume is None or earlier is not self.earlier[0]:
+            self._try_resume_from(await asyncio.wrap_future(on_loop_of(earlier, partial(state_now, earlier))))
         await asyncio.wrap_future(self._suspend(earlier))
 
     def _suspend(self, earlier: OwnRun) -> Future[dict[str, int] | None]:
+        """Begin the suspend. The result is the positions of the sources, or None if the run is already ending."""
         assert isinstance(earlier, LocalRun)  # noqa: S101 - it was checked
-        return on_loop_of(earlier, lambda: suspend_into(self._left, earlier) if is_at_work(earlier) else None)
+        return on_loop_of(
+            earlier, lambda: suspend_into(self._handed_over, earlier) if is_running_or_paused(earlier) else None
+        )
 
     def _resume_from(self, cut: Cut) -> Resume:
         check_sources(self.graph, cut.snapshots)
-        return resume_from_memory(cut, self.graph, self.config, allow_changed=self.keeping.allow_changed)
+        return resume_from_memory(cut, self.graph, self.config, allow_changed=self.checkpointing.allow_changed)
 
-    # --- What the cell says ---
+    # --- The line under the cell ---
 
-    def _say(self, line: str) -> None:
-        if line != self._said:
-            self._said = line
+    def _print_line(self, line: str) -> None:
+        if line != self._printed_line:
+            self._printed_line = line
             say_under_the_cell(self.graph.name, line)
 
     def _why_anew(self) -> str:
-        if self.last is None:
+        if self.previous is None:
             return "no run of this name has been started"
-        last = self.earlier[-1] if self.earlier else self.last
-        if last.failure is not None:
+        previous = self.earlier[-1] if self.earlier else self.previous
+        if previous.failure is not None:
             return "the earlier run has failed"
-        for happened in last.events:
-            if happened.event in ("run.drained", "run.drain_timed_out"):
+        for entry in previous.events:
+            if entry.event in ("run.drained", "run.drain_timed_out"):
                 return "the earlier run was drained"
-            if happened.cause == "finished":
+            if entry.cause == "finished":
                 return "the earlier run has finished"
-            if happened.cause == "suspended":
+            if entry.cause == "suspended":
                 return "the earlier run was suspended; pass its store= to continue it"
         return "the earlier run was stopped"
 
 
-def _keep_if_unused(core: Core, left: LeftState, cut: Cut, succession: Succession) -> None:
+def _keep_if_unused(core: Core, holder: HandedOverState, cut: Cut, succession: Succession) -> None:
+    """Keep the state for the next start, if the run that took it has ended before its first item."""
     if not core.sources_open:
-        left.keep(cut, succession)
+        holder.keep(cut, succession)

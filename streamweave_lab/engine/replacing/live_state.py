@@ -1,6 +1,10 @@
-"""Take the state of a run that works in this process, so that a newer one can resume from it without a store.
+"""Take the state of an active run of this process, so that a newer run can resume from it without a store.
 
-The run is suspended as always. Its last snapshots become a checkpoint that is never written.
+A *snapshot* is the state of one node, and a Cut has the snapshots of all nodes. There are three steps:
+
+1. `state_now` copies the state while the run goes on, to try whether the new graph can resume from it.
+2. `suspend_into` suspends the run, and leaves its last snapshots in memory.
+3. `resume_from_memory` makes a checkpoint of them that is never written, and resumes from that as from a stored one.
 """
 
 from __future__ import annotations
@@ -24,7 +28,7 @@ from streamweave_lab.engine.core.snapshots.capture import FINISHED, capture, wit
 from streamweave_lab.engine.drain import Suspend
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.replacing.succession import LeftState
+from streamweave_lab.engine.replacing.succession import HandedOverState
 from streamweave_lab.engine.resuming.resume import config_differs, resume_from
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.code.origins import origin_of
@@ -37,11 +41,12 @@ from streamweave_lab.operators.values.copies import at_once, copying_snapshot
 from streamweave_lab.state.store import EncodedState
 
 EARLIER = "the earlier run"
-_PLACE = "place"
+_OUTPUT_PLACE = "place"
+"""The key in the `marks` (the engine's notes) of a sink's snapshot for the file or table to which it has written."""
 
-_SIMPLE = IMMUTABLE_TYPES | {datetime, date, timedelta, Decimal, type}  # a named tuple refers to its type
-_CONTAINERS = frozenset((list, tuple, dict, set, frozenset, deque))
-_DEEPEST = 20
+_SIMPLE_TYPES = IMMUTABLE_TYPES | {datetime, date, timedelta, Decimal, type}  # a named tuple refers to its type
+_CONTAINER_TYPES = frozenset((list, tuple, dict, set, frozenset, deque))
+_MAX_DEPTH = 20
 
 
 def check_sources(graph: Graph, earlier: Container[str]) -> None:
@@ -54,89 +59,91 @@ def check_sources(graph: Graph, earlier: Container[str]) -> None:
 
 
 def state_now(run: LocalRun) -> Cut:
-    """Return what the nodes of a run have between two turns, without disturbing it. Call this on its loop.
+    """Return a copy of the state of all nodes of a run, without disturbing it. Call this on its loop.
 
     Items in flight are missing, so this is only good for a trial. Raises: StateError if a node has no snapshot to give.
     """
     snapshots = {}
-    for state in run.core.runners:
-        name = state.node.name
+    for runner in run.core.runners:
+        name = runner.node.name
         try:
-            snapshots[name] = run.core.final_snapshots.get(name) or with_marks(state, _logic_now(state))
-            _note_place(state, snapshots[name])
+            final = run.core.final_snapshots.get(name)  # only a node that has ended has one
+            snapshots[name] = final or with_marks(runner, _copy_node_state(runner))
+            _note_output_place(runner, snapshots[name])
         except user_failure() as error:
             raise StateError(
                 f"{name}: its snapshot() fails in {EARLIER} ({run.execution.error_shown(error)}); correct "
-                f"{state.node.kind}.snapshot, and start without resume="
+                f"{runner.node.kind}.snapshot, and start without resume="
             ) from error
     return Cut(run.name, run.core.epoch, "suspend", snapshots, run.config)
 
 
-def _logic_now(state: NodeRunner) -> Any:
-    if isinstance(state, DestinationRunner):
+def _copy_node_state(runner: NodeRunner) -> Any:
+    if isinstance(runner, DestinationRunner):
         return {}  # asking it would begin a commit
-    if state.long_work:
+    if runner.long_work:
         return None  # its state is in the middle of a change
-    return at_once(copying_snapshot(state.node))
+    return at_once(copying_snapshot(runner.node))
 
 
-def suspend_into(left: LeftState, run: LocalRun) -> dict[str, int]:
-    """End the input of a run now, and have it leave its last snapshots in `left`. Call this on its loop.
+def suspend_into(holder: HandedOverState, run: LocalRun) -> dict[str, int]:
+    """End the input of a run now, and have it leave its last snapshots in `holder`. Call this on its loop.
 
     The suspend has no time limit. Returns: the position at which each source has stopped.
     """
     core, execution = run.core, run.execution
     snapshots = core.final_snapshots
-    for state in core.runners:
-        if state.finished and state.node.name not in snapshots:
-            snapshots[state.node.name] = capture(state)
+    for runner in core.runners:
+        if runner.finished and runner.node.name not in snapshots:
+            snapshots[runner.node.name] = capture(runner)
 
-    def leave() -> None:
+    def keep_last_snapshots() -> None:
         if execution.is_handed_over:
-            for state in core.runners:
-                snapshots[state.node.name].marks[FINISHED] = _has_finished(state)
-                _note_place(state, snapshots[state.node.name])
-            left.keep(Cut(run.name, core.epoch, "suspend", snapshots, run.config), execution.succession)
+            for runner in core.runners:
+                snapshots[runner.node.name].marks[FINISHED] = _has_finished(runner)
+                _note_output_place(runner, snapshots[runner.node.name])
+            holder.keep(Cut(run.name, core.epoch, "suspend", snapshots, run.config), execution.succession)
 
     core.needs_final_snapshots = True
     execution.events.replaced_by = f"replaced by a newer run of {run.name!r}"
-    run.on_end(leave)
-    run._suspend = Suspend(execution, inf, at_once=True)
-    return {state.node.name: state.source.position for state in core.sources}
+    run.on_end(keep_last_snapshots)
+    Suspend(execution, inf, at_once=True)  # it becomes the execution's `requested_end`
+    return {runner.node.name: runner.source.position for runner in core.sources}
 
 
-def _note_place(state: NodeRunner, snapshot: NodeSnapshot) -> None:
-    if isinstance(state, DestinationRunner):
-        snapshot.marks[_PLACE] = state.node._place_written_to()
+def _note_output_place(runner: NodeRunner, snapshot: NodeSnapshot) -> None:
+    if isinstance(runner, DestinationRunner):
+        snapshot.marks[_OUTPUT_PLACE] = runner.node._place_written_to()
 
 
 def _writes_elsewhere(node: Node, kept: NodeSnapshot) -> bool:
     """Return whether a cell has given a sink another file or table. There it must begin as its `mode` says."""
-    return isinstance(node, DestinationSink) and kept.marks.get(_PLACE) not in (None, node._place_written_to())
+    return isinstance(node, DestinationSink) and kept.marks.get(_OUTPUT_PLACE) not in (None, node._place_written_to())
 
 
-def _has_finished(state: NodeRunner) -> bool:
+def _has_finished(runner: NodeRunner) -> bool:
     """Return whether a node has sent its last results. A destination must finish in each run, to close its files."""
-    return (state.is_complete or state.has_nothing_to_finish) and not isinstance(state, DestinationRunner)
+    return (runner.is_complete or runner.has_nothing_to_finish) and not isinstance(runner, DestinationRunner)
 
 
 def resume_from_memory(cut: Cut, graph: Graph, config: Config | None, *, allow_changed: bool) -> Resume:
     """Return how `graph` resumes from the snapshots of an earlier run. Raises: StateError, as with a store.
 
-    State with objects passes through the codec, which builds them with the classes of today.
+    State with objects is encoded and decoded, so that they get the present version of classes that a cell redefined.
     """
     nodes = {name: _encoded_or_live(name, each, graph.nodes.get(name)) for name, each in cut.snapshots.items()}
     checkpoint = cut.as_checkpoint(nodes)
     try:
         resume = resume_from(checkpoint, graph, allow_changed=allow_changed)
     except StateError as error:
-        raise StateError(_of_earlier_run(str(error))) from error.__cause__
-    told = _of_earlier_run(resume.told.replace(f" of epoch {cut.epoch}", "", 1))
+        raise StateError(_reword_for_earlier_run(str(error))) from error.__cause__
+    origin = _reword_for_earlier_run(resume.told.replace(f" of epoch {cut.epoch}", "", 1))
     kept = {name: each for name, each in resume.kept.items() if not _writes_elsewhere(graph[name], each)}
-    return replace(resume, kept=kept, told=told, differs=_of_earlier_run(config_differs(checkpoint, config)))
+    return replace(resume, kept=kept, told=origin, differs=_reword_for_earlier_run(config_differs(checkpoint, config)))
 
 
-def _of_earlier_run(sentence: str) -> str:
+def _reword_for_earlier_run(sentence: str) -> str:
+    """Make a sentence about the unwritten checkpoint, whose id is 0, speak of the earlier run instead."""
     return sentence.replace("checkpoint 0 was written", f"{EARLIER} was started").replace("checkpoint 0", EARLIER)
 
 
@@ -152,6 +159,7 @@ class _LiveState(EncodedState):
 
 
 def _encoded_or_live(name: str, kept: NodeSnapshot, node: Node | None) -> EncodedState:
+    """Return a snapshot for the new `node`: encoded if that is needed and possible, and else the objects themselves."""
     live = _LiveState(kept.version, "live", b"", whole=kept.as_whole())
     if node is None:  # its state is dropped
         return live
@@ -166,18 +174,21 @@ def _encoded_or_live(name: str, kept: NodeSnapshot, node: Node | None) -> Encode
 
 def is_plain(state: object) -> bool:
     """Return whether a state has only values that the codec would give back as they are."""
-    level = [state]
-    for _ in range(_DEEPEST):
+    level = [state]  # all objects at one depth of nesting
+    for _ in range(_MAX_DEPTH):
         kinds = set(map(type, level))
-        containers = kinds - _SIMPLE
-        if not all(kind in _CONTAINERS or _is_our_tuple(kind) for kind in containers):
+        containers = kinds - _SIMPLE_TYPES
+        if not all(kind in _CONTAINER_TYPES or _is_our_tuple(kind) for kind in containers):
             return False
-        if type in kinds or containers - {tuple}:  # each only once, because these may contain themselves
+        if type in kinds or containers - {tuple}:
+            # Do not descend into classes, and descend into each container only once, because it may contain itself.
             level = list({id(each): each for each in level if type(each) in containers}.values())
-        if not (level := gc.get_referents(*level)):
+        level = gc.get_referents(*level)  # the contents of all containers, in one fast call
+        if not level:
             return True
     return False
 
 
 def _is_our_tuple(kind: type) -> bool:
+    """Return whether `kind` is a named tuple of this package, which no cell can redefine."""
     return issubclass(kind, tuple) and origin_of(kind.__module__) == "package"

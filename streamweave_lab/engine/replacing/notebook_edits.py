@@ -1,4 +1,9 @@
-"""After each cell of a notebook, look whether it has edited the code of a run that works."""
+"""After each cell of a notebook, check whether it has redefined a function or class that an active run uses.
+
+A node keeps the function with which it was made, so running its cell again does not change the run. That surprises
+users, so the Status labels such a node as edited. Two IPython hooks do the work: before a cell, the code of each new
+run is noted; after it, that code is compared with what the names mean now.
+"""
 
 from __future__ import annotations
 
@@ -15,51 +20,61 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.base_run import OwnRun
     from streamweave_lab.engine.lifecycle import Lifecycle
 
-_WATCHED: dict[Lifecycle, Edits] = {}
+_EDITS_BY_RUN: dict[Lifecycle, Edits] = {}
+"""The key is a run's Lifecycle, which every kind of run has and which keeps no items alive."""
 
 
 def edited_nodes(run: Lifecycle) -> Mapping[str, str]:
-    """Return a sentence for each node whose code was edited, while the run works. From any thread."""
-    edits = _WATCHED.get(run)
-    return {} if edits is None or run.over else edits.sentences
+    """Return, by node, a sentence about its edited code; nothing once the run has ended. From any thread."""
+    edits = _EDITS_BY_RUN.get(run)
+    if edits is None or run.over:
+        return {}
+    return edits.sentences
 
 
 def watch_cells(shell: Any = None) -> None:
     """Look for edits from now on, if this process has IPython's shell. Safe to call twice."""
-    if (shell := shell or running_shell()) is not None:
-        for event, callback in (("pre_run_cell", _watch_new_runs), ("post_run_cell", _look)):
+    shell = shell or running_shell()
+    if shell is not None:
+        for event, callback in (("pre_run_cell", _watch_new_runs), ("post_run_cell", _check_after_cell)):
             if callback not in shell.events.callbacks[event]:
                 shell.events.register(event, callback)
 
 
 def _watch_new_runs(_cell: object = None) -> list[OwnRun]:
-    """Note the code of the runs that work, and return them. A button or a task may start one between two cells."""
-    from streamweave_lab.engine.registry import working  # the registry needs the runs, and they need this file
+    """Note the code of runs that are not watched yet, forget those that have ended, and return all active runs.
 
-    runs = {run.lifecycle: run for run in working()}
-    for ended in _WATCHED.keys() - runs.keys():
-        del _WATCHED[ended]
+    This is also called before a cell, because a button or a task may start a run between two cells.
+    """
+    from streamweave_lab.engine.registry import active_runs  # the registry needs the runs, and they need this file
+
+    runs = {run.lifecycle: run for run in active_runs()}
+    for ended in _EDITS_BY_RUN.keys() - runs.keys():
+        del _EDITS_BY_RUN[ended]
     for lifecycle, run in runs.items():
-        if lifecycle not in _WATCHED:
-            _WATCHED[lifecycle] = Edits(run.graph, _in_other_processes(run))
+        if lifecycle not in _EDITS_BY_RUN:
+            _EDITS_BY_RUN[lifecycle] = Edits(run.graph, _nodes_in_other_processes(run))
     return list(runs.values())
 
 
-def _look(_cell: object) -> None:
+def _check_after_cell(_cell: object) -> None:
     for run in _watch_new_runs():
-        _WATCHED[run.lifecycle].compare()
-        _look_at_classes(run, _WATCHED[run.lifecycle])
+        _EDITS_BY_RUN[run.lifecycle].compare()
+        _warn_of_redefined_classes(run, _EDITS_BY_RUN[run.lifecycle])
 
 
-def _look_at_classes(run: OwnRun, edits: Edits) -> None:
+def _warn_of_redefined_classes(run: OwnRun, edits: Edits) -> None:
+    """Warn if a node holds objects of a class that a cell has just defined again: old and new ones are never equal."""
     from streamweave_lab.engine.local_run import LocalRun
     from streamweave_lab.engine.replacing.replace_run import on_loop_of
 
-    if (replaced := edits.newly_replaced_classes()) and isinstance(run, LocalRun):
+    replaced = edits.newly_replaced_classes()
+    if replaced and isinstance(run, LocalRun):
         on_loop_of(run, partial(warn_of_replaced_classes, run.core.runners, replaced))
 
 
-def _in_other_processes(run: OwnRun) -> set[str]:
+def _nodes_in_other_processes(run: OwnRun) -> set[str]:
+    """Return the nodes that run in worker processes, where even a function that they call by name keeps its code."""
     if run.status().host == "cluster":
         return set(run.graph.nodes)
     return {node.name for node in run.graph if isinstance(node, Map) and node.workers and node.on == "processes"}

@@ -1,4 +1,13 @@
-"""Replace the run of a name by a new one. If the new run is refused, the earlier one goes on."""
+"""Replace the run of a name by a new one, as when a cell starts its graph again.
+
+The rule is that the earlier run continues if the new one is refused. So everything that can be checked is checked
+before the earlier run is ended. `start` calls the public methods of Replacing in the order in which they stand:
+
+1. `check` makes a *trial*: it restores the state to resume from into copies of the new nodes.
+2. `register` and `open_early` make the new run known, and open those of its nodes that change nothing outside.
+3. `end_earlier_runs`, in a task, suspends, drains or stops the earlier run.
+4. `find_resume` and `after_begin` surround the beginning of the new run.
+"""
 
 from __future__ import annotations
 
@@ -37,28 +46,36 @@ T = TypeVar("T")
 
 PATIENCE_SECONDS = 1.0
 """How long `start` waits for another thread or a server. What answers later fails the new run instead of raising."""
-_SAY_AFTER_SECONDS = 2.0
+_NOTICE_AFTER_SECONDS = 2.0
 
 
 class NotKnownYetError(Exception):
-    """The state to resume from cannot be tried now."""
+    """The state to resume from cannot be tried before the earlier run has begun or ended."""
 
 
 class Replacing:
-    """The steps of one start, in the order of the methods. A subclass hands state over in memory."""
+    """The steps of one start. State passes through a store, if at all; the subclass HandOver passes it in memory.
+
+    `verb` says how to end the earlier run: "suspend", "drain", "stop", or None to suspend it if it has a store.
+    """
 
     _results: EarlyResults
+    """Set by `open_early`."""
 
-    def __init__(self, graph: Graph, config: Config | None, keeping: CheckpointOptions, verb: str | None) -> None:
-        self.graph, self.config, self.keeping, self._verb = graph, config, keeping, verb
-        self.last = registry.runs().get(graph.name)
-        """The newest run of this name before the start, or its record."""
-        self.earlier = _still_working(self.last)
+    def __init__(self, graph: Graph, config: Config | None, checkpointing: CheckpointOptions, verb: str | None) -> None:
+        self.graph = graph
+        self.config = config
+        self.checkpointing = checkpointing
+        self._verb = verb
+        self.previous = registry.runs().get(graph.name)
+        """The newest run of this name before the start, whether it has ended or not; None if there is none."""
+        self.earlier = _active_runs_from(self.previous)
         """The runs that must end first, the newest first. There are several if one has not begun yet."""
-        self._tried: Resume | None = None
-        """What the new run would resume from if it began now."""
-        self._is_tried = False
+        self._trial_resume: Resume | None = None
+        """The state that the trial has resumed from; None if the run would begin anew, or without a trial."""
+        self._has_made_trial = False
         self._sink_checks: dict[str, Future[None]] = {}
+        """By sink: the outcome of its check of the output that the earlier run has written."""
 
     def check(self) -> None:
         """Try the state that the new run will resume from. Call this in the thread that called `start`.
@@ -68,39 +85,39 @@ class Replacing:
         if not self.earlier:
             return
         try:
-            self._tried = self._try_state()
-            self._is_tried = True
+            self._trial_resume = self._try_resume()
+            self._has_made_trial = True
         except (NotKnownYetError, TimeoutError):
             return
         except user_failure() as error:
-            self._tell_earlier(self.graph.error_shown(error))
+            self._notify_earlier_runs(self.graph.error_shown(error))
             raise
 
-    def enter(self, run: LocalRun) -> None:
+    def register(self, run: LocalRun) -> None:
         """Make `run` the run of its name."""
         registry.enter(run)
 
     def open_early(self, run: LocalRun) -> None:
-        """Open as much of `run` as possible while the earlier one still works. Raises: what `Execution.begin` does."""
+        """Open as much of `run` as possible while the earlier one is active. Raises: as `Execution.begin` does."""
         run.execution.waits_for = self.earlier[0]
-        if self._is_tried and self._tried is None:
+        if self._has_made_trial and self._trial_resume is None:  # it is certain that the run begins anew
             run.execution.renew_first_values()
         self._results = EarlyResults(run.core.runners)
         try:
-            self._open_early(run)
+            self._open_and_check_nodes(run)
         except BaseException as error:  # an interrupt too
             self._put_back(run, error)
             run.execution.refuse_start(error)
 
     def after_start(self, run: LocalRun) -> None:
-        """Finish the start in the thread that called `start`."""
+        """Do nothing. A subclass does its last work in the thread that called `start` here."""
 
-    async def wait(self, run: LocalRun) -> bool:
+    async def end_earlier_runs(self, run: LocalRun) -> bool:
         """End the earlier runs. Return whether `run` may begin."""
         try:
             await self._wait_for_sink_checks(run)
             run.core.opening = None
-            said = await self._end_earlier(run)
+            message = await self._end_and_describe(run)
         except asyncio.CancelledError:
             raise
         except user_failure() as error:
@@ -110,54 +127,60 @@ class Replacing:
         run.execution.waits_for = None
         if run.lifecycle.over:
             return False
-        run.execution.events.add("run.replaced", f"replaced an earlier run of this name, {said}")
-        self._results.hand_over()
+        run.execution.events.add("run.replaced", f"replaced an earlier run of this name, {message}")
+        self._results.prepare_for_begin()
         return True
 
-    def resumed(self, with_store: Callable[[], Resume | None]) -> Resume | None:
-        """Return what the run resumes from, once no earlier one works. Raises: StateError."""
-        return with_store()
+    def find_resume(self, find_in_store: Callable[[], Resume | None]) -> Resume | None:
+        """Return the state that the run resumes from, once no earlier one is active. Raises: StateError."""
+        return find_in_store()
 
-    def begun(self, run: LocalRun) -> None:
-        """Warn of lost state or changed items. If `run` continues the last run, move that run's views to it."""
-        last, resume = self.last, run.execution.resume_from
+    def after_begin(self, run: LocalRun) -> None:
+        """Warn of lost state or changed items. If `run` continues the previous run, move its views to `run`."""
+        previous, resume = self.previous, run.execution.resume_from
         if run.failure is not None or run.execution.started_at is None:
             return
         if resume is None:
-            if self.keeping.resume is True and self.earlier:
-                said = "begins anew, because the earlier run did not save its state in this store; its items come again"
-                run.execution.events.add("run.began_anew", said, level="warning")
+            if self.checkpointing.resume is True and self.earlier:
+                message = (
+                    "begins anew, because the earlier run did not save its state in this store; its items come again"
+                )
+                run.execution.events.add("run.began_anew", message, level="warning")
             return
         self._warn_of_other_items(run, resume)
-        saved = last.execution.last_checkpoint if isinstance(last, LocalRun) and self._shares_store(last) else None
-        if last is not None and saved is not None and saved.id == resume.id:
-            last.execution.succession.continued_by(run, run.execution.events.blame)
+        if isinstance(previous, LocalRun) and self._shares_store(previous):
+            saved = previous.execution.last_checkpoint
+            if saved is not None and saved.id == resume.id:
+                previous.execution.succession.continued_by(run, run.execution.events.blame)
 
-    def let_go(self) -> None:
+    def forget_earlier_runs(self) -> None:
         """Forget the earlier runs and their state, because the thread of a run refers to this until its end."""
-        self.last, self.earlier, self._tried = None, [], None
+        self.previous = None
+        self.earlier = []
+        self._trial_resume = None
 
     def _warn_of_other_items(self, run: LocalRun, resume: Resume) -> None:
-        if self.last is not None:
+        """Warn of each source that replays a list whose items before the saved position have changed."""
+        if self.previous is not None:
             from streamweave_lab.engine.resuming.changed_list import other_items
 
-            for source, said in other_items(self.last.graph, self.graph, resume.kept):
-                run.execution.events.add("source.other_items", said, level="warning", node=source)
+            for source, message in other_items(self.previous.graph, self.graph, resume.kept):
+                run.execution.events.add("source.other_items", message, level="warning", node=source)
 
     # --- Before the earlier run ends ---
 
-    def _try_state(self) -> Resume | None:
+    def _try_resume(self) -> Resume | None:
         """Return what the new run would resume from now. Raises: StateError; NotKnownYetError; TimeoutError."""
-        if self.keeping.resume is False:
+        if self.checkpointing.resume is False:
             return None
         earlier = self.earlier[0]
         if isinstance(earlier, LocalRun) and self._resumes_from_its_suspend(earlier):
             from streamweave_lab.engine.replacing.live_state import state_now
 
-            return self._tried_on(on_loop_of(earlier, partial(state_now, earlier)).result(PATIENCE_SECONDS))
+            return self._try_resume_from(on_loop_of(earlier, partial(state_now, earlier)).result(PATIENCE_SECONDS))
         try:
             with without_waiting():
-                resume = self.keeping.resumed(self.graph, self.config)
+                resume = self.checkpointing.resumed(self.graph, self.config)
         except user_failure() as error:
             if may_be_in_use(error):
                 raise NotKnownYetError from error
@@ -167,17 +190,20 @@ class Replacing:
         return resume
 
     def _resumes_from_its_suspend(self, earlier: LocalRun) -> bool:
-        is_suspended = self._verb in (None, "suspend") and is_at_work(earlier)
-        return is_suspended and self.keeping.resume is True and self._shares_store(earlier)
+        """Return whether the new run will resume from the checkpoint that `earlier` is going to end with."""
+        will_be_suspended = self._verb in (None, "suspend") and is_running_or_paused(earlier)
+        return will_be_suspended and self.checkpointing.resume is True and self._shares_store(earlier)
 
     def _shares_store(self, other: LocalRun) -> bool:
         # A cell that runs again makes another object for the same file.
-        return isinstance(other.checkpoints, StoreWriter) and repr(other.checkpoints.store) == repr(self.keeping.store)
+        return isinstance(other.checkpoints, StoreWriter) and repr(other.checkpoints.store) == repr(
+            self.checkpointing.store
+        )
 
-    def _tried_on(self, cut: Cut) -> Resume:
+    def _try_resume_from(self, cut: Cut) -> Resume:
         from streamweave_lab.engine.replacing.live_state import resume_from_memory
 
-        resume = resume_from_memory(cut, self.graph, self.config, allow_changed=self.keeping.allow_changed)
+        resume = resume_from_memory(cut, self.graph, self.config, allow_changed=self.checkpointing.allow_changed)
         self._restore_in_copies(resume)
         return resume
 
@@ -187,22 +213,25 @@ class Replacing:
         check_configurable(self.graph, self.config)
         check_restorable(self.graph, resume.kept)
 
-    def _open_early(self, run: LocalRun) -> None:
+    def _open_and_check_nodes(self, run: LocalRun) -> None:
+        # A node that resumes must get its state before its configuration.
+        config = self.config if self.checkpointing.resume is False else None
         try:
-            open_early(run.core, self.config if self.keeping.resume is False else None)
+            open_early(run.core, config)
         except user_failure() as error:
             if not may_be_in_use(error):
                 raise
-            close_early(run.core)
-        if self._is_tried:
+            close_early(run.core)  # the nodes are opened again when the earlier run has ended
+        if self._has_made_trial:
             self._check_new_sinks(run)
-        if self._tried is not None:
-            self._results.show(self._tried.kept)
+        if self._trial_resume is not None:
+            self._results.show(self._trial_resume.kept)
 
     def _check_new_sinks(self, run: LocalRun) -> None:
         """Ask the sinks that begin anew whether they would refuse the rows of the earlier run."""
+        resumed_nodes = {} if self._trial_resume is None else self._trial_resume.kept
         for sink in self.graph:
-            if isinstance(sink, DestinationSink) and (self._tried is None or sink.name not in self._tried.kept):
+            if isinstance(sink, DestinationSink) and sink.name not in resumed_nodes:
                 if run.core.clock is SYSTEM_CLOCK:
                     answer = in_thread(sink._check_before_replacing, f"check of {sink.name}")
                 else:
@@ -219,6 +248,7 @@ class Replacing:
         self._raise_refusal(run)
 
     def _raise_refusal(self, run: LocalRun) -> None:
+        """Raise the error of the first sink whose check has refused the start. An outage is no refusal."""
         for name, answer in self._sink_checks.items():
             error = answer.exception() if answer.done() else None
             if isinstance(error, FileExistsError | StateError) and not is_outage(error):
@@ -226,52 +256,59 @@ class Replacing:
                 raise error
 
     def _put_back(self, run: LocalRun, error: BaseException) -> None:
-        if working := [each for each in self.earlier if not each.lifecycle.over]:
-            registry.put_back(run, working[0])
-        self._tell_earlier(run.execution.error_shown(error))
+        """Give the name back to the earlier run, because `run` has failed to start with `error`."""
+        if active := [each for each in self.earlier if not each.lifecycle.over]:
+            registry.put_back(run, active[0])
+        self._notify_earlier_runs(run.execution.error_shown(error))
 
-    def _tell_earlier(self, why: str) -> None:
-        said = f"a newer run of {self.graph.name!r} could not start, and this one continues: {why}"
+    def _notify_earlier_runs(self, why: str) -> None:
+        message = f"a newer run of {self.graph.name!r} could not start, and this one continues: {why}"
         for earlier in self.earlier:
-            if not earlier.lifecycle.over:
-                earlier._tell("run.not_replaced", said, "warning")
+            if earlier.lifecycle.over:
+                continue
+            if isinstance(earlier, LocalRun):  # at once, even if it is in another thread, which may be blocked
+                earlier.execution.events.add("run.not_replaced", message, level="warning")
+            else:
+                earlier._tell("run.not_replaced", message, "warning")
 
-    # --- Its end ---
+    # --- Ending the earlier run ---
 
-    async def _end_earlier(self, run: LocalRun) -> str:
-        """End the earlier runs, and return how that went."""
-        verb = self._verb or ("suspend" if self.earlier[0]._has_store else "drain")
+    async def _end_and_describe(self, run: LocalRun) -> str:
+        """End the earlier runs. Return how that went, as a clause such as "which was drained; nothing was dropped"."""
+        verb = self._verb
+        if verb is None:
+            verb = "suspend" if self.earlier[0]._has_store else "drain"
         losses: list[Loss] = []
         for earlier in self.earlier:
-            losses += await self._end(run, earlier, verb)
+            losses += await self._end_one(run, earlier, verb)
         how = {"drain": "drained", "suspend": "suspended", "stop": "stopped"}[verb]
-        said = f"which was {how}; {losses_text(losses, 'nothing was dropped')}"
+        message = f"which was {how}; {losses_text(losses, 'nothing was dropped')}"
         if by_the_end(losses):
-            say_under_the_cell(run.name, f"replaced an earlier run, {said}", is_warning=True)
-        return said
+            say_under_the_cell(run.name, f"replaced an earlier run, {message}", is_warning=True)
+        return message
 
-    async def _end(self, run: LocalRun, earlier: OwnRun, verb: str) -> tuple[Loss, ...]:
+    async def _end_one(self, run: LocalRun, earlier: OwnRun, verb: str) -> tuple[Loss, ...]:
         if not isinstance(earlier, LocalRun) or not self._must_lose_nothing(earlier):
-            return await self._saying_why(run, earlier, earlier._give_way(verb))
+            return await self._wait_with_notice(run, earlier, earlier._give_way(verb))
         await until_begun(earlier)  # it may have items in a Queue already
-        return await self._saying_why(run, earlier, earlier._give_way(verb, inf))
+        return await self._wait_with_notice(run, earlier, earlier._give_way(verb, seconds=inf))
 
     def _must_lose_nothing(self, earlier: LocalRun) -> bool:
         """Return whether items would be gone for good if the suspend of `earlier` ran out of time."""
-        continues = self._verb is None and self.keeping.resume is True and self._shares_store(earlier)
+        continues = self._verb is None and self.checkpointing.resume is True and self._shares_store(earlier)
         return continues and not all(state.source._goes_back() for state in earlier.core.sources)
 
-    async def _saying_why(self, run: LocalRun, earlier: OwnRun, ending: Coroutine[Any, Any, T]) -> T:
+    async def _wait_with_notice(self, run: LocalRun, earlier: OwnRun, ending: Coroutine[Any, Any, T]) -> T:
         """Wait for the end of an earlier run, and say so if that takes long."""
         ended = asyncio.ensure_future(ending)
-        await asyncio.wait([ended], timeout=_SAY_AFTER_SECONDS)
+        await asyncio.wait([ended], timeout=_NOTICE_AFTER_SECONDS)
         if not ended.done() and isinstance(earlier, LocalRun) and not run.lifecycle.over:
             busy = busy_nodes([state for state in earlier.core.runners if not state.finished])
             who = f"{', '.join(busy)} of the earlier run" if busy else "the earlier run"
-            options = 'replace="stop" and without resume=' if self.keeping.hands_over else 'replace="stop"'
-            said = f"waits until {who} has finished the items in flight; to give these up, start with {options}"
-            run.execution.events.add("run.waiting", said)
-            say_under_the_cell(run.name, said)
+            options = 'replace="stop" and without resume=' if self.checkpointing.hands_over else 'replace="stop"'
+            message = f"waits until {who} has finished the items in flight; to give these up, start with {options}"
+            run.execution.events.add("run.waiting", message)
+            say_under_the_cell(run.name, message)
         return await ended
 
 
@@ -282,14 +319,14 @@ async def until_begun(run: OwnRun) -> None:
             await run.started()
 
 
-def is_at_work(run: OwnRun) -> bool:
+def is_running_or_paused(run: OwnRun) -> bool:
     """Return whether a run has begun, and has not begun to end."""
     return run.lifecycle.state in (State.RUNNING, State.PAUSED)
 
 
 def on_loop_of(run: OwnRun, call: Callable[[], T]) -> Future[T]:
     """Make a call on the event loop of a run: now if that is the running one, or else as soon as it is free."""
-    assert run.loop is not None  # noqa: S101 - it works
+    assert run.loop is not None  # noqa: S101 - a run that was started has one
     with suppress(RuntimeError):  # no loop runs here
         if asyncio.get_running_loop() is run.loop:
             return outcome_of(call)
@@ -298,18 +335,19 @@ def on_loop_of(run: OwnRun, call: Callable[[], T]) -> Future[T]:
     return answer
 
 
-def _still_working(newest: object) -> list[OwnRun]:
-    working = []
+def _active_runs_from(newest: object) -> list[OwnRun]:
+    """Return `newest` and the earlier runs for which it waits, as far as they have not ended and can still end."""
+    active = []
     run = newest if isinstance(newest, OwnRun) else None
     while run is not None:
         if not run.lifecycle.over and run.loop is not None and not run.loop.is_closed():
-            working.append(run)
+            active.append(run)
         run = run._waits_for
-    return working
+    return active
 
 
 def may_be_in_use(error: BaseException) -> bool:
     """Return whether the earlier run may hold what could not be opened, such as a port. Then it has to end first."""
-    in_use = (errno.EADDRINUSE, errno.EAGAIN, errno.EBUSY, errno.EACCES, errno.ETXTBSY)
+    in_use_codes = (errno.EADDRINUSE, errno.EAGAIN, errno.EBUSY, errno.EACCES, errno.ETXTBSY)
     is_busy = isinstance(error, StoreHeldError) or is_locked_or_away(error)
-    return is_busy or getattr(error, "errno", None) in in_use or "locked" in show_text(error)
+    return is_busy or getattr(error, "errno", None) in in_use_codes or "locked" in show_text(error)

@@ -1,4 +1,8 @@
-"""Pass a run's views, and its state if it has no store, to the run that continues it."""
+"""Links between a run and its *successor*: the newer run of the same name that continues from its state.
+
+When a cell is run again with `start(resume=True)`, open charts and tables of the earlier run shall move to the new one.
+They subscribe to its Succession. If there is no store, the state itself waits in a HandedOverState in between.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Succession:
-    """Who has continued from the state of one run. Every method may be called from any thread."""
+    """Knows the successor of one run, and notifies those who wait for it. From any thread."""
 
     def __init__(self) -> None:
         self._lock = Lock()
@@ -30,7 +34,8 @@ class Succession:
     def on_successor(self, callback: Callable[[Any], object]) -> None:
         """Call `callback` with that run when it has begun, or now if it already has."""
         with self._lock:
-            if (run := self.successor) is None:
+            run = self.successor
+            if run is None:
                 self._callbacks.append(callback)
                 return
         callback(run)
@@ -47,7 +52,7 @@ class Succession:
                 blame("a view of the earlier run", error)
 
 
-class LeftState:
+class HandedOverState:
     """The state that a run has handed over in memory, until another has begun with it.
 
     So a start that fails after the earlier run has ended loses nothing: the next one finds the state here.
@@ -55,15 +60,18 @@ class LeftState:
 
     def __init__(self) -> None:
         self.cut: Cut | None = None
+        """The last snapshots of all nodes of that run; None if no state waits."""
         self._succession = Succession()
 
     def keep(self, cut: Cut, succession: Succession) -> None:
         """Keep the last snapshots of the run that has this `succession`."""
-        self.cut, self._succession = cut, succession
+        self.cut = cut
+        self._succession = succession
 
     def take(self) -> tuple[Cut, Succession]:
         """Return what was kept, and forget it."""
         assert self.cut is not None  # noqa: S101 - a run has begun with it
         taken = self.cut, self._succession
-        self.cut, self._succession = None, Succession()
+        self.cut = None
+        self._succession = Succession()
         return taken

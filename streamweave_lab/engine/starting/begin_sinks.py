@@ -1,7 +1,12 @@
-"""The steps by which the sinks of a run begin, so that a start that fails changes nothing.
+"""Plan how the sinks of a run begin, so that a start that fails changes no file or table; and warn of what may be lost.
 
-All sinks are checked before any is changed. New ones then begin, because the first checkpoint needs their marks. Rows
-from after an earlier checkpoint are removed last, when no newer checkpoint counts on them any more.
+A sink that writes to a file or table does so through its *driver*. The scheduler of checkpoints calls the drivers in
+three phases, which StartSteps lists:
+
+1. *Checks*: all sinks are checked before any is changed.
+2. *Beginnings*: sinks without saved state create their output. The first checkpoint records where it begins.
+3. *Undoings*: sinks that resume remove the rows from after their checkpoint, which the sources will send again. That
+   comes last, when no newer checkpoint counts on those rows any more.
 """
 
 from __future__ import annotations
@@ -34,65 +39,66 @@ class Step(NamedTuple):
 
 
 class StartSteps:
-    """The steps that are left, in their order. All nodes must be open."""
+    """The steps that are left in each of the three phases. Create this when all nodes are open."""
 
     def __init__(self, core: Core, resume: Resume | None) -> None:
-        self.sinks = [state for state in reversed(core.runners) if isinstance(state, DestinationRunner)]
+        self.sinks = [runner for runner in reversed(core.runners) if isinstance(runner, DestinationRunner)]
         self.checks: deque[Step] = deque()
         self.beginnings: deque[Step] = deque()
         self.undoings: deque[Step] = deque()
-        for state in self.sinks:
-            name, driver = state.node.name, state.attach()
-            if (handover := state.node._handover) is not None:
+        for runner in self.sinks:
+            name, driver = runner.node.name, runner.attach()
+            handover = runner.node._handover  # set if the sink takes over what other writers of it have left
+            if handover is not None:
                 self.checks.append(Step(name, driver, handover.check))
                 self.beginnings.append(Step(name, driver, handover.finish))
             self.checks.append(Step(name, driver, driver.check))
             if resume is not None and driver.is_resumed:
-                lost = [each.node.name for each in _sources_of(core, state) if not _comes_again(each, resume)]
-                self.undoings.append(Step(name, driver, partial(driver.go_back, lost)))
-                if resume.way_back is not None:
+                sources = _sources_of(core, runner)
+                not_replayed = [source.node.name for source in sources if not _can_send_again(source, resume)]
+                self.undoings.append(Step(name, driver, partial(driver.go_back, not_replayed)))
+                if resume.way_back is not None:  # the run goes back to a savepoint
                     driver.write_anew()
             else:
                 self.beginnings.append(Step(name, driver, driver.begin))
 
 
 def needs_first_checkpoint(core: Core, resume: Resume) -> bool:
-    """Return whether a resumed run must save its state before the first item.
+    """Return whether a resumed run must save its state before the first item."""
+    sinks = (runner.node for runner in core.runners if isinstance(runner, DestinationRunner))
+    if any(sink._handover or not sink._driver.is_resumed for sink in sinks):
+        return True  # no checkpoint knows yet where the output of such a sink begins
+    if not resume.secured:
+        return True  # the newest checkpoint is another one, or has other nodes
+    # A checkpoint with which a run has ended says that nothing came after it. If it stayed the newest, the resume after
+    # a crash would not warn of the items that a source cannot send again.
+    return resume.is_final and not all(_can_send_again(source, resume) for source in core.sources)
 
-    A final checkpoint must not stay the newest if a crash may lose items: the next resume would not warn of them.
-    """
-    sinks = (state.node for state in core.runners if isinstance(state, DestinationRunner))
-    if any(sink._handover or not sink._driver.is_resumed for sink in sinks):  # no checkpoint knows their writers
-        return True
-    return not resume.secured or (resume.is_final and not all(_comes_again(each, resume) for each in core.sources))
 
-
-def gaps_of(core: Core, resume: Resume) -> Iterator[tuple[str, str, str]]:
+def loss_warnings(core: Core, resume: Resume) -> Iterator[tuple[str, str, str]]:
     """Yield an event, a node and a sentence for each way in which a resume may lose items."""
-    yield from ((each.event, each.node, each.sentence) for each in resume.effects)
-    for state in core.runners:
-        name = state.node.name
-        if name not in resume.kept or state.is_complete:
+    for effect in resume.effects:
+        yield effect.event, effect.node, effect.sentence
+    may_have_read_on = resume.is_older or not resume.is_final  # the earlier run, after this checkpoint
+    for runner in core.runners:
+        name = runner.node.name
+        if name not in resume.kept or runner.is_complete:
             continue
-        if (
-            isinstance(state, SourceRunner)
-            and (resume.is_older or not resume.is_final)
-            and not _comes_again(state, resume)
-        ):
-            said = f"{name} cannot send again the items that came after checkpoint {resume.id}"
-            yield "source.not_replayed", name, f"{said}; unless a sink had written them, they are lost"
-        elif isinstance(state, DestinationRunner) and resume.is_older and state.node._skips_rows():
-            said = f"{name} keeps the rows from after checkpoint {resume.id}, and skips as many of the next ones"
-            yield "sink.rows_skipped", name, f"{said}; that is right only if the same rows come in the same order"
+        if isinstance(runner, SourceRunner) and may_have_read_on and not _can_send_again(runner, resume):
+            message = f"{name} cannot send again the items that came after checkpoint {resume.id}"
+            yield "source.not_replayed", name, f"{message}; unless a sink had written them, they are lost"
+        elif isinstance(runner, DestinationRunner) and resume.is_older and runner.node._skips_rows():
+            message = f"{name} keeps the rows from after checkpoint {resume.id}, and skips as many of the next ones"
+            yield "sink.rows_skipped", name, f"{message}; that is right only if the same rows come in the same order"
 
 
 def left_behind(graph: Graph, earlier: Checkpoint | None) -> str:
-    """Return a warning for a run that may have been meant to resume from `earlier`, or ""."""
+    """Return a warning for a run that begins anew although its store has the checkpoint `earlier`, or ""."""
     if earlier is None:
         return ""
     appending = [node.name for node in graph if isinstance(node, DestinationSink) and node._adds_rows()]
     if not appending and earlier.reason in ("end", "drain"):
-        return ""
+        return ""  # the earlier run was complete, and no sink adds to its rows
     twice = f", so {', '.join(appending)} may get rows twice" if appending else ""
     anew = f"but this run does not resume and begins anew{twice}"
     if earlier.graph != graph.name:
@@ -101,10 +107,15 @@ def left_behind(graph: Graph, earlier: Checkpoint | None) -> str:
     return f"the store has checkpoint {earlier.id}, {anew}; to go back, start again with resume={earlier.id}{staying}"
 
 
-def _comes_again(source: SourceRunner, resume: Resume) -> bool:
-    is_far = resume.is_older or resume.way_back is not None
-    return source.node.name in resume.kept and (source.source._goes_far_back if is_far else source.source._goes_back)()
+def _can_send_again(source: SourceRunner, resume: Resume) -> bool:
+    """Return whether a source can send again the items that it had read after the checkpoint of `resume`."""
+    if source.node.name not in resume.kept:
+        return False
+    if resume.is_older or resume.way_back is not None:
+        return source.source._goes_far_back()  # further than to its last commit, where a server may have deleted items
+    return source.source._goes_back()
 
 
 def _sources_of(core: Core, sink: NodeRunner) -> list[SourceRunner]:
-    return [state for state in with_senders(core.runners, sink) if isinstance(state, SourceRunner)]
+    """Return the sources whose items can reach `sink`."""
+    return [runner for runner in with_senders(core.runners, sink) if isinstance(runner, SourceRunner)]

@@ -1,7 +1,8 @@
-"""Run a new event loop in the caller's thread and context, until its work is done or an interrupt comes.
+"""Run a new event loop in the caller's thread and context, until its work is done or Ctrl-C comes.
 
-A loop that already runs in this thread, as in a notebook, is set aside meanwhile. It is neither patched nor entered
-again: none of its callbacks runs, as during any other call that blocks.
+This is `asyncio.run` for `graph.run_to_end()`, with two differences. It works where a loop already runs, as in a
+notebook: that loop is set aside, and none of its callbacks runs, as during any other call that blocks. And Ctrl-C
+interrupts even a user's function that never returns, after which the run still gets time to clean up.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.failures import clean_ups
-from streamweave_lab.engine.event_loop import Scheduler, use
+from streamweave_lab.engine.event_loop import Scheduler, install_scheduler
 from streamweave_lab.engine.starting.virtual_time import LONGEST_SLEEP, VirtualLoop
 from streamweave_lab.graph.node import Node
 
@@ -43,8 +44,8 @@ def run_here(
     with interruptible(), _running_loop_set_aside():
         runner = asyncio.Runner(loop_factory=VirtualLoop if is_virtual else _real_loop)
         loop = runner.get_loop()
-        scheduler = _InCallersContext(loop)  # it exists as long as this variable does
-        use(scheduler)
+        scheduler = _CallersContextScheduler(loop)
+        install_scheduler(scheduler)  # which refers to it weakly, so the variable is needed
         task = loop.create_task(main())
         try:
             _run_until_done(task)  # `runner.run` would turn an interrupt into a cancellation, which a function ignores
@@ -54,7 +55,7 @@ def run_here(
             finally:
                 loop.close()  # `runner.close` would wait for threads and tasks that may never end
             raise
-        if any(node._call_timeout for node in nodes):
+        if any(node._call_timeout for node in nodes):  # a call that has timed out may still block its thread
             _wind_down(task, lambda: None, None)
             loop.close()
         else:
@@ -64,12 +65,13 @@ def run_here(
 
 def _real_loop() -> asyncio.AbstractEventLoop:
     loop = asyncio.new_event_loop()
-    _keep_awake(loop)
+    _wake_regularly(loop)
     return loop
 
 
-def _keep_awake(loop: asyncio.AbstractEventLoop) -> None:
-    loop.call_later(LONGEST_SLEEP, _keep_awake, loop)
+def _wake_regularly(loop: asyncio.AbstractEventLoop) -> None:
+    """Keep the loop from sleeping long, because a sleeping loop can miss Ctrl-C."""
+    loop.call_later(LONGEST_SLEEP, _wake_regularly, loop)
 
 
 @contextmanager
@@ -79,15 +81,18 @@ def interruptible() -> Iterator[None]:
     The handlers of `asyncio.run` and of a kernel hand the signal to their loop, which is blocked here. A handler of the
     program's own is kept where no loop runs.
     """
-    former, blocked = signal.getsignal(signal.SIGINT), asyncio._get_running_loop()
-    may_borrow = former is signal.default_int_handler or (callable(former) and blocked is not None)
+    former_handler = signal.getsignal(signal.SIGINT)
+    outer_loop = asyncio._get_running_loop()
+    may_be_of_outer_loop = callable(former_handler) and outer_loop is not None
+    may_borrow = former_handler is signal.default_int_handler or may_be_of_outer_loop
     if not may_borrow or threading.current_thread() is not threading.main_thread():
         yield
         return
 
     def interrupt(_: int, frame: FrameType | None) -> None:
-        loop, error = asyncio._get_running_loop(), KeyboardInterrupt()
-        if loop is not None and loop is not blocked:
+        loop = asyncio._get_running_loop()
+        error = KeyboardInterrupt()
+        if loop is not None and loop is not outer_loop:
             # The loop raises it too, because a bare `except` or a finalizer may swallow it here.
             loop.call_soon_threadsafe(_raise, error)
             if _is_between_callbacks(frame):  # the loop could lose the callback that it has just taken
@@ -99,12 +104,13 @@ def interruptible() -> Iterator[None]:
         yield
     finally:
         if signal.getsignal(signal.SIGINT) is interrupt:  # else a function has set its own
-            signal.signal(signal.SIGINT, former)
+            signal.signal(signal.SIGINT, former_handler)
 
 
 def _is_between_callbacks(frame: FrameType | None) -> bool:
-    is_of_loop = frame is not None and frame.f_globals.get("__name__") in _LOOP_MODULES
-    return is_of_loop and clean_ups.current_task() is None
+    """Return whether the signal has come while asyncio's own loop code runs, and no callback or task."""
+    is_in_loop_code = frame is not None and frame.f_globals.get("__name__") in _LOOP_MODULES
+    return is_in_loop_code and clean_ups.current_task() is None
 
 
 def _raise(error: BaseException) -> None:
@@ -129,8 +135,8 @@ def _running_loop_set_aside() -> Iterator[None]:
             asyncio._enter_task(loop, task)
 
 
-class _InCallersContext(Scheduler):
-    """Gives all turns in one copy of the caller's context. Otherwise a turn has the context of whatever woke it."""
+class _CallersContextScheduler(Scheduler):
+    """Runs the nodes in one copy of the caller's context variables, and not in those of whatever woke the scheduler."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         super().__init__(loop, loop.clock if isinstance(loop, VirtualLoop) else SYSTEM_CLOCK)
@@ -148,9 +154,11 @@ def _run_until_done(task: asyncio.Task[Any]) -> None:
 
 
 def _wind_down(main: asyncio.Task[Any], stop: Callable[[], None], interrupt: BaseException | None) -> None:
+    """Call `stop` on the loop, and run it until `main` and all other tasks have ended, or their time for that is up."""
     loop = main.get_loop()
     loop.call_soon(stop)
-    # `stop` goes first, because another task that is due may be about to call the function that never returns.
+    # Move `stop` to the front of the loop's queue, because another task that is due may be about to call the function
+    # that never returns.
     getattr(loop, "_ready", deque()).rotate(1)
     ending = loop.create_task(_end_tasks(main))
 
@@ -158,9 +166,9 @@ def _wind_down(main: asyncio.Task[Any], stop: Callable[[], None], interrupt: Bas
         with suppress(RuntimeError):  # the loop is closed already
             loop.call_soon_threadsafe(ending.cancel)
 
-    limit = threading.Timer(clean_ups.CLEAN_UP_SECONDS + 1, give_up)
-    limit.daemon = True
-    limit.start()
+    deadline = threading.Timer(clean_ups.CLEAN_UP_SECONDS + 1, give_up)
+    deadline.daemon = True
+    deadline.start()
     try:
         while not ending.done():
             try:
@@ -169,10 +177,11 @@ def _wind_down(main: asyncio.Task[Any], stop: Callable[[], None], interrupt: Bas
                 if error is not interrupt:  # the loop, and each task that awaited the interrupted one, raise it again
                     raise
     finally:
-        limit.cancel()
+        deadline.cancel()
 
 
 async def _end_tasks(main: asyncio.Task[Any]) -> None:
+    """Wait for `main`, then cancel the other tasks and wait for them, as `asyncio.run` does at its end."""
     await asyncio.wait([main])
     if not main.cancelled():
         main.exception()  # or asyncio would log it, although the interrupt is raised

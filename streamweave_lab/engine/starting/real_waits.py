@@ -1,6 +1,10 @@
 """Find out whether a task waits for something outside its event loop: a socket, a thread or a process.
 
-asyncio does not know what a future stands for. But the code that has made it usually tells.
+A loop in virtual time moves its clock to the next timer instead of sleeping. It must not do that while a real answer
+is on its way, or every timeout would expire at once. So before each jump it asks `RealWaits.exist`.
+
+asyncio does not know what a future stands for. But the code that has created it usually tells, so the loop has all its
+futures created here.
 """
 
 from __future__ import annotations
@@ -15,8 +19,8 @@ from streamweave_lab.engine.core.failures import contained_exits
 from streamweave_lab.engine.profiling.sources import is_library
 
 _PACKAGE = "streamweave_lab."
-_OF_TASKS_AND_TIMERS = ("asyncio.tasks", "asyncio.taskgroups")
-_OF_SIGNALS = ("asyncio.locks", "asyncio.queues")
+_TASK_AND_TIMER_MODULES = ("asyncio.tasks", "asyncio.taskgroups")
+_LOCK_AND_QUEUE_MODULES = ("asyncio.locks", "asyncio.queues")
 
 
 class _InsideFuture(asyncio.Future[Any]):
@@ -34,34 +38,39 @@ class RealWaits:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self._of_libraries: WeakSet[asyncio.Future[Any]] = WeakSet()
+        self._library_futures: WeakSet[asyncio.Future[Any]] = WeakSet()
         self._older_threads = set(threading.enumerate())
 
-    def future_for(self, maker: FrameType) -> asyncio.Future[Any]:
+    def future_for(self, creator: FrameType) -> asyncio.Future[Any]:
         """Return a new future for the code that runs in this frame."""
-        module = _module_of(maker)
-        if module in _OF_TASKS_AND_TIMERS or _is_for_engine(maker):
+        module = _module_of(creator)
+        if module in _TASK_AND_TIMER_MODULES or _is_for_engine(creator):
             return _InsideFuture(loop=self._loop)
-        if module == "asyncio.locks" and maker.f_code.co_name == "acquire":
+        if module == "asyncio.locks" and creator.f_code.co_name == "acquire":
             return _InsideFuture(loop=self._loop)
         future: asyncio.Future[Any] = asyncio.Future(loop=self._loop)
-        if module not in _OF_SIGNALS and is_library(maker.f_code.co_filename):
-            self._of_libraries.add(future)
+        if module not in _LOCK_AND_QUEUE_MODULES and is_library(creator.f_code.co_filename):
+            self._library_futures.add(future)
         return future
 
     def exist(self, *, watches_files: bool) -> bool:
-        """Return whether something outside the loop may end the wait of a task."""
+        """Return whether something outside the loop may end the wait of a task.
+
+        `watches_files` says whether the loop's selector has a socket or pipe besides its own.
+        """
         threads = threading.enumerate()
         if not watches_files and len(threads) == 1:
             return False
-        # A connection has futures that nobody awaits, such as one for its end.
-        if self._of_libraries and any(future._callbacks for future in self._of_libraries):
+        # Only awaited futures count, and they have callbacks. A connection also has others, such as one for its end.
+        if self._library_futures and any(future._callbacks for future in self._library_futures):
             return True
-        if not watches_files and not any(map(self._may_answer, threads)):
+        if not watches_files and not any(map(self._may_complete_a_future, threads)):
             return False
-        return any(_may_be_outside(getattr(task, "_fut_waiter", None)) for task in asyncio.all_tasks(self._loop))
+        awaited_futures = (getattr(task, "_fut_waiter", None) for task in asyncio.all_tasks(self._loop))
+        return any(map(_may_be_outside, awaited_futures))
 
-    def _may_answer(self, thread: threading.Thread) -> bool:
+    def _may_complete_a_future(self, thread: threading.Thread) -> bool:
+        """Return whether a thread may be one that the user's code has started in this run, and waits for."""
         if thread in self._older_threads:
             return False
         # The thread of an executor lives on without work, and each of its jobs has a future of a library.
@@ -74,16 +83,20 @@ def _module_of(frame: FrameType | None) -> str:
     return "" if frame is None else str(frame.f_globals.get("__name__"))
 
 
-def _is_for_engine(maker: FrameType) -> bool:
+def _is_for_engine(creator: FrameType) -> bool:
     """Return whether this package makes a future, or calls the function of asyncio that does."""
-    module = _module_of(maker)
-    if module in _OF_SIGNALS or module == "asyncio.futures":
-        module = _module_of(maker.f_back)
-    return module.startswith(_PACKAGE) and module != contained_exits.__name__  # that one steps the user's tasks
+    module = _module_of(creator)
+    if module in _LOCK_AND_QUEUE_MODULES or module == "asyncio.futures":
+        module = _module_of(creator.f_back)
+    # The frames of contained_exits run the steps of the user's tasks, so a future from there is the user's.
+    return module.startswith(_PACKAGE) and module != contained_exits.__name__
 
 
 def _may_be_outside(awaited: object) -> bool:
+    """Return whether the future that a task awaits may be completed from outside the loop."""
     if awaited is None or isinstance(awaited, _InsideFuture | asyncio.Task):
         return False
-    gathered = getattr(awaited, "_children", None)
-    return gathered is None or any(_may_be_outside(each) for each in gathered if not each.done())
+    gathered = getattr(awaited, "_children", None)  # the future of `asyncio.gather` has these
+    if gathered is None:
+        return True
+    return any(_may_be_outside(each) for each in gathered if not each.done())

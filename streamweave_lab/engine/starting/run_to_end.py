@@ -1,4 +1,9 @@
-"""Run a graph to its end, in virtual or real time, and wait for that."""
+"""Run a graph until its sources have ended, and block meanwhile. `Graph.run_to_end` leads here.
+
+By default the run is *deterministic*: its batches have a fixed size, and its time is virtual, which means that the
+clock jumps ahead whenever the run would wait. If no node needs asyncio, a plain `while` loop drives the run. Otherwise
+it gets a new event loop in the caller's thread.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,7 @@ from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.resuming.resume import CheckpointOptions
 from streamweave_lab.engine.starting.calling_thread import interruptible, run_here
-from streamweave_lab.engine.starting.start import Asked, begin_on, made_for
+from streamweave_lab.engine.starting.start import StartOptions, begin_on
 from streamweave_lab.engine.starting.virtual_time import VirtualHost
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
@@ -24,72 +29,78 @@ from streamweave_lab.graph.items.gc_pacing import collect_as_before, collect_les
 from streamweave_lab.graph.source import AsyncSource
 
 _FIXED_BATCH = 256
-_OF_ANOTHER_LOOP = re.compile("different (event )?loop|Event loop is closed|should be used inside a task")
-"""What asyncio and aiohttp say of an object that belongs to another loop."""
+"""Items in a batch of a deterministic run. Other runs adapt the size to the speed of their nodes."""
+_WRONG_LOOP_MESSAGE = re.compile("different (event )?loop|Event loop is closed|should be used inside a task")
+"""Matches the errors of asyncio and aiohttp about an object that belongs to another loop."""
 
 
 def run_to_end(graph: Graph, config: Config | None, *, deterministic: bool, keeping: Mapping[str, Any]) -> LocalRun:
-    """See `Graph.run_to_end`."""
-    asked = Asked(graph, config, None, "virtual" if deterministic else "thread", CheckpointOptions(**keeping))
-    has_store = asked.keeping.store is not None
-    if deterministic and not any(
-        node.awaits or isinstance(node, AsyncSource) or needs_commits(node, has_store=has_store) for node in graph
-    ):
+    """Return the ended run, or raise its failure. `keeping` has the arguments that make up its CheckpointOptions."""
+    options = StartOptions(graph, config, None, "virtual" if deterministic else "thread", CheckpointOptions(**keeping))
+    if deterministic and not _needs_event_loop(graph, has_store=options.checkpointing.store is not None):
         with interruptible():
-            run = _run_virtually(asked)
+            run = _run_without_loop(options)
     else:
-        run = _run_on_a_loop_of_its_own(asked, deterministic)
+        run = _run_on_new_loop(options, deterministic)
     raise_failure(run)
     return run
 
 
-def _run_virtually(asked: Asked) -> LocalRun:
+def _needs_event_loop(graph: Graph, *, has_store: bool) -> bool:
+    return any(
+        node.awaits or isinstance(node, AsyncSource) or needs_commits(node, has_store=has_store) for node in graph
+    )
+
+
+def _run_without_loop(options: StartOptions) -> LocalRun:
     clock = VirtualClock()
     host = VirtualHost(clock)
-    run = asked.made(clock, host, None, _FIXED_BATCH)
+    run = options.create_run(clock, host, None, _FIXED_BATCH)
     run.lifecycle.move(State.STARTING, "start")
-    run.execution.begin(partial(asked.resumed, run))
-    before = collect_less_often()
+    run.execution.begin(partial(options.find_resume, run))
+    gc_thresholds = collect_less_often()
     try:
         while not run.lifecycle.over:
             run.execution.take_turns(clock.now(), inf)
-            idle = not run.core.runnable and not run.core.facts
-            if idle and not run.lifecycle.over and not host.jump():
-                raise StreamweaveError(
-                    f"run {run.name!r} cannot continue: {'; '.join(run.status().reasons) or 'nothing moves'}"
-                )
+            if run.lifecycle.over or run.core.runnable or run.core.facts:
+                continue
+            has_jumped = host.jump()  # nothing can run now, so go to the next timer
+            if not has_jumped:
+                reasons = "; ".join(run.status().reasons) or "nothing moves"
+                raise StreamweaveError(f"run {run.name!r} cannot continue: {reasons}")
     finally:
-        collect_as_before(before)
+        collect_as_before(gc_thresholds)
+        # After an interrupt the run never ends, so its history and its hold on the store are ended here.
         if run.execution.recording is not None and not run.lifecycle.over:
             run.execution.recording.end()
-        if run.checkpoints is not None:  # after an interrupt it never ends
+        if run.checkpoints is not None:
             run.checkpoints.leave()
     return run
 
 
-def _run_on_a_loop_of_its_own(asked: Asked, deterministic: bool) -> LocalRun:
-    begun: list[LocalRun] = []
+def _run_on_new_loop(options: StartOptions, deterministic: bool) -> LocalRun:
+    started_runs: list[LocalRun] = []  # empty if an interrupt comes before the run exists
 
-    async def live() -> LocalRun:
+    async def start_and_wait() -> LocalRun:
         loop = asyncio.get_running_loop()
-        run = made_for(loop, asked, _FIXED_BATCH if deterministic else None)
-        begun.append(run)
+        run = options.create_run_on(loop, _FIXED_BATCH if deterministic else None)
+        started_runs.append(run)
         run.lifecycle.move(State.STARTING, "start")
-        begin_on(run, loop, partial(asked.resumed, run))
+        begin_on(run, loop, partial(options.find_resume, run))
         await run.execution.over()
         return run
 
     def stop() -> None:
-        for run in begun:
+        for run in started_runs:
             run.execution.stop()
 
-    return run_here(live, stop, is_virtual=deterministic, nodes=asked.graph)
+    return run_here(start_and_wait, stop, is_virtual=deterministic, nodes=options.graph)
 
 
 def raise_failure(run: LocalRun) -> None:
-    """Raise the failure of a run that has ended, if it has one. Say so if the loop of its own is the cause."""
+    """Raise the failure of a run that has ended, if it has one. Add a note if the new event loop is the cause."""
     error = None if run.failure is None else run.failure.error
-    if run.failure and type(error) is RuntimeError and _OF_ANOTHER_LOOP.search(str(error)):
+    if run.failure and type(error) is RuntimeError and _WRONG_LOOP_MESSAGE.search(str(error)):
         run.failure.add_note(
             "run_to_end() has an event loop of its own, on which a client, lock or queue of another loop does not "
             "work; make it inside the function, or use run = graph.start() and await run.done()"

@@ -1,4 +1,14 @@
-"""Start runs: on the caller's event loop, or in a thread with a loop of its own."""
+"""Start a run of a graph on one event loop: the caller's loop, or a new one in a thread. `Graph.start` leads here.
+
+A start has three steps:
+
+1. `StartOptions.create_run` builds the run, with its checkpoint writer, queues and history.
+2. If a run of the same name is active, a Replacing checks that the new run can take over, and ends the earlier one.
+   That takes time, so `start` returns first, and a task does the rest.
+3. `begin_on` gives the run to the loop's scheduler, reads the state to resume from, and opens the nodes.
+
+`open_shard` is the short form for a *shard*, the copy of a graph that one worker runs.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +29,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine.checkpoints.commit_calls import STORE
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, StoreWriter
 from streamweave_lab.engine.core.interfaces import Host
-from streamweave_lab.engine.event_loop import in_kernel, monitor_of, scheduler_of
+from streamweave_lab.engine.event_loop import in_kernel, scheduler_of
 from streamweave_lab.engine.events.recording import Recording, record_bytes
 from streamweave_lab.engine.events.unseen_failures import show_failure_if_unseen
 from streamweave_lab.engine.events.virtual_recording import VirtualRecording
@@ -27,7 +37,8 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.queue import join_queues
+from streamweave_lab.engine.loop_monitor import monitor_of
+from streamweave_lab.engine.queue import QueueRunner, join_queues
 from streamweave_lab.engine.readings.build_status import build_status
 from streamweave_lab.engine.readings.read_losses import warn_if_unwatched
 from streamweave_lab.engine.replacing.replace_run import Replacing
@@ -42,31 +53,36 @@ from streamweave_lab.status.document import EventStatus
 from streamweave_lab.threads import outcome_of
 from streamweave_lab.views.display import hook_this_kernel
 
-_FAREWELL_SECONDS = 5.0
+FindResume = Callable[[], Resume | None]
+"""Returns the saved state that a run resumes from, or None if it begins anew. It may read a store."""
+
+_LAST_TASKS_SECONDS = 5.0
+"""How long the thread of an ended run waits for the tasks that are left on its loop."""
 
 
 def start(
     graph: Graph, config: Config | None, *, host: str, replace: str | None, keeping: Mapping[str, Any]
 ) -> LocalRun:
-    """See `Graph.start`."""
+    """Start a run with the arguments of `Graph.start`. `keeping` has those that make up its CheckpointOptions."""
     if host not in ("loop", "thread"):
         raise ValueError(f'host must be "loop" or "thread", not {host!r}')
     if replace not in (None, "suspend", "drain", "stop"):
         raise ValueError(f'replace must be "suspend", "drain" or "stop", not {replace!r}')
-    asked = Asked(graph, config, replace, host, CheckpointOptions(**keeping, may_hand_over=True), replaces=True)
+    checkpointing = CheckpointOptions(**keeping, may_hand_over=True)
+    options = StartOptions(graph, config, replace, host, checkpointing, replaces=True)
     if in_kernel():
         hook_this_kernel()
     if host == "loop":
-        _check_loop(graph.name)
-    replacing = _replacing(asked)
+        _require_running_loop(graph.name)
+    replacing = _choose_replacing(options)
     replacing.check()
     with interruptible() if in_kernel() else nullcontext():  # a node may block while it is opened
-        run = _start_in_thread(asked, replacing) if host == "thread" else _start_here(asked, replacing)
+        run = _start_in_thread(options, replacing) if host == "thread" else _start_here(options, replacing)
     replacing.after_start(run)
     return show_failure_if_unseen(run)
 
 
-def _check_loop(name: str) -> None:
+def _require_running_loop(name: str) -> None:
     try:
         asyncio.get_running_loop()
     except RuntimeError:
@@ -76,31 +92,24 @@ def _check_loop(name: str) -> None:
         ) from None
 
 
-def _replacing(asked: Asked) -> Replacing:
-    if asked.keeping.hands_over:
-        from streamweave_lab.engine.replacing.hand_over import HandOver
-
-        return HandOver(asked.graph, asked.config, asked.keeping, asked.replace)
-    return Replacing(asked.graph, asked.config, asked.keeping, asked.replace)
-
-
 def open_shard(
     graph: Graph,
     config: Config | None,
     writer: CheckpointWriter,
-    resumed: Callable[[], Resume | None],
+    resumed: FindResume,
     *,
     gate: asyncio.Event | None,
     observer: Callable[[EventStatus], None] | None = None,
     host: Host | None = None,
     batch_size: int | None = None,
 ) -> LocalRun:
-    """Start a run on this loop that `sw.runs()` does not list and that replaces no other: a shard.
+    """Start a shard on this loop: a run that `sw.runs()` does not list, and that replaces no other.
 
-    Until its `gate` opens, it changes nothing outside. If it cannot begin, it is returned as a failed run.
+    Until its `gate` is set, it changes nothing outside. If it cannot begin, it is returned as a failed run.
     """
     loop = asyncio.get_running_loop()
-    clock, where = (loop.clock, "virtual") if isinstance(loop, VirtualLoop) else (SYSTEM_CLOCK, "loop")
+    clock = _clock_of(loop)
+    where = "virtual" if isinstance(loop, VirtualLoop) else "loop"
     host = host or scheduler_of(loop, clock)
     run = LocalRun(Execution(graph, config, clock, host, where=where, loop=loop, batch_size=batch_size), writer)
     assert run.checkpointer is not None  # noqa: S101 - it has a writer
@@ -109,111 +118,174 @@ def open_shard(
         run.observe(observer)
     run.lifecycle.move(State.STARTING, "start")
     with suppress(StreamweaveError):
-        copy_context().run(_begin_unasked, run, loop, resumed)
+        copy_context().run(_begin_monitored, run, loop, resumed)
     return run
 
 
+# --- Step 1: build the run ---
+
+
 @dataclass(frozen=True)
-class Asked:
-    """The options with which a run was started."""
+class StartOptions:
+    """The options of one start, from which its run is built."""
 
     graph: Graph
     config: Config | None
     replace: str | None
+    """How an earlier run of this name shall end: "suspend", "drain" or "stop"; None chooses by itself."""
     where: str
-    keeping: CheckpointOptions
+    """The word for the run's host in its Status: "loop", "thread" or "virtual"."""
+    checkpointing: CheckpointOptions
     replaces: bool = False
-    """Whether the run replaces an earlier one of its name."""
+    """Whether the run takes the place of any earlier one of its name. `run_to_end` does not."""
 
-    def made(
+    def create_run_on(self, loop: asyncio.AbstractEventLoop, batch_size: int | None = None) -> LocalRun:
+        """Return a run for this loop, not started yet."""
+        clock = _clock_of(loop)
+        return self.create_run(clock, scheduler_of(loop, clock), loop, batch_size)
+
+    def create_run(
         self, clock: Clock, host: Host, loop: asyncio.AbstractEventLoop | None, batch_size: int | None = None
     ) -> LocalRun:
-        """Return the run, not started yet."""
+        """Return a run that gets its turns from `host`, not started yet."""
         execution = Execution(self.graph, self.config, clock, host, where=self.where, loop=loop, batch_size=batch_size)
-        run = LocalRun(execution, self.keeping.checkpoints(in_real_time=clock is SYSTEM_CLOCK))
-        execution.queues = join_queues(run.core.sources, run.name, loop, replaces=self.replaces)
+        run = LocalRun(execution, self.checkpointing.checkpoints(in_real_time=clock is SYSTEM_CLOCK))
+        for queue in join_queues(run.core.sources, run.name, loop, replaces=self.replaces):
+            execution.before_halt(partial(_leave_queue, execution, queue))
         run.observe(partial(warn_if_unwatched, run.name))
         run.observe(partial(warn_under_the_cell, run.name, is_live=self.replaces))
-        run.core.may_hand_over = self.replaces and self.keeping.store is None
-        run.core.keeps_open = self.keeping.at_end == "suspend"
-        if clock is SYSTEM_CLOCK and loop is not None:
-            execution.recording = Recording(execution, build_status, loop)
-        elif self.where == "virtual" and self.keeping.store is not None:  # run_to_end(), and no test in virtual time
-            execution.recording = VirtualRecording(execution, build_status)
+        run.core.may_hand_over = self.replaces and self.checkpointing.store is None
+        run.core.keeps_open = self.checkpointing.at_end == "suspend"
+        self._add_recording(run)
         if run.checkpointer is not None:
-            run.on_end(run.checkpointer.leave)
-        if execution.recording is not None and isinstance(writer := run.checkpoints, StoreWriter):
-            execution.recording.keep_in(
-                writer.store,
-                record_bytes(self.keeping.record),
-                lambda: writer.has_place and not writer.lost,
-                lambda: writer.last_bytes,
-            )
+            run.on_end(run.checkpointer.leave)  # last, because the recording needs the store's lease
         return run
 
-    def resumed(self, run: LocalRun) -> Resume | None:
-        """Take the store's lease, and return what the run resumes from. Raises: StateError."""
+    def find_resume(self, run: LocalRun) -> Resume | None:
+        """Take the store's lease, and return the state that the run resumes from. Raises: StateError."""
         if isinstance(run.checkpoints, StoreWriter):
-            run.checkpoints.take(run.name, partial(_goes_on, ref(run)))
-        return self.keeping.resumed(self.graph, self.config, has_lease=True)
+            run.checkpoints.take(run.name, partial(_is_alive, ref(run)))
+        return self.checkpointing.resumed(self.graph, self.config, has_lease=True)
+
+    def _add_recording(self, run: LocalRun) -> None:
+        """Let the run record its history: in its store if it has one, and else only in memory on request."""
+        execution, writer = run.execution, run.checkpoints
+        if run.core.clock is SYSTEM_CLOCK and run.loop is not None:
+            recording = Recording(execution, build_status, run.loop)
+        elif self.where == "virtual" and self.checkpointing.store is not None:  # this is `run_to_end`
+            recording = VirtualRecording(execution, build_status)
+        else:
+            return
+        execution.recording = recording
+        execution.before_halt(recording.add_pending_events)
+        execution.on_end(recording.end)
+        if isinstance(writer, StoreWriter):
+            recording.keep_in(
+                writer.store,
+                record_bytes(self.checkpointing.record),
+                has_lease=lambda: writer.has_place and not writer.lost,
+                checkpoint_bytes=lambda: writer.last_bytes,
+            )
 
 
-def _goes_on(run: ref[LocalRun]) -> bool:
-    """Return whether a run is still alive. One whose loop was closed will never end, and counts as ended."""
-    there = run()
-    return there is not None and not there.lifecycle.over and (there.loop is None or not there.loop.is_closed())
+def _clock_of(loop: asyncio.AbstractEventLoop) -> Clock:
+    return loop.clock if isinstance(loop, VirtualLoop) else SYSTEM_CLOCK
 
 
-def _start_here(asked: Asked, replacing: Replacing) -> LocalRun:
-    run = made_for(asyncio.get_running_loop(), asked)
-    replacing.enter(run)
+def _leave_queue(execution: Execution, queue: QueueRunner) -> None:
+    queue.leave(could_not_start=execution.failure is not None and not execution.core.sources_open)
+
+
+def _is_alive(weak_run: ref[LocalRun]) -> bool:
+    """Return whether a run still needs its lease. One whose loop was closed will never end, and counts as ended."""
+    run = weak_run()
+    if run is None or run.lifecycle.over:
+        return False
+    return run.loop is None or not run.loop.is_closed()
+
+
+# --- Step 2: take the place of an earlier run ---
+
+
+def _choose_replacing(options: StartOptions) -> Replacing:
+    if options.checkpointing.hands_over:
+        from streamweave_lab.engine.replacing.hand_over import HandOver
+
+        return HandOver(options.graph, options.config, options.checkpointing, options.replace)
+    return Replacing(options.graph, options.config, options.checkpointing, options.replace)
+
+
+def _start_here(options: StartOptions, replacing: Replacing) -> LocalRun:
+    """Start a run on the running loop. It begins now, or in a task when the earlier runs have ended."""
+    run = options.create_run_on(asyncio.get_running_loop())
+    replacing.register(run)
     run.lifecycle.move(State.STARTING, "start")
     if not replacing.earlier:
-        _enter(run, asked, replacing)
+        _take_over(run, options, replacing)
         return run
     context = copy_context()
     context.run(replacing.open_early, run)
-    run.replacing = asyncio.create_task(_begin_after(run, asked, replacing), context=context)
+    run.replacing = asyncio.create_task(_take_over_later(run, options, replacing), context=context)
     return run
 
 
-async def _begin_after(run: LocalRun, asked: Asked, replacing: Replacing) -> None:
-    if not await replacing.wait(run):
+async def _take_over_later(run: LocalRun, options: StartOptions, replacing: Replacing) -> None:
+    if not await replacing.end_earlier_runs(run):
         return
     try:
-        _enter(run, asked, replacing)
+        _take_over(run, options, replacing)
     except Exception:
-        if run.failure is None:  # the run reports its failure itself, and nobody awaits this task
+        if run.failure is None:  # otherwise the run reports the error itself; nobody awaits this task
             raise
 
 
-def made_for(loop: asyncio.AbstractEventLoop, asked: Asked, batch_size: int | None = None) -> LocalRun:
-    """Return a run for this loop, not started yet."""
-    clock: Clock = loop.clock if isinstance(loop, VirtualLoop) else SYSTEM_CLOCK
-    scheduler = scheduler_of(loop, clock)
-    return asked.made(clock, scheduler, loop, batch_size)
+def _take_over(run: LocalRun, options: StartOptions, replacing: Replacing) -> None:
+    """Begin a run, now that no earlier one of its name is active."""
+    assert run.loop is not None  # noqa: S101 - it was built for a loop
+    find_in_store = partial(options.find_resume, run)
+    copy_context().run(_begin_monitored, run, run.loop, partial(replacing.find_resume, find_in_store))
+    replacing.after_begin(run)
+    replacing.forget_earlier_runs()
 
 
-def _enter(run: LocalRun, asked: Asked, replacing: Replacing) -> None:
-    """Begin a run on its loop, and monitor the loop unless its time is virtual."""
-    assert run.loop is not None  # noqa: S101 - made for a loop
-    # What the run starts here inherits this context, and must not count as done by the author of the start.
-    copy_context().run(_begin_unasked, run, run.loop, partial(replacing.resumed, partial(asked.resumed, run)))
-    replacing.begun(run)
-    replacing.let_go()
+def _start_in_thread(options: StartOptions, replacing: Replacing) -> LocalRun:
+    """Start a run on a new loop in a new thread, and wait for that start. The thread ends after the run."""
+    started: Future[LocalRun] = Future()
+
+    async def start_and_wait() -> None:
+        try:
+            run = _start_here(options, replacing)
+        except BaseException as error:  # the caller's thread raises it
+            started.set_exception(error)
+            return
+        started.set_result(run)
+        await run.execution.over()
+        await asyncio.sleep(0.05)  # so that calls that are awaited from another loop get their answer
+        if tasks := asyncio.all_tasks() - {asyncio.current_task()}:
+            await asyncio.wait(tasks, timeout=_LAST_TASKS_SECONDS)
+
+    threading.Thread(
+        target=lambda: asyncio.run(start_and_wait()), name=f"run {options.graph.name}", daemon=True
+    ).start()
+    return started.result()
 
 
-def _begin_unasked(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: Callable[[], Resume | None]) -> None:
-    clear_actor()
+# --- Step 3: begin ---
+
+
+def _begin_monitored(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: FindResume) -> None:
+    """Begin a run, and in real time watch its loop for stalls. Call this in a copy of the context."""
+    clear_actor()  # the run's tasks inherit this context, and their events must not name whoever started the run
     if run.core.clock is SYSTEM_CLOCK:
-        monitor = run.execution.monitor = monitor_of(loop)
+        monitor = monitor_of(loop)
+        run.execution.monitor = monitor
         monitor.enter(run.execution)
         run.on_end(partial(monitor.leave, run.execution))
     begin_on(run, loop, resumed)
 
 
-def begin_on(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: Callable[[], Resume | None]) -> None:
-    """Begin a run on its loop. If its store is locked or away, it begins when that is over."""
+def begin_on(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: FindResume) -> None:
+    """Begin a run on its loop. If its store is locked or unreachable, a task begins it when that is over."""
     scheduler = scheduler_of(loop)
     scheduler.add(run.execution)
     run.on_end(partial(scheduler.remove, run.execution))
@@ -221,65 +293,28 @@ def begin_on(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: Callable[[
         run.execution.begin(resumed)
         return
     with without_waiting():
-        found = outcome_of(resumed)
-    if (error := found.exception()) is not None and is_locked_or_away(error) and run.checkpointer is not None:
+        outcome = outcome_of(resumed)
+    error = outcome.exception()
+    if error is not None and is_locked_or_away(error) and run.checkpointer is not None:
         run.execution.waits_to_begin = run.checkpointer.commits.shown(error)
-        run.replacing = loop.create_task(_begin_when_free(run, resumed))
+        run.replacing = loop.create_task(_begin_when_store_answers(run, resumed))
     else:
-        run.execution.begin(found.result)
+        run.execution.begin(outcome.result)  # any other error fails the run there
 
 
-async def _begin_when_free(run: LocalRun, resumed: Callable[[], Resume | None]) -> None:
-    """Read a store that is locked or away in a thread, for as long as that takes, and then begin the run."""
+async def _begin_when_store_answers(run: LocalRun, resumed: FindResume) -> None:
+    """Try to read the store in a thread, for as long as it is locked or unreachable, and then begin the run."""
     assert run.checkpointer is not None  # noqa: S101 - it has a store
-    found: Future[Resume | None] = Future()
+    outcome: Future[Resume | None] = Future()
     commits = run.checkpointer.commits
     try:
         with impatiently():
-            found.set_result(await commits.insist(STORE, partial(commits.in_store, resumed), is_locked_or_away))
+            outcome.set_result(await commits.insist(STORE, partial(commits.in_store, resumed), is_locked_or_away))
     except Exception as error:
-        found.set_exception(error)
+        outcome.set_exception(error)
     run.execution.waits_to_begin = ""
     if run.lifecycle.over:
-        run.checkpointer.leave()
+        run.checkpointer.leave()  # the thread may have got the lease after the end
         return
     with suppress(Exception):  # the run reports its failure itself, and nobody awaits this task
-        run.execution.begin(found.result)
-
-
-def _start_in_thread(asked: Asked, replacing: Replacing) -> LocalRun:
-    started: list[LocalRun] = []
-    trouble: list[BaseException] = []
-    ready = threading.Event()
-
-    async def live() -> None:
-        try:
-            started.append(_start_here(asked, replacing))
-        except BaseException as error:
-            trouble.append(error)
-            raise
-        finally:
-            ready.set()
-        await started[0].execution.over()
-        await asyncio.sleep(0.05)  # so that verbs awaited from another loop get their answer
-        await _farewell()
-
-    def run_loop() -> None:
-        try:
-            asyncio.run(live())
-        except BaseException:
-            if not trouble:
-                raise
-
-    threading.Thread(target=run_loop, name=f"run {asked.graph.name}", daemon=True).start()
-    ready.wait()
-    if trouble:
-        raise trouble[0]
-    return started[0]
-
-
-async def _farewell() -> None:
-    """Wait until every verb under way has answered and every cancelled task has ended."""
-    others = asyncio.all_tasks() - {asyncio.current_task()}
-    if others:
-        await asyncio.wait(others, timeout=_FAREWELL_SECONDS)
+        run.execution.begin(outcome.result)

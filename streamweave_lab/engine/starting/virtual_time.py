@@ -1,4 +1,8 @@
-"""Virtual time: an event loop, and a host without one, that move the clock instead of waiting."""
+"""Virtual time: instead of waiting for the next timer, move the clock to it. Hours then pass at once.
+
+`graph.run_to_end()` and tests use this. VirtualLoop is an asyncio loop, for graphs with async nodes. VirtualHost gives
+a run its timers without any loop, for all other graphs.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.engine.starting.real_waits import RealWaits
 
 LONGEST_SLEEP = 0.2
-"""Seconds. A loop that sleeps misses an interrupt on Windows, and anywhere one that came just before it slept."""
+"""Seconds. A sleeping loop misses Ctrl-C on Windows, and on any system if it came just before the sleep."""
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
@@ -43,21 +47,25 @@ class _JumpingSelector(selectors.DefaultSelector):
 
     def __init__(self, clock: VirtualClock, real_waits: RealWaits) -> None:
         super().__init__()
-        self._clock, self._real_waits = clock, real_waits
+        self._clock = clock
+        self._real_waits = real_waits
 
     def select(self, timeout: float | None = None) -> Any:
+        """Return the files that are ready. The loop passes the seconds until its next timer, or None without one."""
         if timeout is None:
             return self._wait(inf)
         if timeout <= 0:
             return super().select(0)
-        # This is asked first, or a thread that answers and ends between the two steps would be missed by both.
-        is_real = self._real_waits.exist(watches_files=len(self.get_map()) > 1)  # one is the loop's own
+        # Ask before polling the files. In the other order, a thread that answers and ends in between would be missed.
+        watches_files = len(self.get_map()) > 1  # one file is the loop's own
+        must_really_wait = self._real_waits.exist(watches_files=watches_files)
         if ready := super().select(0):
             return ready
-        if is_real:
+        if must_really_wait:
             began = SYSTEM_CLOCK.now()
             ready = self._wait(began + timeout)
-            timeout = min(timeout, SYSTEM_CLOCK.now() - began) if ready else timeout
+            if ready:  # the clock moves only by the time that has really passed
+                timeout = min(timeout, SYSTEM_CLOCK.now() - began)
         self._clock.move_to(self._clock.now() + timeout)
         return ready
 
@@ -70,6 +78,8 @@ class _JumpingSelector(selectors.DefaultSelector):
 
 
 class _Timer:
+    """A timer of a VirtualHost. A cancelled one stays in the heap, without its callback."""
+
     def __init__(self, callback: Callable[[], None]) -> None:
         self.callback: Callable[[], None] | None = callback
 
@@ -78,13 +88,15 @@ class _Timer:
 
 
 class VirtualHost:
-    """A host without an event loop: timers are in a heap, and time jumps to the next one when nothing can run."""
+    """Stands in for the scheduler of an event loop. Its caller runs the nodes, and calls `jump` when none can run."""
 
     occupied = 1
+    """Always nonzero, so that a source never runs the nodes after it directly, outside the caller's turns."""
 
     def __init__(self, clock: VirtualClock) -> None:
         self._clock = clock
         self._timers: list[tuple[float, int, _Timer]] = []
+        """A heap of (time, number, timer). The number keeps timers of the same time in the order of their creation."""
         self._order = count()
 
     def wake(self) -> None:

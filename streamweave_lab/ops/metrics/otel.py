@@ -12,9 +12,8 @@ from weakref import WeakSet
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.engine.protocol import Run
+from streamweave_lab.engine.base_run import OwnRun
 from streamweave_lab.extras import needing
-from streamweave_lab.ops.events import emit_event
 from streamweave_lab.ops.identity import instance_id
 from streamweave_lab.ops.metrics.series_limit import FOLDED, Series, measured, port_limit, report_folded
 from streamweave_lab.status.document import Status
@@ -39,7 +38,7 @@ _REPORT_SECONDS = 2.0
 
 
 def export(
-    run: Run,
+    run: OwnRun,
     endpoint: str | None = None,
     *,
     every: Duration | None = None,
@@ -81,7 +80,7 @@ class Export:
     """
 
     def __init__(
-        self, run: Run, to: Target, headers: Mapping[str, str] | None, every: float | None, limit: int
+        self, run: OwnRun, to: Target, headers: Mapping[str, str] | None, every: float | None, limit: int
     ) -> None:
         self.run, self.endpoint = run, to.shown
         self.off = switched_off()
@@ -163,15 +162,15 @@ class Export:
         if result.problem is None:
             self.pushed += 1
             if before is not None:
-                emit_event(self.run, "export.recovered", f"{self.endpoint} takes the metrics again")
+                self.run._tell("export.recovered", f"{self.endpoint} takes the metrics again")
             if result.note and result.note != self._note:
-                emit_event(self.run, "export.advised", f"{self.endpoint} took the metrics, and says: {result.note}")
+                self.run._tell("export.advised", f"{self.endpoint} took the metrics, and says: {result.note}")
             self._note = result.note or self._note
             return
         self.missed += 1
         if before is None or (result.rejected and not rejected_before):
             event = "export.rejected" if result.rejected else "export.failed"
-            emit_event(self.run, event, result.problem, "warning")
+            self.run._tell(event, result.problem, "warning")
 
 
 class _Numbers:

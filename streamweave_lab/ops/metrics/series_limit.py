@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any
 from weakref import WeakSet
 
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.ops.events import emit_event
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.lag import OTHERS
 from streamweave_lab.status.metrics import FAMILIES, GRAPH, Family, Fold, Labels
@@ -49,7 +49,7 @@ def measured(status: Status, limit: int = PORTS) -> Iterator[tuple[Family, Serie
 _REPORTED: WeakSet[object] = WeakSet()
 
 
-def report_folded(run: object, status: Status, limit: int) -> None:
+def report_folded(run: Any, status: Status, limit: int) -> None:
     """Emit one event for a run if some of its nodes are combined in the metrics."""
     folded = _folded_nodes(status, limit)
     if folded and run not in _REPORTED:
@@ -58,7 +58,7 @@ def report_folded(run: object, status: Status, limit: int) -> None:
             f"metrics for {len(folded)} of {len(status.nodes)} nodes are combined as {OTHERS}, because only {limit} "
             f"ports have series of their own; set {VARIABLE} to change that"
         )
-        emit_event(run, "metrics.folded", message, "warning")
+        run._tell("metrics.folded", message, "warning")
 
 
 def _folded_nodes(status: Status, limit: int) -> frozenset[str]:

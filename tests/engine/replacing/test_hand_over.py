@@ -61,7 +61,7 @@ def test_an_edited_function_acts_from_the_item_that_the_event_names():
         line = "continues at item 11 of rows; new code: gross; state kept: total, out"
         assert said(new, "run.changed") == [f"{line}; earlier results are from the old code"]
         assert new["out"].items == list(accumulate(n if n < 11 else -n for n in range(100)))
-        assert (old.status().losses, old.execution.successor) == ((), new)
+        assert (old.status().losses, old.execution.succession.successor) == ((), new)
         assert ended_text(old.status()) == "has handed its state over to a newer run"
 
     run_virtual(main())
@@ -306,7 +306,7 @@ def test_a_run_begins_anew_and_says_why_if_none_works(end, why):
         await new.done()
         assert said(old, "run.began_anew") == ["begins anew, because no run of this name has been started"]
         assert said(new, "run.began_anew") == [f"begins anew, because {why}"]
-        assert (new["out"].items, old.execution.successor) == (list(accumulate(range(100))), None)
+        assert (new["out"].items, old.execution.succession.successor) == (list(accumulate(range(100))), None)
 
     run_virtual(main())
 
@@ -425,7 +425,7 @@ def test_the_state_waits_for_the_next_start_if_a_sink_cannot_be_opened():
         new = graph.start(resume=True)
         await new.done()
         assert said(new, "run.changed")[0].startswith("continues at item 6 of rows")
-        assert (new["out"].items, old.execution.successor) == (list(accumulate(range(20))), new)
+        assert (new["out"].items, old.execution.succession.successor) == (list(accumulate(range(20))), new)
 
     run_virtual(main())
 

@@ -1,0 +1,39 @@
+"""The private methods that consoles, servers and exporters may call on any run, without asking which kind it is.
+
+A run is of this process, or attached from another process, or what remains of an ended run. The defaults here do
+nothing, and each kind overrides those that it can serve.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable
+from typing import TYPE_CHECKING
+
+from streamweave_lab.engine.questions.asking import Asking
+from streamweave_lab.recording.past import Past
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.protocol import Run
+    from streamweave_lab.status.document import Status
+
+
+class AnyRun(Asking):
+    """The base of every kind of run in this package."""
+
+    def _tell(self, event: str, message: str, level: str = "info") -> None:
+        """Add an event to a run of this process. From any thread."""
+
+    def _keep_recent(self) -> None:
+        """Keep the run's last ten minutes in memory from now on, because a console may attach later."""
+
+    def _may_have_past(self) -> bool:
+        """Return whether a console should ask for `_past`."""
+        return False
+
+    async def _past(self) -> Past:
+        """Return the recorded history: earlier runs in the same store, and the last minutes of this one."""
+        return Past()
+
+    def _next_process(self, last: Status) -> Awaitable[Run | None] | None:
+        """For an attached run that has ended with `last`: return the wait for the next run at the same address."""
+        return None

@@ -1,0 +1,273 @@
+"""Find out whether an event loop is blocked, and by what, for the Status and the event loop.stalled.
+
+Each loop with runs in real time has one LoopMonitor, which works from two sides:
+
+- A *heartbeat* is a timer on the loop, four times a second. If it comes much too late, the loop has *stalled*.
+- A *watchdog* thread checks just as often whether the heartbeat is overdue. If so, it notes which node and which line
+  of the user's code is running. The late heartbeat then blames what the watchdog has seen for longest.
+
+The watchdog can be held up too: by code that keeps the GIL, or because the whole process was paused.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import threading
+from collections import Counter
+from collections.abc import AsyncGenerator
+from contextlib import suppress
+from typing import Any, NamedTuple
+from weakref import WeakValueDictionary
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS, let_interrupts_in
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner
+from streamweave_lab.engine.event_loop import KERNEL_TURNS_BETWEEN, HostedRun, in_kernel, scheduler_of
+from streamweave_lab.engine.profiling.sources import own_line_of
+from streamweave_lab.status.document import LoopStatus
+
+BEAT_SECONDS = 0.25
+PROCESS_PAUSE = "a pause of the whole process"
+"""No code in this process is to blame: a signal, a frozen container, a suspended machine, or an overloaded one."""
+_SWITCH_SECONDS = 0.0005
+"""The GIL's switch interval while runs are active.
+
+It is short, so that a loop that never sleeps does not keep the GIL from other threads: a kernel's sockets, probes, and
+above all the thread that writes checkpoints, because SQLite releases the GIL hundreds of times in each.
+"""
+
+
+class _ShortSwitchInterval:
+    """Shortens the process's switch interval of the GIL, from the first `enter` to the last `leave`."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._users = 0
+        self._original = sys.getswitchinterval()
+
+    def enter(self) -> None:
+        with self._lock:
+            self._users += 1
+            if self._users == 1:
+                self._original = sys.getswitchinterval()
+                sys.setswitchinterval(min(self._original, _SWITCH_SECONDS))
+
+    def leave(self) -> None:
+        with self._lock:
+            self._users -= 1
+            if self._users == 0:
+                sys.setswitchinterval(self._original)
+
+
+_SWITCH_INTERVAL = _ShortSwitchInterval()
+
+
+class _Check(NamedTuple):
+    """When the watchdog has checked, and how much processor time the process had used by then. Both in seconds."""
+
+    at: float
+    processor_time: float
+
+
+class LoopMonitor:
+    """Measures how long an event loop takes to answer, while runs live on it. All times are in seconds."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self.loop = loop
+        self.beat_at = SYSTEM_CLOCK.now()
+        self.lag = 0.0
+        """How late the last heartbeat was."""
+        self.longest_stall = 0.0
+        self.stalls = 0
+        self.blocked_by: str | None = None
+        """The culprit of the latest stall, such as "node parse" or "a cell"."""
+        self._seconds_by_suspect: dict[str, float] = {}
+        """During a stall: what the watchdog has seen running, and for how long."""
+        self._sightings_by_line: Counter[str] = Counter()
+        """During a stall: at which of the user's lines the watchdog has seen the loop, and how often."""
+        self._run_seconds_at_beat: dict[int, float] = {}
+        """By the id of a node's runner: how long it had run at the last heartbeat."""
+        self._last_check = _Check(self.beat_at, SYSTEM_CLOCK.used())
+        self._loop_thread_id = 0
+        self._runs: list[HostedRun] = []
+        self._shutdown_hook: AsyncGenerator[None, None] | None = None
+        self._timer: asyncio.TimerHandle | None = None
+        self._stop = threading.Event()
+
+    def enter(self, run: HostedRun) -> None:
+        """Begin to measure the loop for a run. Call this on that loop."""
+        self._runs.append(run)
+        if len(self._runs) > 1:
+            return
+        self._stop = threading.Event()
+        self._loop_thread_id = threading.get_ident()
+        self.beat_at = SYSTEM_CLOCK.now()
+        self._timer = self.loop.call_later(BEAT_SECONDS, self._beat)
+        threading.Thread(target=self._watch, args=(self._stop,), name="streamweave watchdog", daemon=True).start()
+        if in_kernel():
+            scheduler = scheduler_of(self.loop)
+            scheduler.iterations_between = KERNEL_TURNS_BETWEEN
+            scheduler.is_guarded = let_interrupts_in(self.loop)
+        _SWITCH_INTERVAL.enter()
+        self._shutdown_hook = self._abandon_runs_at_shutdown()
+        _run_without_loop(self._shutdown_hook.__anext__())
+
+    def leave(self, run: HostedRun) -> None:
+        """Stop measuring for a run that has ended."""
+        self._runs.remove(run)
+        if self._runs:
+            return
+        self._stop.set()
+        if self._timer is not None:
+            self._timer.cancel()
+        _SWITCH_INTERVAL.leave()
+        if self._shutdown_hook is not None:
+            _run_without_loop(self._shutdown_hook.aclose())
+
+    def status(self) -> LoopStatus:
+        """Return what is known of the loop now. From any thread."""
+        overdue = SYSTEM_CLOCK.now() - self.beat_at - BEAT_SECONDS if self._runs else 0.0
+        stalled = overdue if overdue > STALL_SECONDS else 0.0
+        return LoopStatus(
+            lag_seconds=max(self.lag, stalled),
+            stalled_seconds=stalled,
+            longest_stall_seconds=max(self.longest_stall, stalled),
+            blocked_by=self.blocked_by,
+            blocked_in=_key_of_largest(dict(self._sightings_by_line)) if stalled else None,
+        )
+
+    async def _abandon_runs_at_shutdown(self) -> AsyncGenerator[None, None]:
+        """Fail the runs that are left when the loop closes.
+
+        A loop has no hook for that. But before it closes, it closes every async generator that was started on it.
+        """
+        try:
+            yield
+        finally:
+            for run in tuple(self._runs):
+                run.abandon()
+
+    # --- The heartbeat, on the loop ---
+
+    def _beat(self) -> None:
+        now = SYSTEM_CLOCK.now()
+        self.lag = max(0.0, now - self.beat_at - BEAT_SECONDS)
+        self.beat_at = now
+        cores = scheduler_of(self.loop).runs
+        run_seconds_before = self._run_seconds_at_beat
+        self._run_seconds_at_beat = {id(runner): runner.run_seconds for core in cores for runner in core.runners}
+        if self.lag > STALL_SECONDS:
+            self.longest_stall = max(self.longest_stall, self.lag)
+            self.stalls += 1
+            culprit = self._find_culprit(run_seconds_before)
+            self.blocked_by = culprit
+            for core in cores:
+                core.report("loop.stalled", f"{culprit} blocked the event loop for {self.lag:.1f} s", level="warning")
+        self._seconds_by_suspect = {}
+        self._sightings_by_line = Counter()
+        self._timer = self.loop.call_later(BEAT_SECONDS, self._beat)
+
+    def _find_culprit(self, run_seconds_before: dict[int, float]) -> str:
+        """Return what has caused the stall that is just over."""
+        if suspect := self._main_suspect():
+            return suspect
+        if self._was_process_paused():
+            return PROCESS_PAUSE
+        return self._longest_running_node(run_seconds_before) or _other_code()
+
+    def _longest_running_node(self, run_seconds_before: dict[int, float]) -> str | None:
+        """Return the node that ran for most of a stall in which the watchdog saw nothing.
+
+        A long regular expression, for example, lets no other thread run.
+        """
+        for core in scheduler_of(self.loop).runs:
+            for runner in core.runners:
+                if isinstance(runner, AsyncRunner):
+                    continue  # its time includes waiting
+                # A chain of nodes runs as one function, so no single member can be blamed.
+                members = [runner] if runner.chain is None else runner.chain.members
+                seconds = sum(each.run_seconds - run_seconds_before.get(id(each), 0.0) for each in members)
+                if seconds > self.lag / 2:
+                    names = ", ".join(each.node.name for each in members)
+                    return f"one of {names}" if len(members) > 1 else f"node {names}"
+        return None
+
+    # --- The watchdog, in its thread ---
+
+    def _watch(self, stop: threading.Event) -> None:
+        self._last_check = _Check(SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used())
+        while not stop.wait(BEAT_SECONDS):
+            now = SYSTEM_CLOCK.now()
+            if now - self.beat_at > STALL_SECONDS:
+                self._note_suspect(now)
+                self.blocked_by = self._main_suspect() or _other_code()
+                self._note_line()
+            self._last_check = _Check(SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used())
+
+    def _note_suspect(self, now: float) -> None:
+        """Charge the time since the last check to whatever is running now."""
+        if self._was_process_paused():
+            suspect = PROCESS_PAUSE
+        elif self._was_watchdog_held_up(now):
+            return  # the code that runs now may not be the code that held it up
+        else:
+            suspect = self._running_now()
+        seconds = self._seconds_by_suspect
+        seconds[suspect] = seconds.get(suspect, 0.0) + now - self._last_check.at
+
+    def _running_now(self) -> str:
+        node = scheduler_of(self.loop).current()
+        return f"node {node}" if node else _other_code()
+
+    def _note_line(self) -> None:
+        """Count the line of the user's code at which the loop's thread is now."""
+        sightings, beat_at = self._sightings_by_line, self.beat_at
+        runners = [core.current for core in tuple(scheduler_of(self.loop).runs)]
+        node = next((runner.node for runner in runners if runner is not None), None)
+        line = own_line_of(self._loop_thread_id, node)
+        is_still_stalled = beat_at == self.beat_at
+        if line is not None and is_still_stalled:
+            sightings[line] += 1
+
+    # --- For both ---
+
+    def _main_suspect(self) -> str | None:
+        """Return what was seen running for longest. The last one seen may be a node that began after the culprit."""
+        return _key_of_largest(self._seconds_by_suspect.copy())
+
+    def _was_watchdog_held_up(self, now: float) -> bool:
+        return now - self._last_check.at - BEAT_SECONDS > STALL_SECONDS
+
+    def _was_process_paused(self) -> bool:
+        """Return whether the whole process stood still. Code that keeps the GIL would have used processor time."""
+        last, now = self._last_check, SYSTEM_CLOCK.now()
+        if not self._was_watchdog_held_up(now):
+            return False
+        return SYSTEM_CLOCK.used() - last.processor_time < (now - last.at) / 10
+
+
+def _key_of_largest(amounts: dict[str, float]) -> str | None:
+    return max(amounts, key=amounts.__getitem__, default=None)
+
+
+def _run_without_loop(step: Any) -> None:
+    """Run one step of an async generator that awaits nothing: its `__anext__()` or `aclose()`."""
+    with suppress(StopIteration, StopAsyncIteration, RuntimeError):
+        step.send(None)
+
+
+def _other_code() -> str:
+    return "a cell" if in_kernel() else "other code on it"
+
+
+_MONITORS: WeakValueDictionary[int, LoopMonitor] = WeakValueDictionary()
+"""By the id of the loop. If loops were the keys, they would never be freed, because a monitor refers to its loop."""
+
+
+def monitor_of(loop: asyncio.AbstractEventLoop) -> LoopMonitor:
+    """Return the monitor of a loop."""
+    monitor = _MONITORS.get(id(loop))
+    if monitor is None:
+        monitor = _MONITORS[id(loop)] = LoopMonitor(loop)
+    return monitor

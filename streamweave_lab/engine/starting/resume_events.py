@@ -1,0 +1,66 @@
+"""Add the events with which a run that resumes from saved state begins: what has changed, and what may be lost.
+
+`Execution.begin` calls this right after the event run.started, before the first item.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from streamweave_lab.engine.core.snapshots.capture import UNSAVED
+from streamweave_lab.engine.core.snapshots.own_state import lost_state_warning
+from streamweave_lab.engine.resuming.describe_changes import OLD_RESULTS, say_under_the_cell, what_changed, what_is_new
+from streamweave_lab.engine.starting.begin_sinks import loss_warnings
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.execution import Execution
+    from streamweave_lab.engine.execution_parts import Resume
+
+
+def announce_resume(run: Execution, resume: Resume, shared_attributes: Mapping[str, list[str]]) -> None:
+    """Add all events about `resume`. `shared_attributes` are, by node, those that it shares with an earlier run."""
+    if resume.damaged:
+        run.events.add("checkpoint.damaged", "; ".join(resume.damaged), level="warning")
+    if resume.differs:
+        run.events.add("config.differs", resume.differs, level="warning")
+    if resume.closed:
+        run.events.add("run.windows_closed", resume.closed)
+        for runner in run.core.runners:
+            runner.was_cut_short = True  # so that a node warns if it continues a window that was sent already
+    _announce_effects_on_items(run, resume)
+    _warn_of_lost_state(run, resume, shared_attributes)
+    _announce_changes(run, resume)
+
+
+def _announce_effects_on_items(run: Execution, resume: Resume) -> None:
+    """Say what going back to a savepoint does to sources and sinks, or else which items the resume may lose."""
+    if resume.way_back:
+        for event, message, level, about in resume.way_back.events():
+            run.events.add(event, message, level=level, node=about)
+    else:
+        for event, node, message in loss_warnings(run.core, resume):
+            run.events.add(event, message, level="warning", node=node)
+
+
+def _warn_of_lost_state(run: Execution, resume: Resume, shared_attributes: Mapping[str, list[str]]) -> None:
+    """Warn of each node that had gathered data in attributes which its snapshot lacks."""
+    for name, snapshot in resume.kept.items():
+        unsaved = snapshot.marks.get(UNSAVED, [])
+        if warning := lost_state_warning(run.graph[name], unsaved, shared_attributes.get(name, [])):
+            run.events.add("node.state_lost", warning, level="warning", node=name)
+
+
+def _announce_changes(run: Execution, resume: Resume) -> None:
+    """Add the event run.changed: where the sources continue, which code is new, and which state is kept."""
+    if run.graph.cluster_run is not None:
+        # This is one shard of a run on workers. All shards must say the same, so their positions are left out.
+        if line := what_is_new(run.graph, resume.kept):
+            run.events.add("run.changed", line)
+    elif resume.changed:  # the notebook has shown this line already
+        run.events.add("run.changed", resume.changed)
+    else:
+        line = what_changed(run.graph, resume.kept, resume.gone)
+        run.events.add("run.changed", line)
+        if line.endswith(OLD_RESULTS):
+            say_under_the_cell(run.name, line)
