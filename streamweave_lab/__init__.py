@@ -351,9 +351,15 @@ def rehearse(
 ) -> Rehearsal:
     """Check for each node whether `graph` can resume from `checkpoint`. Nothing outside is changed.
 
+    The state of each node is restored into a copy, saved again, and compared. Nodes that touch the outside are not
+    opened: their state is only decoded and migrated. A source fails if it has fewer items than it had brought in.
+
     With `items`, that many items of each replayable source also pass through copies of the nodes, in virtual time and
     with counters instead of sinks; `Rehearsal.shadow` says what would come out or fail. With `allow_changed`, new and
-    missing nodes are reported but accepted, as in `Graph.start`.
+    missing nodes are reported but accepted, as in `Graph.start`. `config` is the configuration of the nodes.
+
+    In that shadow run, sources are opened and read, and the functions of steps are called, so these must not act on the
+    outside themselves. Async nodes, such as MapAsync, are left out. If the shadow run fails, the graph is not ready.
 
     `checkpoint` may be the name of a savepoint in `store`. `Rehearsal.going_back` then says for each sink what happens
     to its output since the savepoint, and for each source whether it can go back.

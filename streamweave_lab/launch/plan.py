@@ -1,4 +1,8 @@
-"""Say where the nodes of a graph would run on workers, without starting it. `Graph.plan` calls this."""
+"""Say where the nodes of a graph would run on workers, without starting it. `Graph.plan` calls this.
+
+A graph is divided into a fixed number of shards, which are copies that each handle some of the keys. Any number of
+workers can share these shards.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""Start a graph on one event loop or on shards, as its options ask.
+"""Start a graph on one event loop or on workers, as its options ask.
 
 `Graph.start` and `Graph.run_to_end` check the graph and then call these functions; their docstrings describe the
-options. The package `cluster` is imported only for a graph on shards.
+options. On workers, a graph runs as several shards: copies that each handle some of the keys. The code for each way to
+run is imported only when it is chosen, because that for workers is large and needs optional packages.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ def start(
     if workers is None and cluster is None and shards is None:
         from streamweave_lab.engine.starting.start import start as start_on_one_loop
 
-        keeping = {
+        checkpoint_options = {
             "store": store,
             "every": checkpoint_every,
             "resume": resume,
@@ -49,7 +50,7 @@ def start(
             "record": record,
             "find_resume": find_resume,
         }
-        return start_on_one_loop(graph, config, host=host, replace=replace, keeping=keeping)
+        return start_on_one_loop(graph, config, host=host, replace=replace, keeping=checkpoint_options)
 
     from streamweave_lab.cluster.plan.spread import check_numbers
     from streamweave_lab.cluster.start import start_on_workers
@@ -83,13 +84,16 @@ def run_to_end(
     shards: int | None,
     record: bool | int | str,
 ) -> LocalRun | ShardedRun:
-    """Run the graph in this process until its sources have ended. Warn once if it has dropped items."""
+    """Run the graph in this process until its sources have ended. Warn once if it has dropped items.
+
+    With `shards`, so many shards are simulated in this process, without workers.
+    """
     store = given_store(store)
     run: LocalRun | ShardedRun
     if shards is None:
         from streamweave_lab.engine.starting.run_to_end import run_to_end as run_one_loop_to_end
 
-        keeping = {
+        checkpoint_options = {
             "store": store,
             "resume": resume,
             "allow_changed": allow_changed,
@@ -97,7 +101,7 @@ def run_to_end(
             "record": record,
             "find_resume": find_resume,
         }
-        run = run_one_loop_to_end(graph, config, deterministic=deterministic, keeping=keeping)
+        run = run_one_loop_to_end(graph, config, deterministic=deterministic, keeping=checkpoint_options)
         losses = run.execution.losses
     else:
         from streamweave_lab.cluster.virtual import run_shards_to_end
@@ -106,6 +110,6 @@ def run_to_end(
             raise ValueError(f"graph {graph.name!r}: shards= cannot be used with the other options of run_to_end")
         run = run_shards_to_end(graph, config, shards)
         losses = run.status().losses
-    warn_of_losses(graph.name, losses, own_frames=2)  # this function, and `Graph.run_to_end`
-    run._has_warned = True
+    warn_of_losses(graph.name, losses, own_frames=2)  # point at the caller of `Graph.run_to_end`
+    run._has_warned = True  # so that reading its results does not warn again
     return run

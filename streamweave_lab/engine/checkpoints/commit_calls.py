@@ -1,4 +1,13 @@
-"""Call the nodes that act at commits, and wait for their databases and for the store without holding the event loop."""
+"""Call the store, and the nodes that act at commits, without blocking the event loop; wait while a server is away.
+
+A `Committing` source or sink ties an outside system to the run's checkpoints. The checkpoint scheduler has it called
+twice for each one: `make_durable` before the checkpoint is saved, and `committed` afterwards, when a sink may publish
+its rows and a source may acknowledge its items. Each such node gets a `Link`, by which it can ask for a checkpoint.
+
+All these calls, and those of the store, are made in threads. After an error that may pass, such as a locked or
+unreachable database, a call is repeated with growing pauses. An `Outage` for each callee reports that the run waits.
+In virtual time (as in `run_to_end`) the calls are made directly, or the clock would jump ahead of them.
+"""
 
 from __future__ import annotations
 
@@ -39,17 +48,18 @@ T = TypeVar("T")
 
 STORE = ""
 """Stands for the store where the name of a node is expected."""
-_LONGEST_WAIT = 1.0
-"""Seconds for which rows wait for a checkpoint, unless checkpoints are expensive."""
+_ROW_WAIT_SECONDS = 1.0
+"""How long the rows of a sink wait before it asks for a checkpoint, unless checkpoints are expensive."""
 _CHECKPOINT_SHARE = 0.1
 """The share of the time that checkpoints which are not urgent may take."""
 
 
 class NodeError(Exception):
-    """A call of a node has failed for good."""
+    """A call of a node, or of the STORE, has failed and will not be repeated."""
 
     def __init__(self, node: str, error: BaseException) -> None:
-        self.node, self.error = node, error
+        self.node = node
+        self.error = error
 
 
 def needs_commits(node: Node, *, has_store: bool) -> bool:
@@ -58,27 +68,33 @@ def needs_commits(node: Node, *, has_store: bool) -> bool:
 
 
 class Commits:
-    """The committing nodes of one run. `ask` is called on the event loop when one of them wants a checkpoint."""
+    """The committing nodes of one run. `request_checkpoint` is called on the event loop when one of them asks."""
 
-    def __init__(self, run: Execution, ask: Callable[[], None], *, has_store: bool) -> None:
-        self._run, self._ask = run, ask
+    def __init__(self, run: Execution, request_checkpoint: Callable[[], None], *, has_store: bool) -> None:
+        self._run = run
+        self._request_checkpoint = request_checkpoint
         self.is_virtual = isinstance(run.core.clock, VirtualClock)
         self.is_blocking = run.loop is None
-        """Whether waiting must not suspend, because no event loop would go on. Time is virtual then."""
+        """Whether a call is repeated without a pause, because no event loop is there to sleep on."""
         self._is_shard = run.graph.cluster_run is not None
+        """Whether the run is one of several copies of a graph on workers, which exchange items only at commits."""
         self._links: dict[str, Link] = {}
-        self._outages = {STORE: Outage("store", "the run", self.shown, partial(self._tell, None))}
+        """By the name of each Committing node."""
+        self._outages = {STORE: Outage("store", "the run", self.shown, partial(self._add_event, None))}
+        """By node, and for the STORE: the failures of the calls that are made here."""
         self._read_outages: dict[str, Outage] = {}
-        """Of the sources. A commit that succeeds does not mean that reading does."""
-        self._hooks: dict[str, Callable[[Any], None]] = {}
+        """By source: the failures of its own reads. A commit that succeeds does not mean that reading does."""
+        self._commit_hooks: dict[str, Callable[[Any], None]] = {}
+        """By node: the method to call with its state when a checkpoint is durable."""
         self._in_store_since = inf
-        for state in run.core.runners:
-            self._connect(state, has_store=has_store)
+        """Since when the store's call under way has shown no progress; inf if no call is under way."""
+        for runner in run.core.runners:
+            self._connect(runner, has_store=has_store)
 
     @property
     def are_needed(self) -> bool:
         """Whether the run cannot go on without checkpoints."""
-        return self._is_shard or bool(self._hooks)
+        return self._is_shard or bool(self._commit_hooks)
 
     def waits(self) -> Iterator[str]:
         """Yield a sentence for each database for which the run waits. From any thread."""
@@ -87,13 +103,13 @@ class Commits:
                 yield f"{name or 'the run'} waits: {why}"
 
     def in_store(self, call: Callable[..., T], *arguments: Any) -> T:
-        """Make a call of the store, in a thread. Only this time counts as its silence."""
+        """Make a call of the store from a thread, and time it. Only time in here is reported as a wait for it."""
         self._note_answer()
-        before = ON_ANSWER.set(self._note_answer)
+        token = ON_ANSWER.set(self._note_answer)  # a store that is busy for other threads reports progress by this
         try:
             return call(*arguments)
         finally:
-            ON_ANSWER.reset(before)
+            ON_ANSWER.reset(token)
             self._in_store_since = inf
 
     def _note_answer(self) -> None:
@@ -101,20 +117,22 @@ class Commits:
 
     async def closed_within(self, seconds: float) -> None:
         """Wait until the threads of the sinks have closed their destinations, for at most `seconds`."""
-        drivers = [state.driver for state in self._run.core.runners if isinstance(state, DestinationRunner)]
-        closing = [asyncio.wrap_future(each.closing) for each in drivers if each and each.closing]
+        drivers = [runner.driver for runner in self._run.core.runners if isinstance(runner, DestinationRunner)]
+        closing = [asyncio.wrap_future(driver.closing) for driver in drivers if driver and driver.closing]
         if closing:
             await asyncio.wait([asyncio.gather(*closing, return_exceptions=True)], timeout=seconds)
 
-    def keep_journals(self, is_needed: Callable[[], bool]) -> None:
-        """Tell the sinks how to find out whether a run may go back further than their journals usually reach."""
+    def keep_journals(self, has_savepoints: Callable[[], bool]) -> None:
+        """Have the sinks keep all that they need to take rows back, for as long as the graph `has_savepoints`."""
         for link in self._links.values():
-            link.has_savepoints = is_needed
+            link.has_savepoints = has_savepoints
 
-    def pace(self, seconds: float) -> None:
-        """Note how long a checkpoint took to save."""
-        for link in () if self._is_shard else self._links.values():
-            link.longest_wait = max(_LONGEST_WAIT, seconds / _CHECKPOINT_SHARE)
+    def adapt_to_save_time(self, seconds: float) -> None:
+        """Let the nodes ask for checkpoints less often if the last one took many `seconds` to save."""
+        if self._is_shard:  # it commits at its own pace
+            return
+        for link in self._links.values():
+            link.longest_wait = max(_ROW_WAIT_SECONDS, seconds / _CHECKPOINT_SHARE)
 
     async def make_durable(self, snapshots: Mapping[str, NodeSnapshot]) -> None:
         """Call `make_durable` on the committing nodes. Raises: NodeError."""
@@ -123,32 +141,39 @@ class Commits:
 
     async def committed(self, snapshots: Mapping[str, NodeSnapshot]) -> None:
         """Tell the nodes that the checkpoint with these snapshots is durable. Raises: NodeError."""
-        for name, hook in self._hooks.items():
+        for name, hook in self._commit_hooks.items():
             if name in snapshots:
                 await self.call(name, partial(hook, snapshots[name].state))
 
-    async def call(self, node: str, call: Callable[[], object], *, is_quick: bool = False) -> None:
-        """Make a call of a node until it succeeds. Raises: NodeError."""
-        logic = self._run.core.by_name[node].node
+    async def call(self, name: str, call: Callable[[], object], *, is_quick: bool = False) -> None:
+        """Make a call of the node `name`, and repeat it during an outage. Raises: NodeError."""
+        node = self._run.core.by_name[name].node
+        is_temporary = node._may_pass if isinstance(node, Committing) else may_pass
         try:
-            await self.insist(node, call, logic._may_pass if isinstance(logic, Committing) else may_pass, is_quick)
+            await self.insist(name, call, is_temporary, is_quick)
         except asyncio.CancelledError:
             raise
         except user_failure() as error:
-            raise NodeError(node, error) from error
+            raise NodeError(name, error) from error
 
     async def insist(
-        self, name: str, call: Callable[[], T], passes: Callable[[BaseException], bool], is_quick: bool = False
+        self, name: str, call: Callable[[], T], is_temporary: Callable[[BaseException], bool], is_quick: bool = False
     ) -> T:
-        """Make a call in a thread, and again after each error that `passes`, until the run ends."""
+        """Make a call of a node or of the STORE, and repeat it after each temporary error until the run ends.
+
+        A call that `is_quick` never waits for anything, and so needs no thread.
+        """
         run, outage = self._run, self._outages[name]
         while True:
-            # In virtual time the call is made here, or time would run ahead.
-            outcome = outcome_of(call) if is_quick or self.is_virtual else await self._in_thread(name, call)
-            if (error := outcome.exception()) is None:
+            if is_quick or self.is_virtual:
+                outcome = outcome_of(call)
+            else:
+                outcome = await self._in_thread(name, call)
+            error = outcome.exception()
+            if error is None:
                 outage.passed(run.core.clock.now())
                 return outcome.result()
-            if run.lifecycle.over or not passes(error) or self._may_be_wrong(error, outage):
+            if run.lifecycle.over or not is_temporary(error) or self._gives_up_start(error, outage):
                 outage.forget()
                 raise error
             pause = outage.failed(error, run.core.clock.now(), is_virtual=self.is_virtual)
@@ -157,48 +182,63 @@ class Commits:
             if run.lifecycle.over:
                 raise error
 
-    def _may_be_wrong(self, error: BaseException, outage: Outage) -> bool:
-        """Return whether a start should give up on a server that has never answered."""
-        is_patient = not self.is_virtual and outage.real_seconds < FIRST_ANSWER_PATIENCE
-        is_taken_over = self._is_shard and self._run.resume_from is not None
-        return never_answered(error) and not (self._run.core.sources_open or is_patient or is_taken_over)
+    def _gives_up_start(self, error: BaseException, outage: Outage) -> bool:
+        """Return whether a start should give up on a server that has never answered, whose address may be wrong."""
+        if not never_answered(error) or self._run.core.sources_open:
+            return False
+        if self._is_shard and self._run.resume_from is not None:  # the shard has worked before, on another worker
+            return False
+        return self.is_virtual or outage.real_seconds >= FIRST_ANSWER_PATIENCE
 
     async def _in_thread(self, name: str, call: Callable[[], T]) -> Future[T]:
-        """Make a call in a thread, and report it if it takes long."""
-        began, answer = SYSTEM_CLOCK.now(), _begun_in_thread(name, call)
-        what, seconds = ("its store", SAY_AFTER) if name == STORE else ("its destination", SILENT_SECONDS)
-        while not (await asyncio.wait([answer], timeout=SAY_AFTER / 4))[0]:
+        """Make a call in a thread, and report it as a wait if it takes long. Return its result or error."""
+        began = SYSTEM_CLOCK.now()
+        answer = _begin_in_thread(name, call)
+        callee = "its store" if name == STORE else "its destination"
+        usual_seconds = SAY_AFTER if name == STORE else SILENT_SECONDS
+        while True:
+            done, _ = await asyncio.wait([answer], timeout=SAY_AFTER / 4)
+            if done:
+                return answer.result()
             since = self._in_store_since if name == STORE else began
-            if SYSTEM_CLOCK.now() - since >= seconds and not self._run.lifecycle.over:
-                self._outages[name].silent(what, seconds, self._run.core.clock.now())
-        return answer.result()
+            if SYSTEM_CLOCK.now() - since >= usual_seconds and not self._run.lifecycle.over:
+                self._outages[name].silent(callee, usual_seconds, self._run.core.clock.now())
 
-    def _connect(self, state: NodeRunner, *, has_store: bool) -> None:
-        node, name = state.node, state.node.name
-        # Shards have always called `after_commit`, also on classes that are not Committing.
+    def _connect(self, runner: NodeRunner, *, has_store: bool) -> None:
+        """If a node acts at commits, give it its link, and note what to call after each commit."""
+        node, name = runner.node, runner.node.name
+        # On shards, any class may have `after_commit`, which takes the place of `committed`.
         hook = getattr(node, "after_commit", None) if self._is_shard else None
         if hook is None and not isinstance(node, Committing):
             return
         kind = "sink" if isinstance(node, Sink) else "source"
-        self._outages[name] = outage = Outage(kind, name, self.shown, partial(self._tell, name))
+        new_outage = partial(Outage, kind, name, self.shown, partial(self._add_event, name))
+        self._outages[name] = new_outage()
         if isinstance(node, Committing):
             if kind == "source":
-                self._read_outages[name] = outage = Outage(kind, name, self.shown, partial(self._tell, name))
-            ask, wake = partial(self._soon, self._ask), partial(self._soon, partial(self._wake, state.index))
-            wait = inf if self._is_shard else _LONGEST_WAIT  # a shard commits at its own pace
-            self._links[name] = node._link = Link(ask, wake, outage, has_store, wait, self._at_end)
-            node._link.is_temporary = self._run.graph._has_temporary_store
-            hook = hook or (node.committed if needs_commits(node, has_store=has_store) else None)
+                self._read_outages[name] = new_outage()
+            link = Link(
+                partial(self._call_on_loop, self._request_checkpoint),
+                partial(self._call_on_loop, partial(self._wake, runner.index)),
+                self._read_outages[name] if kind == "source" else self._outages[name],
+                has_store,
+                inf if self._is_shard else _ROW_WAIT_SECONDS,  # a shard commits at its own pace
+                self._at_end,
+            )
+            link.is_temporary = self._run.graph._has_temporary_store
+            self._links[name] = node._link = link
+            if hook is None and needs_commits(node, has_store=has_store):
+                hook = node.committed
         if hook is not None:
-            self._hooks[name] = hook
+            self._commit_hooks[name] = hook
 
-    def is_linked(self, node: str) -> bool:
-        """Return whether `make_durable` takes care of a node."""
+    def is_committing(self, node: str) -> bool:
+        """Return whether a node is Committing, so that `make_durable` here calls it."""
         return node in self._links
 
-    def _soon(self, call: Callable[[], None]) -> None:
+    def _call_on_loop(self, call: Callable[[], None]) -> None:
         """Make a call on the event loop. From any thread."""
-        with suppress(RuntimeError, ReferenceError):  # the run and its loop have ended
+        with suppress(RuntimeError, ReferenceError):  # the loop is closed, or the run (a weak proxy) is gone
             if self._run.loop is None:
                 call()
             elif not self._run.lifecycle.over:
@@ -213,16 +253,19 @@ class Commits:
                 self._run.core.runners[index].wake_now()
 
     def shown(self, error: BaseException) -> str:
-        """Return what may be seen of an error. Our own are sentences, and need no class name around them."""
-        is_whole = isinstance(error, StateError | AwayError) and self._run.graph.redact is show_item
-        return self._run.secrets.hide(show_text(error)) if is_whole else self._run.error_shown(error)
+        """Return the text of an error for events and the status, without secrets or items that the graph hides."""
+        may_show_items = self._run.graph.redact is show_item
+        if isinstance(error, StateError | AwayError) and may_show_items:
+            return self._run.secrets.hide(show_text(error))  # these are sentences, and need no class name
+        return self._run.error_shown(error)
 
-    def _tell(self, node: str | None, event: str, message: str, level: str) -> None:
+    def _add_event(self, node: str | None, event: str, message: str, level: str) -> None:
         self._run.events.add(event, message, level=level, node=node)
 
 
-def _begun_in_thread(name: str, call: Callable[[], T]) -> asyncio.Future[Future[T]]:
+def _begin_in_thread(name: str, call: Callable[[], T]) -> asyncio.Future[Future[T]]:
+    """Begin a call: that of the store in a thread for which the program waits at its exit, others in a daemon."""
     if name == STORE:  # the program must not end while a checkpoint is being written
         return asyncio.get_running_loop().run_in_executor(None, copy_context().run, partial(outcome_of, call))
-    # But it must not wait for a silent server, whose rows are safe in the checkpoint.
+    # But it must not wait for a node's server that does not answer, whose rows are safe in the checkpoint.
     return asyncio.wrap_future(in_thread(partial(outcome_of, call), f"commit of {name}"))

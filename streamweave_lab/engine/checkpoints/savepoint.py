@@ -1,4 +1,7 @@
-"""The verb `savepoint` of a run on one event loop."""
+"""Make a savepoint of a run on one event loop: a named copy of a checkpoint, which stays until it is deleted.
+
+`run.savepoint(name)` calls `save`. Calls of the store block, so they are made in threads.
+"""
 
 from __future__ import annotations
 
@@ -23,35 +26,40 @@ T = TypeVar("T")
 
 
 async def save(run: LocalRun, checkpointer: CheckpointScheduler, name: str) -> Savepoint:
-    """Take a checkpoint, and keep a copy of it under `name`; see `LocalRun.savepoint`."""
-    writer, off_loop = run.checkpoints, partial(_off_loop, is_virtual=checkpointer.commits.is_virtual)
-    assert isinstance(writer, StoreWriter)  # noqa: S101 - only a shard has another, and nobody asks it
+    """Take a checkpoint, and keep a copy of it under `name`. Raises: StateError, IllegalMoveError."""
+    writer = run.checkpoints
+    assert isinstance(writer, StoreWriter)  # noqa: S101 - only the shards of a cluster have another, and never get here
+    call_store = partial(_call_without_blocking, is_virtual=checkpointer.commits.is_virtual)
     check_name(name)
-    _check_state(run)
-    await off_loop(partial(check_free, writer.store, run.name, name))
-    _check_state(run)
+    _check_running_or_paused(run)
+    await call_store(partial(check_free, writer.store, run.name, name))
+    _check_running_or_paused(run)  # it may have ended meanwhile
+    # A checkpoint has to pass through the graph. So a paused run works for that long, but reads no new items.
     is_paused = run.lifecycle.state is State.PAUSED
     async with run.stepper.without_new_items(run.execution) if is_paused else nullcontext():
         report = await checkpoint_unless_hanging(run.execution, checkpointer.take("demand"))
     if not report.committed or report.id is None:
         raise StateError(f"savepoint {name!r} of {run.name} was not saved: {report.problem}")
-    saved = await off_loop(partial(_copy_newest, writer.store, run.name, name, report.id))
+    saved = await call_store(partial(_copy_newest, writer.store, run.name, name, report.id))
     writer.has_savepoints = True
     run.execution.events.add("savepoint.saved", f"savepoint {name!r} saved")
     return saved
 
 
-def _check_state(run: LocalRun) -> None:
+def _check_running_or_paused(run: LocalRun) -> None:
     if run.lifecycle.state not in (State.RUNNING, State.PAUSED):
         raise IllegalMoveError(run.name, "savepoint", run.lifecycle.state.value)
 
 
 def _copy_newest(store: Store, graph: str, name: str, at_least: int) -> Savepoint:
-    newest = store.latest(graph)  # not by its id, because a later one may have pruned it
+    """Copy the newest checkpoint to a savepoint. Its id must be `at_least` that of the one just taken."""
+    newest = store.latest(graph)  # not read by its id, because the store deletes old checkpoints as new ones come
     if newest is None or newest.id < at_least:
         raise StateError(f"savepoint {name!r} of {graph} was not saved: checkpoint {at_least} is damaged; try again")
     return write_savepoint(store, name, newest)
 
 
-async def _off_loop(call: Callable[[], T], *, is_virtual: bool) -> T:
-    return call() if is_virtual else await asyncio.to_thread(call)  # virtual time would run ahead of a thread
+async def _call_without_blocking(call: Callable[[], T], *, is_virtual: bool) -> T:
+    if is_virtual:  # a virtual clock would jump ahead while a thread works
+        return call()
+    return await asyncio.to_thread(call)

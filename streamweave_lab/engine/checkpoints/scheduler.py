@@ -1,14 +1,25 @@
-"""Take the checkpoints of a run, commit them, and tell its nodes. This is the same for every kind of run."""
+"""Take and commit the checkpoints of a run on one event loop, or of a shard (one copy of a graph on workers).
+
+To take a checkpoint, a barrier is sent through the graph, at which each node takes a snapshot; together they are a
+`Cut`. Committing it has three steps: the nodes make their output durable, the writer saves the cut, and the nodes are
+told, so that a sink can publish its rows and a source can acknowledge its items. Snapshots are taken on the event loop.
+All else happens in threads, except in virtual time (as in `run_to_end`), where it is done at once.
+
+The run calls `prepare` and `begin` at its start, and `end` when all nodes have finished. In between, a timer or a node
+asks for checkpoints. The order of the start makes sure that a start which fails changes nothing: all sinks are checked,
+then new sinks begin, then the first checkpoint is saved, and only then are rows from after the resumed state removed.
+"""
 
 from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import suppress
 from contextvars import Context
 from dataclasses import replace
 from functools import partial
+from typing import TypeVar
 
 from streamweave_lab.engine.checkpoints.commit_calls import STORE, Commits, NodeError
 from streamweave_lab.engine.checkpoints.writer import CheckpointWriter, Cut, StoreWriter, UnkeptError
@@ -29,43 +40,55 @@ from streamweave_lab.state.pieces import LostPiecesError
 from streamweave_lab.state.savepoint_returns import note_return
 from streamweave_lab.state.store import Info, Reason
 
+T = TypeVar("T")
+
 CHECKPOINT_SECONDS = 30.0
 """The default time between two checkpoints of a run in real time."""
 RETRY_SECONDS = 1.0
 """Seconds until the next try if a checkpoint was due and could not be taken."""
 
-_TAKING = (State.RUNNING, State.DRAINING, State.SUSPENDING)
+_STATES_FOR_REQUESTS = (State.RUNNING, State.DRAINING, State.SUSPENDING)
+"""In these states a node gets a checkpoint if it asks. Regular checkpoints are taken only while the run is running."""
 
 
 class CheckpointScheduler:
     """Takes the checkpoints of a run: before the first item, regularly, on request, and at the end.
 
-    Nodes take their snapshots on the event loop. All else happens in threads. Without a `writer` nothing is saved.
+    Without a `writer` nothing is saved, but the nodes that act at commits are still told of each checkpoint.
     """
 
     def __init__(self, run: Execution, writer: CheckpointWriter | None) -> None:
-        self._run, self._writer = run, writer
-        self.commits = Commits(run, self._asked, has_store=writer is not None)
+        self._run = run
+        self._writer = writer
+        self.commits = Commits(run, self._request_checkpoint, has_store=writer is not None)
         if isinstance(writer, StoreWriter):
             self.commits.keep_journals(lambda: writer.has_savepoints)
         self.gate: asyncio.Event | None = None
-        """If set before the start: nothing is changed outside the process until it opens."""
+        """Given to a shard before its start. Nothing outside is changed until it is set, when all shards are ready."""
         self.is_prepared = False
         """Whether every node is open and every sink has agreed to start."""
-        self._beginning: dict[str, NodeSnapshot] | None = None
-        """The snapshots with which the run begins; None if the newest checkpoint has the same."""
+        self._steps: StartSteps
+        """The calls that start the sinks, in three queues: checks, beginnings and undoings. Made by `prepare`."""
+        self._first_snapshots: dict[str, NodeSnapshot] | None = None
+        """The snapshots with which the run begins; None if they need no checkpoint, or have it by now."""
         self._writing = asyncio.Lock()
         """Held while a checkpoint is committed, so that they are in the order of their epochs."""
         self._tasks: set[asyncio.Task[None]] = set()
         """Kept here because the event loop refers to its tasks only weakly."""
         self._timer: asyncio.TimerHandle | None = None
         self._every: float | None = None
-        self._is_asked = self._is_taking = self._ends = False
+        """Seconds between two regular checkpoints; None for none."""
+        self._is_requested = False
+        """Whether a node has asked for a checkpoint that has not begun yet."""
+        self._is_taking = False
+        """Whether a checkpoint that the timer has started is under way."""
+        self._is_ending = False
         run.on_end(self._cancel_timer)
         run.core.needs_final_snapshots = writer is not None or self.commits.are_needed
         if writer is not None and writer.takes_pieces:
-            for state in run.core.runners:
-                log_changes(state, lambda: writer.takes_pieces)
+            # The store can save only the keys that have changed, so the nodes must keep track of them.
+            for runner in run.core.runners:
+                log_changes(runner, lambda: writer.takes_pieces)
 
     # --- The start ---
 
@@ -74,10 +97,10 @@ class CheckpointScheduler:
         run, resumed = self._run, self._run.resume_from
         self._steps = StartSteps(run.core, resumed)
         if self._writer is not None and (resumed is None or needs_first_checkpoint(run.core, resumed)):
-            self._beginning = take_first_snapshots(run.core)
+            self._first_snapshots = take_first_snapshots(run.core)
         if self.gate is None and (self._writer is not None or resumed is not None):
             try:
-                self._take_quick(self._steps.checks)
+                self._do_quick_steps(self._steps.checks)
             except NodeError as failed:
                 run.core.opening = failed.node
                 raise failed.error from failed.error.__cause__
@@ -87,17 +110,15 @@ class CheckpointScheduler:
 
         Raises: StateError if it is found at once that a sink cannot resume.
         """
-        run, steps = self._run, self._steps
+        run = self._run
         try:
-            has_place = self._writer is None or self._writer.has_place
-            is_simple = has_place and self._beginning is None and self.gate is None and not self.commits.are_needed
-            is_done = is_simple and all(map(self._take_quick, (steps.checks, steps.beginnings, steps.undoings)))
-            if is_done and not (run.recording and run.recording.is_written):
+            must_write_history = run.recording is not None and run.recording.is_written
+            if self._start_without_waiting() and not must_write_history:
                 run.core.open_sources()
             elif run.loop is None or (self.commits.is_virtual and self.gate is None):
-                self._complete(self._start())
+                self._run_now(self._start())
             else:
-                self._go(self._start(), "start")
+                self._run_as_task(self._start(), "start")
         except NodeError as failed:
             run.failed(failed.node, NO_ITEM, failed.error)
             if run.resume_from is not None and isinstance(failed.error, StateError):
@@ -106,76 +127,91 @@ class CheckpointScheduler:
             self._every = self._writer.every
         elif self.commits.are_needed and not self.commits.is_virtual:
             self._every = CHECKPOINT_SECONDS
-        self._take_after(0.0 if self._is_asked else self._every)
+        self._schedule_next()
 
-    def _take_quick(self, steps: deque[Step]) -> bool:
-        """Take steps as long as none has to wait. Return whether all are done. Raises: NodeError."""
+    def _start_without_waiting(self) -> bool:
+        """Start the sinks at once if the start has nothing else to wait for. Return whether all have started."""
+        lacks_lease = self._writer is not None and not self._writer.has_place
+        needs_checkpoint = self._first_snapshots is not None or self.commits.are_needed
+        if lacks_lease or needs_checkpoint or self.gate is not None:
+            return False
+        steps = self._steps
+        return all(self._do_quick_steps(queue) for queue in (steps.checks, steps.beginnings, steps.undoings))
+
+    def _do_quick_steps(self, steps: deque[Step]) -> bool:
+        """Do the steps of a queue as long as none has to wait. Return whether all are done. Raises: NodeError."""
         while steps and steps[0].driver.is_quick:
             try:
                 steps[0].call()
             except user_failure() as error:
-                if steps[0].driver.may_pass(error):
+                if steps[0].driver.may_pass(error):  # an outage, for which `_start` will wait
                     return False
                 raise NodeError(steps[0].node, error) from error
             steps.popleft()
         return not steps
 
-    async def _take_all(self, steps: deque[Step]) -> None:
+    async def _do_steps(self, steps: deque[Step]) -> None:
         while steps and not self._run.lifecycle.over:
             step = steps.popleft()
             await self.commits.call(step.node, step.call, is_quick=step.driver.is_quick)
 
     async def _start(self) -> None:
+        """Take the remaining steps of the start, and wait for stores and databases where needed. Raises: NodeError."""
         run, steps = self._run, self._steps
-        async with run.changing:
-            await self._take_all(steps.checks)
+        async with run.changing:  # no barrier may be sent meanwhile
+            await self._do_steps(steps.checks)
             if steps.sinks and self._writer is not None and not self._writer.has_place:
-                await self._insist_on_store(self._writer)
+                await self._wait_for_lease(self._writer)
             self.is_prepared = True
             if self.gate is not None:
-                run.on_end(self.gate.set)
+                run.on_end(self.gate.set)  # a run that is stopped must not wait for ever
                 await self.gate.wait()
             await self._save_before_handovers()
-            await self._take_all(steps.beginnings)
+            await self._do_steps(steps.beginnings)
             if run.lifecycle.over:
                 return
-            if self._beginning is not None:
-                await self._commit_beginning(self._beginning)
-            elif run.resume_from is not None:
+            if self._first_snapshots is not None:
+                await self._commit_beginning(self._first_snapshots)
+            elif run.resume_from is not None:  # the earlier run may have died before it told its nodes of its commit
                 async with self._writing:
                     await self.commits.committed(dict(run.core.newest_snapshots))
-            await self._take_all(steps.undoings)
+            await self._do_steps(steps.undoings)
             if run.recording is not None:
                 await run.recording.begin()
             run.core.open_sources()
 
-    async def _insist_on_store(self, writer: CheckpointWriter) -> None:
-        """Keep sinks from beginning with a store that is wrong, because no resume could take their rows back."""
+    async def _wait_for_lease(self, writer: CheckpointWriter) -> None:
+        """Take the store's lease before any sink begins. With an unusable store, no resume could remove their rows."""
         try:
-            take = partial(writer.take_place, self._run.name)
+            take = partial(writer.take_lease, self._run.name)
             await self.commits.insist(STORE, take, lambda error: is_outage(error) and not is_disk_full(error))
         except StateError as error:
             if not is_disk_full(error):  # the first checkpoint reports that, and later ones may succeed
                 raise NodeError(STORE, error) from error
 
     async def _save_before_handovers(self) -> None:
-        """Make an older state the newest before a sink removes what other writers have added since."""
-        run, sinks = self._run, [sink.node for sink in self._steps.sinks]
-        way = None if run.resume_from is None else run.resume_from.way_back
+        """If the run goes back to an older state, make that the newest before any sink removes later rows.
+
+        A sink has a "handover" if it continues the output of other writers, such as the shards of an earlier run.
+        """
+        run = self._run
+        sinks = [runner.node for runner in self._steps.sinks]
         handovers = [sink._handover for sink in sinks if sink._handover]
-        goes_back = handovers if way else any(each.goes_back for each in handovers)
-        # The state that a shard opens is the newest already.
-        if goes_back and self._beginning is not None and run.graph.cluster_run is None:
-            kept = {
-                sink.name: run.core.newest_snapshots[sink.name]
-                for sink in sinks
-                if sink.name in run.core.newest_snapshots
-            }
-            async with self._writing:
-                _check_gone_back(way, await self._save(Cut(run.name, 0, "start", self._beginning | kept, run.config)))
+        way_back = self._way_back()
+        goes_back = any(way_back is not None or handover.goes_back for handover in handovers)
+        is_shard = run.graph.cluster_run is not None  # the state that a shard opens is the newest already
+        if not goes_back or self._first_snapshots is None or is_shard:
+            return
+        resumed = run.core.newest_snapshots
+        of_sinks = {sink.name: resumed[sink.name] for sink in sinks if sink.name in resumed}
+        async with self._writing:
+            report = await self._save(Cut(run.name, 0, "start", self._first_snapshots | of_sinks, run.config))
+            _check_gone_back(way_back, report)
 
     async def _commit_beginning(self, snapshots: dict[str, NodeSnapshot]) -> None:
-        run, self._beginning = self._run, None
+        """Commit the first checkpoint. The sinks add their snapshots only now, because they had to begin first."""
+        run = self._run
+        self._first_snapshots = None
         for sink in self._steps.sinks:
             try:
                 snapshots[sink.node.name] = first_snapshot(run.core, sink)
@@ -183,25 +219,41 @@ class CheckpointScheduler:
                 raise NodeError(sink.node.name, error) from error
         async with self._writing:
             if self._writer is not None and run.resume_from is None:
-                read = partial(self.commits.in_store, self._writer.earlier, run.name)
-                earlier = await self.commits.insist(STORE, read, is_locked_or_away)
-                if warning := left_behind(run.graph, earlier):
-                    run.events.add("run.began_anew", warning, level="warning")
-                if (store := getattr(self._writer, "store", None)) is not None:
-                    show = partial(show_earlier_runs, store, run.name, [each.node for each in run.core.sources])
-                    await self.commits.insist(STORE, partial(self.commits.in_store, show), is_locked_or_away)
+                await self._look_at_earlier_runs(self._writer)
             report = await self._commit(Cut(run.name, 0, "start", snapshots, run.config), run.core.clock.now())
-            if run.resume_from is not None and run.resume_from.way_back is not None:
-                await self._note_return(run.resume_from.way_back, report)
+            if (way_back := self._way_back()) is not None:
+                await self._note_return(way_back, report)
 
-    async def _note_return(self, way: WayBack, first: Checkpointed) -> None:
-        _check_gone_back(way, first)
-        if isinstance(self._writer, StoreWriter) and not way.is_noted:
-            note = partial(note_return, self._writer.store, way.name, way.savepoint, self._writer.taken_at)
+    async def _look_at_earlier_runs(self, writer: CheckpointWriter) -> None:
+        """For a run that does not resume: warn if it may have been meant to, and show its sources their old states."""
+        run = self._run
+        earlier = await self._call_store(partial(writer.earlier, run.name))
+        if warning := left_behind(run.graph, earlier):
+            run.events.add("run.began_anew", warning, level="warning")
+        store = getattr(writer, "store", None)  # the writers of shards have one too, unless they work in memory
+        if store is not None:
+            sources = [runner.node for runner in run.core.sources]
+            await self._call_store(partial(show_earlier_runs, store, run.name, sources))
+
+    def _way_back(self) -> WayBack | None:
+        """Return the run's return to a savepoint; None if it does not resume from one."""
+        resume = self._run.resume_from
+        return None if resume is None else resume.way_back
+
+    async def _note_return(self, way_back: WayBack, first: Checkpointed) -> None:
+        """Note in the store that the run has gone back to a savepoint, so that states from after it are refused."""
+        _check_gone_back(way_back, first)
+        writer = self._writer
+        if isinstance(writer, StoreWriter) and not way_back.is_noted:
+            note = partial(note_return, writer.store, way_back.name, way_back.savepoint, writer.taken_at)
             try:
-                await self.commits.insist(STORE, partial(self.commits.in_store, note), is_locked_or_away)
+                await self._call_store(note)
             except StateError as error:
                 raise NodeError(STORE, error) from error
+
+    async def _call_store(self, call: Callable[[], T]) -> T:
+        """Make a call of the store, and repeat it for as long as the store is locked or unreachable."""
+        return await self.commits.insist(STORE, partial(self.commits.in_store, call), is_locked_or_away)
 
     # --- While the run works ---
 
@@ -220,16 +272,22 @@ class CheckpointScheduler:
         """Yield a sentence for each database for which the run waits. From any thread."""
         return self.commits.waits()
 
-    def _asked(self) -> None:
-        if not self._is_asked:
-            self._is_asked = True
+    def _request_checkpoint(self) -> None:
+        """Take a checkpoint as soon as the one under way, if any, is done."""
+        if not self._is_requested:
+            self._is_requested = True
             if not self._is_taking:
                 self._take_after(0.0)
 
+    def _schedule_next(self) -> None:
+        self._take_after(0.0 if self._is_requested else self._every)
+
     def _take_after(self, seconds: float | None) -> None:
+        """Set the timer for the next checkpoint; None only cancels it."""
         self._cancel_timer()
-        with suppress(ReferenceError):  # the run has ended, and nobody uses it
+        with suppress(ReferenceError):  # `_run` is a weak proxy, and an ended run may be gone
             if seconds is not None and self._run.loop is not None and not self._run.lifecycle.over:
+                # With an empty context, so that the checkpoint does not count as an action of whoever came before.
                 self._timer = self._run.loop.call_later(seconds, self._take_if_due, context=Context())
 
     def _cancel_timer(self) -> None:
@@ -238,9 +296,10 @@ class CheckpointScheduler:
 
     def _take_if_due(self) -> None:
         state = self._run.lifecycle.state
-        if state is State.RUNNING or (self._is_asked and state in _TAKING):
-            self._is_asked, self._is_taking = False, True
-            self._go(self._take_due(), "checkpoint")
+        if state is State.RUNNING or (self._is_requested and state in _STATES_FOR_REQUESTS):
+            self._is_requested = False
+            self._is_taking = True
+            self._run_as_task(self._take_due(), "checkpoint")
         else:
             self._take_after(min(RETRY_SECONDS, self._every or RETRY_SECONDS))
 
@@ -249,33 +308,42 @@ class CheckpointScheduler:
             await self.take("interval")
         finally:
             self._is_taking = False
-        self._take_after(0.0 if self._is_asked else self._every)
+        self._schedule_next()
 
     # --- The end ---
 
     def end(self) -> None:
         """Commit the final snapshots of the nodes, and then end the run."""
         run = self._run
-        if self._ends:
+        if self._is_ending:
             return
         if not run.core.needs_final_snapshots:
             run.finish()
             return
-        self._ends = True
-        reason: Reason = "suspend" if run.is_suspending else "drain" if run.draining else "end"
-        last = self._end(Cut(run.name, run.core.epoch, reason, dict(run.core.final_snapshots), run.config))
-        self._complete(last) if run.loop is None else self._go(last, "last checkpoint")
+        self._is_ending = True
+        reason: Reason = "end"
+        if run.is_suspending:
+            reason = "suspend"
+        elif run.draining:
+            reason = "drain"
+        last = self._commit_last(Cut(run.name, run.core.epoch, reason, dict(run.core.final_snapshots), run.config))
+        if run.loop is None:
+            self._run_now(last)
+        else:
+            self._run_as_task(last, "last checkpoint")
 
-    async def _end(self, cut: Cut) -> None:
+    async def _commit_last(self, cut: Cut) -> None:
         run, writer = self._run, self._writer
         try:
             async with self._writing:
                 report = await self._commit(cut, run.core.clock.now(), is_last=True)
             if writer is not None and run.is_suspending and not report.committed:
                 # No run can resume from this suspend, so it must not look like a success.
-                newest = writer.last_id or (run.resume_from and run.resume_from.id)
-                left = f"the newest is checkpoint {newest}" if newest else "there is no earlier one"
-                problem = f"the state could not be saved in a checkpoint: {report.problem or ''}; {left}"
+                newest_id = writer.last_id
+                if not newest_id and run.resume_from is not None:
+                    newest_id = run.resume_from.id
+                fallback = f"the newest is checkpoint {newest_id}" if newest_id else "there is no earlier one"
+                problem = f"the state could not be saved in a checkpoint: {report.problem or ''}; {fallback}"
                 run.failed("", NO_ITEM, StateError(problem))
             run.finish()
         finally:
@@ -287,7 +355,8 @@ class CheckpointScheduler:
 
         That checkpoint may still be on its way if a drain took too long and the run was stopped.
         """
-        if self._writer is not None and (not self._ends or self._run.last_checkpoint is not None):
+        awaits_last_checkpoint = self._is_ending and self._run.last_checkpoint is None
+        if self._writer is not None and not awaits_last_checkpoint:
             self._writer.leave()
 
     async def written_within(self, seconds: float) -> None:
@@ -305,16 +374,18 @@ class CheckpointScheduler:
 
     async def _commit(self, cut: Cut, began: float, *, is_last: bool = False) -> Checkpointed:
         """Make the nodes' work durable, save the snapshots, and tell the nodes. A failure of a node fails the run."""
-        run, failure = self._run, None
+        run = self._run
+        failure: NodeError | None = None
         try:
             await self.commits.make_durable(cut.snapshots)
             report = await self._save(cut)
         except NodeError as failed:
-            problem, failure = f"{failed.node}: {run.error_shown(failed.error)}", failed
+            failure = failed
+            problem = f"{failed.node}: {run.error_shown(failed.error)}"
             report = Checkpointed(False, epoch=cut.epoch, problem=problem)
         report = replace(report, seconds=run.core.clock.now() - began)
         if self._writer is not None:
-            self._note(self._writer, report)
+            self._record_result(self._writer, report)
             if is_last:
                 run.last_checkpoint = report
         try:
@@ -326,7 +397,7 @@ class CheckpointScheduler:
             run.failed(failure.node, NO_ITEM, failure.error)
         elif not report.committed and self.commits.are_needed and not is_last:
             if cut.reason == "demand":
-                self._asked()  # rows wait for it
+                self._request_checkpoint()  # try again, because rows wait for it
             else:  # no row would ever be written, and no item would reach another shard
                 run.failed("", NO_ITEM, StateError(report.problem))
         return report
@@ -338,40 +409,50 @@ class CheckpointScheduler:
             return Checkpointed(True, epoch=cut.epoch)
         began = clock.now()
         try:
-            info = await self.commits.insist(STORE, partial(self._write, writer, cut), partial(self._waits_for, cut))
+            write = partial(self._write, writer, cut)
+            info = await self.commits.insist(STORE, write, partial(self._should_write_again, cut))
         except (StateError, OSError) as error:
-            for state in cut.logged() if isinstance(error, LostPiecesError) else ():
-                state.lost()
-            return Checkpointed(False, epoch=cut.epoch, problem=self._problem(error))
-        for state in cut.logged():
+            if isinstance(error, LostPiecesError):  # the store lacks what the changes build on, so send all next time
+                for state in cut.incremental_states():
+                    state.lost()
+            return Checkpointed(False, epoch=cut.epoch, problem=self._describe_problem(error))
+        for state in cut.incremental_states():
             state.saved()
         writer.positions = cut.positions
-        self.commits.pace(clock.now() - began)
-        return Checkpointed(True, info.id, cut.epoch, 0.0, info.bytes)
+        self.commits.adapt_to_save_time(clock.now() - began)
+        return Checkpointed(True, info.id, cut.epoch, seconds=0.0, bytes=info.bytes)  # `_commit` sets the seconds
 
     def _write(self, writer: CheckpointWriter, cut: Cut) -> Info:
+        """In a thread: make the output of the ordinary nodes durable too, and write the checkpoint."""
         for name in cut.snapshots:
             try:
-                if not self.commits.is_linked(name):
+                if not self.commits.is_committing(name):
                     self._run.core.by_name[name].node.make_durable()
             except user_failure() as error:
                 raise NodeError(name, error) from error
-        cut.encoded()  # first, so that the time for encoding does not count as the store's silence
+        cut.encoded()  # first, so that the time for encoding is not reported as a wait for the store
         return self.commits.in_store(writer.write, cut)
 
-    def _waits_for(self, cut: Cut, error: BaseException) -> bool:
-        """Return whether to write a checkpoint again. A new barrier instead would push more rows into the sinks."""
-        if isinstance(error, NodeError) or cut.reason == "demand" or self._writer is None:
-            return False
-        if self.commits.are_needed:
-            waits = is_outage(error) and (self._run.graph.cluster_run is not None or not never_answered(error))
-        else:  # the next regular checkpoint is as good as this one
-            waits = is_locked_or_away(error) and cut.reason != "interval"
-        if waits and isinstance(error, Exception) and self._writer.problem is None and self.commits.are_needed:
-            self._note(self._writer, Checkpointed(False, epoch=cut.epoch, problem=self._problem(error)))
-        return waits
+    def _should_write_again(self, cut: Cut, error: BaseException) -> bool:
+        """Return whether to wait, and write the same checkpoint again. A new barrier would push more rows into sinks.
 
-    def _problem(self, error: Exception) -> str:
+        If the run cannot go on without the checkpoint, this also reports the first failure.
+        """
+        writer = self._writer
+        if isinstance(error, NodeError) or cut.reason == "demand" or writer is None:
+            return False  # whoever has asked for a checkpoint gets an answer at once
+        if not self.commits.are_needed:
+            # After a regular checkpoint, the next one is as good as this one.
+            return is_locked_or_away(error) and cut.reason != "interval"
+        is_shard = self._run.graph.cluster_run is not None
+        if not is_outage(error) or (never_answered(error) and not is_shard):  # its address may be wrong
+            return False
+        if isinstance(error, Exception) and writer.problem is None:
+            self._record_result(writer, Checkpointed(False, epoch=cut.epoch, problem=self._describe_problem(error)))
+        return True
+
+    def _describe_problem(self, error: Exception) -> str:
+        """Say why a checkpoint failed, without quoting items that the graph's `redact` hides."""
         if isinstance(error, UnkeptError) and self._run.graph.redact is not show_item:
             return (
                 f"{error.node}: what its snapshot() returned cannot be encoded; the reason is hidden by the graph's "
@@ -379,7 +460,7 @@ class CheckpointScheduler:
             )
         return str(error) or repr(error)
 
-    def _note(self, writer: CheckpointWriter, report: Checkpointed) -> None:
+    def _record_result(self, writer: CheckpointWriter, report: Checkpointed) -> None:
         """Count a checkpoint, and add an event about it."""
         run = self._run
         writer.note(report, run.core.clock.wall())
@@ -393,21 +474,23 @@ class CheckpointScheduler:
 
     # --- With and without an event loop ---
 
-    def _go(self, work: Coroutine[None, None, None], name: str) -> None:
+    def _run_as_task(self, work: Coroutine[None, None, None], name: str) -> None:
         assert self._run.loop is not None  # noqa: S101 - the callers have checked it
-        self._tasks.add(task := self._run.loop.create_task(self._or_fail(work), name=name))
+        task = self._run.loop.create_task(self._fail_run_on_error(work), name=name)
+        self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    def _complete(self, work: Coroutine[None, None, None]) -> None:
-        """Do all of `work` now. In virtual time nothing in it has to suspend."""
-        before, self.commits.is_blocking = self.commits.is_blocking, True
+    def _run_now(self, work: Coroutine[None, None, None]) -> None:
+        """Run a coroutine to its end now, without an event loop. In virtual time nothing in it has to suspend."""
+        was_blocking = self.commits.is_blocking
+        self.commits.is_blocking = True
         try:
             with suppress(StopIteration):
                 work.send(None)
         finally:
-            self.commits.is_blocking = before
+            self.commits.is_blocking = was_blocking
 
-    async def _or_fail(self, work: Coroutine[None, None, None]) -> None:
+    async def _fail_run_on_error(self, work: Coroutine[None, None, None]) -> None:
         try:
             await work
         except NodeError as failed:
@@ -416,9 +499,12 @@ class CheckpointScheduler:
             self._run.failed("", NO_ITEM, error)
 
 
-def _check_gone_back(way: WayBack | None, first: Checkpointed) -> None:
-    """Remove no rows unless the savepoint's state is the newest: after a crash the later state would lack them."""
+def _check_gone_back(way_back: WayBack | None, first: Checkpointed) -> None:
+    """Raise NodeError unless the `first` checkpoint has made the older state the newest.
+
+    Otherwise no sink may remove rows: a resume after a crash would take the later state, which counts on them.
+    """
     if not first.committed:
-        to = "an older state" if way is None else f"savepoint {way.name!r}"
-        said = f"the run cannot go back to {to}, and has changed nothing: {first.problem}"
-        raise NodeError(STORE, StateError(said))
+        target = "an older state" if way_back is None else f"savepoint {way_back.name!r}"
+        message = f"the run cannot go back to {target}, and has changed nothing: {first.problem}"
+        raise NodeError(STORE, StateError(message))

@@ -1,4 +1,9 @@
-"""Encode the checkpoints of a run, write them to its store, and count them."""
+"""Encode the checkpoints of a run, write them to its store, and count them.
+
+The checkpoint scheduler collects a snapshot of each node in a `Cut`, and passes it to a `CheckpointWriter` in a thread.
+`StoreWriter` serves a run on one event loop; the shards of a cluster have another subclass. A run writes only through
+the store's lease, an exclusive lock on the graph's name, so that two runs never mix their checkpoints.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,7 @@ from streamweave_lab.state.pieces import takes_pieces
 from streamweave_lab.state.savepoints import has_savepoint
 from streamweave_lab.state.store import Checkpoint, EncodedState, GraphLease, Info, Reason, Store
 
-_LOOK_EVERY = 100
+_CHECK_SAVEPOINTS_EVERY = 100
 """After how many checkpoints to look again for savepoints, which other processes can make and delete."""
 
 
@@ -34,7 +39,7 @@ class UnkeptError(StateError):
 
 @dataclass
 class Cut:
-    """The snapshots of all nodes at one barrier."""
+    """The snapshots of all nodes at the same point between two items. `epoch` numbers these points within a run."""
 
     graph: str
     epoch: int
@@ -49,7 +54,7 @@ class Cut:
         return {name: each.position for name, each in self.snapshots.items() if each.position is not None}
 
     def encoded(self) -> Checkpoint:
-        """Return them as a checkpoint. This is slow the first time. Raises: UnkeptError."""
+        """Return the snapshots as a checkpoint. This is slow the first time. Raises: UnkeptError."""
         if self._encoded is None:
             nodes = {name: encode_snapshot(name, each) for name, each in self.snapshots.items()}
             self._encoded = self.as_checkpoint(nodes)
@@ -68,18 +73,18 @@ class Cut:
             config_sha256=None if self.config is None else self.config.fingerprint(),
         )
 
-    def logged(self) -> list[LoggedState]:
-        """Return the states that have only what has changed."""
+    def incremental_states(self) -> list[LoggedState]:
+        """Return the states that have only the keys which have changed since the last checkpoint."""
         return [each.state for each in self.snapshots.values() if isinstance(each.state, LoggedState)]
 
 
-def encode_snapshot(name: str, kept: NodeSnapshot) -> EncodedState:
+def encode_snapshot(name: str, snapshot: NodeSnapshot) -> EncodedState:
     """Return the snapshot of the node `name` as bytes. Raises: UnkeptError."""
-    whole = kept.as_whole()
+    values = snapshot.as_whole()  # the node's state, and what the engine saves beside it
     try:
-        if isinstance(kept.state, LoggedState):
-            return kept.state.encoded(whole, kept.version)
-        return EncodedState.of(whole, kept.version, pickled=kept.pickled)
+        if isinstance(snapshot.state, LoggedState):
+            return snapshot.state.encoded(values, snapshot.version)
+        return EncodedState.of(values, snapshot.version, pickled=snapshot.pickled)
     except StateError as error:
         raise UnkeptError(name, error) from error
 
@@ -91,6 +96,7 @@ class CheckpointWriter(ABC):
     every: float | None = None
     """Seconds between two checkpoints. None: only on request, at a suspend and at the end."""
     committed: int = 0
+    """How many checkpoints were written."""
     failed: int = 0
     last_id: int | None = None
     problem: str | None = None
@@ -103,7 +109,7 @@ class CheckpointWriter(ABC):
     @property
     @abstractmethod
     def lost(self) -> bool:
-        """Whether another run has taken this one's place. Then no checkpoint can be written any more."""
+        """Whether another run has taken over. Then no checkpoint can be written any more."""
 
     @abstractmethod
     def write(self, cut: Cut) -> Info:
@@ -116,14 +122,14 @@ class CheckpointWriter(ABC):
 
     @property
     def has_place(self) -> bool:
-        """Whether the run is known to have the right to write."""
+        """Whether the run is known to hold the lease. A writer that needs none always does."""
         return True
 
-    def take_place(self, graph: str) -> object:  # noqa: B027 - only a store has a lease
-        """Get that right. Called in a worker thread. Raises: StateError."""
+    def take_lease(self, graph: str) -> object:  # noqa: B027 - only a store has a lease
+        """Take the lease, unless the run has it. Called in a worker thread. Raises: StateError."""
 
     def earlier(self, graph: str) -> Checkpoint | None:
-        """Return the checkpoint that a run which is not resumed leaves behind. Called in a worker thread."""
+        """Return the newest checkpoint of earlier runs, for a run that does not resume. Called in a thread."""
         return None
 
     def leave(self) -> None:  # noqa: B027 - only a store has a lease
@@ -134,7 +140,8 @@ class CheckpointWriter(ABC):
         self.problem = report.problem
         if report.committed:
             self.committed += 1
-            self.last_id, self.last_at = report.id, wall
+            self.last_id = report.id
+            self.last_at = wall
         else:
             self.failed += 1
 
@@ -145,8 +152,11 @@ class StoreWriter(CheckpointWriter):
     def __init__(self, store: Store, every: float | None) -> None:
         super().__init__(every)
         self.store = store
-        self._place: GraphLease | None = None
-        self._over = False
+        self._lease: GraphLease | None = None
+        """None until the lease is taken."""
+        self._hold: Callable[[], GraphLease]
+        """Asks the store for the lease. Made by `take`."""
+        self._has_left = False
         self.taken_at = 0.0
         """The wall time in the last checkpoint that was written."""
         self.last_bytes = 0
@@ -157,13 +167,15 @@ class StoreWriter(CheckpointWriter):
     def take(self, graph: str, alive: Callable[[], bool]) -> None:
         """Take the store's lease for this graph, before anything is read there.
 
+        `alive` tells the store whether this run still works, when another run of this process wants the lease.
         If the lease cannot be written, the first checkpoint tries again and reports the problem.
 
         Raises: StoreHeldError; StateError if the store is locked or away for now.
         """
         self._hold = partial(self.store.hold, graph, alive)
         try:
-            self._place = self._place or self._hold()
+            if self._lease is None:
+                self._lease = self._hold()
         except StateError as error:
             if isinstance(error, StoreHeldError) or is_locked_or_away(error):
                 raise
@@ -171,25 +183,25 @@ class StoreWriter(CheckpointWriter):
     @property
     def lost(self) -> bool:
         """Whether another run has the lease, or its file is gone."""
-        return self._place is not None and self._place.is_lost
+        return self._lease is not None and self._lease.is_lost
 
     @property
     def takes_pieces(self) -> bool:
-        """Whether the store is one of this package."""
+        """Whether the store can save only the changes of a state, as the built-in stores can."""
         return takes_pieces(self.store)
 
     def write(self, cut: Cut) -> Info:
-        """Encode and write a checkpoint; see `CheckpointWriter`."""
+        """Encode and write a checkpoint. Called in a worker thread. Raises: StateError, OSError."""
         checkpoint = cut.encoded()
         self.last_bytes = checkpoint.bytes
         try:
-            info = self.take_place(cut.graph).write(checkpoint)
+            info = self.take_lease(cut.graph).write(checkpoint)
         except (StateError, OSError):
             raise
         except user_failure() as error:  # an error of a user's own store: the run continues without this checkpoint
             raise StateError(f"{show(self.store)}: {type(error).__name__}: {show_text(error)}") from error
         self.taken_at = checkpoint.taken_at
-        if self.committed % _LOOK_EVERY == 0:
+        if self.committed % _CHECK_SAVEPOINTS_EVERY == 0:
             with suppress(Exception):  # the checkpoint is written all the same
                 self.has_savepoints = has_savepoint(self.store, cut.graph)
         return info
@@ -203,19 +215,19 @@ class StoreWriter(CheckpointWriter):
 
     def leave(self) -> None:
         """Release the lease."""
-        self._over = True
-        if self._place is not None:
-            self._place.leave()
+        self._has_left = True
+        if self._lease is not None:
+            self._lease.leave()
 
     @property
     def has_place(self) -> bool:
         """Whether the run has taken the lease."""
-        return self._place is not None
+        return self._lease is not None
 
-    def take_place(self, graph: str) -> GraphLease:
+    def take_lease(self, graph: str) -> GraphLease:
         """Return the lease, and take it first if that has failed so far. Raises: StateError."""
-        if self._place is None:
-            if self._over:
+        if self._lease is None:
+            if self._has_left:
                 raise StateError(f"{graph}: the run ended before it could lock its store")
-            self._place = self._hold()
-        return self._place
+            self._lease = self._hold()
+        return self._lease

@@ -1,6 +1,13 @@
-"""Change the configuration of a run, watch whether the run does worse, and roll the change back if so.
+"""Change the configuration of a live run, watch whether the run does worse, and roll the change back if so.
 
-This is the same on one event loop and on workers. Only the way to the nodes differs: see `config_target`.
+The run's verbs that configure, reload and roll back all end in `Changes`. Requests take turns, and each passes these
+steps on the run's event loop:
+
+1. Make the new configuration from the present one, and refuse it as a whole if it is invalid or needs a restart.
+2. Write it to the history as "proposed", and have a `ConfigTarget` bring it to the nodes, here or on workers.
+3. Watch the run for `verify` seconds. If it does worse, apply the previous values again, as a new version.
+
+A request that arrives during step 3 ends the watching early, unless it only repeats the change that is being watched.
 """
 
 from __future__ import annotations
@@ -22,22 +29,23 @@ from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.execution_parts import Reloads
 from streamweave_lab.engine.lifecycle import Lifecycle, State
 from streamweave_lab.engine.reconfigure.target import ConfigTarget, Proposal, Refused, why_not_now
-from streamweave_lab.engine.reconfigure.unused_fields import out_of_reach
-from streamweave_lab.engine.reconfigure.verify import Health, Verdict, since, worse
+from streamweave_lab.engine.reconfigure.unused_fields import describe_ineffective_changes
+from streamweave_lab.engine.reconfigure.verify import Health, Verdict, baseline, regressions
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.errors import ConfigError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import show_error
 from streamweave_lab.status.document import EventStatus
 
-SECONDS_BETWEEN_LOOKS = 0.25
+_POLL_SECONDS = 0.25
 
 
 class RunParts(Protocol):
-    """What the Execution of a run on one loop and the Coordinator of a run on workers both have."""
+    """The parts of a run that a change reads and updates. A run on one loop and a run on workers both have them."""
 
     config: Config | None
     reloads: Reloads
+    """The number of the present version, and counts of the changes so far."""
     lifecycle: Lifecycle
     events: Events
     secrets: Secrets
@@ -49,15 +57,16 @@ class ConfigRequest:
 
     make: Callable[[Config], Config]
     restores: int | None = None
+    """The number of the earlier version whose values it brings back, if it does."""
     notes: tuple[str, ...] = ()
     is_way_back: bool = False
     """Whether it undoes a change that did harm."""
     is_reload: bool = False
-    """Whether it reads the files again. A pause only puts that off, because the sender of a signal gets no answer."""
+    """Whether it reads the files again. A paused run does that later, because a signal's sender sees no refusal."""
 
 
 class _Before(NamedTuple):
-    """What a change is judged by, and the version to which the run returns if it does worse."""
+    """The run before a change: how it usually did, and the version to which it returns if it does worse."""
 
     health: Health
     config: Config | None
@@ -69,83 +78,96 @@ def request_change(config: Config | Mapping[str, Any] | None, changes: Mapping[s
 
     def changed(present: Config) -> Config:
         base = config if isinstance(config, Config) else present
-        every = {**(config if isinstance(config, Mapping) else {}), **changes}
-        return base.changed(**every) if every else base
+        values = {**config, **changes} if isinstance(config, Mapping) else changes
+        return base.changed(**values) if values else base
 
     return ConfigRequest(changed)
 
 
 def request_rollback(history: History, target: Version, present: Config) -> ConfigRequest:
     """Request the values of an earlier version. Raises: ConfigError if they are not valid now."""
-    kept = history.config_of(target)
-    notes = restore_version(present, target, kept)[1]
-    return ConfigRequest(lambda then: restore_version(then, target, kept)[0], target.version, notes)
+    target_config = history.config_of(target)
+
+    def restored(config_at_turn: Config) -> Config:
+        config, _ = restore_version(config_at_turn, target, target_config)
+        return config
+
+    _, notes = restore_version(present, target, target_config)
+    return ConfigRequest(restored, target.version, notes)
 
 
 class Changes:
     """Changes the configuration of one run, one request after another. It keeps the history and the counters."""
 
     def __init__(self, graph: Graph, run: RunParts, target: ConfigTarget, clock: Clock) -> None:
-        self._graph, self._run, self._target, self._clock = graph, run, target, clock
+        self._graph = graph
+        self._run = run
+        self._target = target
+        self._clock = clock
         self.history = History()
         self._turn = asyncio.Lock()
+        """Held while a request is applied and watched."""
         self._waiting = 0
+        """How many requests wait for their turn."""
         self._expected: Config | None = None
-        """The configuration after all requests under way and waiting."""
-        self._newest: asyncio.Future[Reloaded] | None = None
-        """The report of the last of these requests."""
+        """The configuration that the run will have after all requests that are under way or waiting."""
+        self._last_request: asyncio.Future[Reloaded] | None = None
+        """The task of the last of these requests."""
         self._unjudged: _Before | None = None
-        """Of a change that was not watched to the end, because the next one was waiting."""
-        self._forget_put_off: Callable[[], None] = lambda: None
-        self._put_off: asyncio.Future[Reloaded] | None = None
-        self._last = Health()
-        """How the run was doing when its configuration was last changed."""
-        self._way_back: tuple[Config, int] | None = None
+        """The run before a change that was not watched to the end, because the next one was waiting."""
+        self._stop_awaiting_resume: Callable[[], None] | None = None
+        """Drops the reload that was postponed until a pause ends; None before the first such reload."""
+        self._postponed_reload: asyncio.Future[Reloaded] | None = None
+        """Kept here because the event loop refers to its tasks only weakly."""
+        self._health_at_last_change = Health()
+        self._previous: tuple[Config, int] | None = None
         """The version before the present one, with its number. None if the present one has undone a change itself."""
         if run.config is not None:
-            self.history.put(self.described("started", run.config, version=1, epoch=0), run.config)
+            self.history.put(self._history_entry("started", run.config, version=1, epoch=0), run.config)
 
-    async def carry_out(self, wanted: ConfigRequest, verify: float) -> Reloaded:
+    async def carry_out(self, request: ConfigRequest, verify: float) -> Reloaded:
         """Apply a request or refuse it as a whole. Then watch the run for `verify` seconds."""
-        report = await self._carry_out(wanted, verify)
-        if not report.applied and self._waits_for_resume(wanted):
-            self._repeat_at_resume(wanted, verify)
+        report = await self._submit(request, verify)
+        if not report.applied and self._waits_for_resume(request):
+            self._repeat_at_resume(request, verify)
         return report
 
     def with_reach(self, planned: Plan) -> Plan:
         """Return the plan with a note on each change that would not reach the nodes."""
         if planned.refused or self._run.config is None:
             return planned
-        notes = out_of_reach(self._graph, self._run.config, (change.field for change in planned.changes))
+        fields = [change.field for change in planned.changes]
+        notes = describe_ineffective_changes(self._graph, self._run.config, fields)
         return replace(planned, notes=(*planned.notes, *notes))
 
     async def go_back(self, number: int | None, verify: float) -> Reloaded:
         """Restore the values of version `number`, or of the version before the present one."""
         run = self._run
-        if reasons := tuple(self._not_now()):
-            return await self._refused(reasons, wrong=False)
+        if reasons := tuple(self._reasons_against_now()):
+            return await self._refuse(reasons, is_wrong=False)
         try:
-            target = self.history.of(self.history.before(run.reloads.version) if number is None else number)
+            if number is None:
+                number = self.history.before(run.reloads.version)
+            target = self.history.of(number)
         except ConfigError as error:  # the number is wrong, but no configuration was refused
             return Reloaded(False, run.reloads.version, refused=error.problems)
 
-        assert run.config is not None  # noqa: S101 - `_not_now` has looked
         try:
-            wanted = request_rollback(self.history, target, run.config)
+            request = request_rollback(self.history, target, self._present_config())
         except ConfigError as error:
-            return await self._refused(error.problems)
-        return await self.carry_out(wanted, verify)
+            return await self._refuse(error.problems)
+        return await self.carry_out(request, verify)
 
     async def take_back(self, number: int) -> None:
-        """Roll back version `number` if a shard has refused it after its report, unless a newer one is in force."""
+        """Roll back version `number`, which a worker has refused belatedly, unless a newer one is in force."""
         async with self._in_turn():
             refusals = self._target.refusals()
-            if refusals and self._way_back is not None and self._run.reloads.version == number:
-                await self._put_back(Reloaded(True, number), Verdict(0.0, refusals), *self._way_back)
+            if refusals and self._previous is not None and self._run.reloads.version == number:
+                await self._roll_back(Reloaded(True, number), Verdict(0.0, refusals), *self._previous)
 
-    def described(self, outcome: str, config: Config | None, **facts: object) -> Version:
-        """Return a new entry for the history, with the author of the present request."""
-        asks = actor()
+    def _history_entry(self, outcome: str, config: Config | None, **facts: object) -> Version:
+        """Return a new entry for the history, with the author of the present request. `facts` are its other fields."""
+        author = actor()
         if config is not None:
             facts = {
                 "schema_version": type(config).schema_version,
@@ -153,59 +175,79 @@ class Changes:
                 "values": config.public(),
                 "sources": config.provenance(),
             } | facts
-        known = {"version": None, "who": asks.who, "why": asks.why, "request_id": asks.request_id} | facts
-        # mypy gives all values of `known` one type, and so cannot match them with the fields.
-        return Version(id=self.history.next_id(), outcome=outcome, at=self._clock.wall(), **known)  # type: ignore[arg-type]
+        known: dict[str, Any] = {"version": None, "who": author.who, "why": author.why, "request_id": author.request_id}
+        known |= facts
+        return Version(id=self.history.next_id(), outcome=outcome, at=self._clock.wall(), **known)
 
-    # Inside
+    # --- Taking turns ---
 
-    async def _carry_out(self, wanted: ConfigRequest, verify: float) -> Reloaded:
-        if reasons := tuple(self._not_now(wanted)):
-            return await self._refused(reasons, wrong=False)
-        # Shielded, because a barrier that is under way must be waited for even if the caller gives up.
-        while self._newest is not None and not self._newest.done():
-            new, planned = self._after_the_others(wanted)
+    async def _submit(self, request: ConfigRequest, verify: float) -> Reloaded:
+        """Queue a request and wait for its report, unless it is invalid or only repeats the last one.
+
+        To tell that without waiting, the request is planned here against the expected configuration. That is only a
+        forecast: `_change` plans it again at its turn, because the requests before it may be refused or rolled back.
+        """
+        if reasons := tuple(self._reasons_against_now(request)):
+            return await self._refuse(reasons, is_wrong=False)
+        # Tasks are shielded, because a change that is on its way to the nodes must finish even if its caller gives up.
+        while self._last_request is not None and not self._last_request.done():
+            new, planned = self._forecast(request)
             if planned.refused:
-                return await self._refused(planned.refused, planned.changes)
-            if new != self._expected or wanted.restores is not None:
-                self._expected = new
-                break
+                return await self._refuse(planned.refused, planned.changes)
+            is_repeat = new == self._expected and request.restores is None
+            if not is_repeat:
+                return await self._queue(request, new, verify)
             # A repeated request must neither end the watching, nor bring back what is rolled back.
             if not verify and new == self._run.config:
-                return self._unchanged(new, (*planned.notes, "it is still being watched"))
-            report = await asyncio.shield(self._newest)
+                return self._record_unchanged(new, (*planned.notes, "it is still being watched"))
+            report = await asyncio.shield(self._last_request)
             if not report.applied:
                 return report
-        else:
-            self._expected = self._after_the_others(wanted, self._run.config)[0]
-        self._newest = asyncio.ensure_future(self._changed_and_watched(wanted, verify))
-        return await asyncio.shield(self._newest)
+        new, _ = plan_change(request.make, self._present_config())
+        return await self._queue(request, new, verify)
 
-    def _after_the_others(self, wanted: ConfigRequest, expected: Config | None = None) -> tuple[Config, Plan]:
+    async def _queue(self, request: ConfigRequest, expected: Config, verify: float) -> Reloaded:
+        self._expected = expected
+        self._last_request = asyncio.ensure_future(self._change_and_watch(request, verify))
+        return await asyncio.shield(self._last_request)
+
+    def _forecast(self, request: ConfigRequest) -> tuple[Config, Plan]:
         """Plan a request. It is refused only if it fits neither the expected nor the present configuration."""
-        assert self._run.config is not None  # noqa: S101 - `_not_now` has looked
-        new, planned = plan_change(wanted.make, expected or self._expected or self._run.config)
-        return plan_change(wanted.make, self._run.config) if planned.refused else (new, planned)
+        present = self._present_config()
+        new, planned = plan_change(request.make, self._expected or present)
+        if planned.refused:
+            return plan_change(request.make, present)
+        return new, planned
 
-    def _waits_for_resume(self, wanted: ConfigRequest) -> bool:
+    def _present_config(self) -> Config:
+        assert self._run.config is not None  # noqa: S101 - `_reasons_against_now` refuses all requests without one
+        return self._run.config
+
+    def _waits_for_resume(self, request: ConfigRequest) -> bool:
+        """Return whether a request is a reload of files that has to wait until a pause ends."""
         run = self._run
         has_file = run.config is not None and bool(files_of(run.config))
-        return wanted.is_reload and has_file and run.lifecycle.state is State.PAUSED
+        return request.is_reload and has_file and run.lifecycle.state is State.PAUSED
 
-    def _repeat_at_resume(self, wanted: ConfigRequest, verify: float) -> None:
+    def _repeat_at_resume(self, request: ConfigRequest, verify: float) -> None:
         """Carry out a request when the pause ends, in the name of its author. It replaces an earlier such request."""
         context = copy_context()
 
         def repeat(event: EventStatus) -> None:
             if event.event == "run.resumed":
-                self._forget_put_off()
-                self._put_off = asyncio.create_task(self.carry_out(wanted, verify), context=context)
+                self._drop_postponed_reload()
+                self._postponed_reload = asyncio.create_task(self.carry_out(request, verify), context=context)
 
-        self._forget_put_off()
-        self._forget_put_off = self._run.events.observe(repeat)
+        self._drop_postponed_reload()
+        self._stop_awaiting_resume = self._run.events.observe(repeat)
+
+    def _drop_postponed_reload(self) -> None:
+        if self._stop_awaiting_resume is not None:
+            self._stop_awaiting_resume()
 
     @asynccontextmanager
     async def _in_turn(self) -> AsyncIterator[None]:
+        """Hold the lock `_turn`, and count as waiting until then."""
         self._waiting += 1
         try:
             await self._turn.acquire()
@@ -216,174 +258,195 @@ class Changes:
         finally:
             self._turn.release()
 
-    async def _changed_and_watched(self, wanted: ConfigRequest, verify: float) -> Reloaded:
+    # --- Applying a change ---
+
+    async def _change_and_watch(self, request: ConfigRequest, verify: float) -> Reloaded:
         async with self._in_turn():
-            before = _Before(since(self._last, self._target.health()), self._run.config, self._run.reloads.version)
-            if self._unjudged is not None and verify and wanted.restores is None:
-                before = self._unjudged  # else the harm of that change would count as usual
+            usual = baseline(self._health_at_last_change, self._target.health())
+            before = _Before(usual, self._run.config, self._run.reloads.version)
+            if self._unjudged is not None and verify and request.restores is None:
+                before = self._unjudged  # judge both changes together, or the harm of the first would count as usual
             self._unjudged = None
-            report = await self._change(wanted, verify)
+            report = await self._change(request, verify)
             if not report.applied or report.version == before.version or before.config is None:
                 return report
-            verdict = await self._watched(before.health, verify)
+            verdict = await self._watch(before.health, verify)
             if verdict.cut_short and self._waiting:
                 self._unjudged = before
-            return await self._judged(report, verdict, before.config, before.version)
+            return await self._act_on_verdict(report, verdict, before.config, before.version)
 
-    async def _change(self, wanted: ConfigRequest, verify: float = 0.0) -> Reloaded:
+    async def _change(self, request: ConfigRequest, verify: float = 0.0) -> Reloaded:
+        """Plan a request whose turn it is, and bring its configuration to the nodes."""
         run = self._run
-        if reasons := tuple(self._not_now(wanted)):
-            return await self._refused(reasons, wrong=False)
-        assert run.config is not None  # noqa: S101 - else there was a reason
-        new, planned = plan_change(wanted.make, run.config)
+        if reasons := tuple(self._reasons_against_now(request)):
+            return await self._refuse(reasons, is_wrong=False)
+        new, planned = plan_change(request.make, self._present_config())
         if not self._waiting:
             self._expected = new
         if planned.refused:
-            return await self._refused(planned.refused, planned.changes)
-        if new == run.config and wanted.restores is None:
-            return self._unchanged(new, planned.notes)
-        planned = planned if wanted.is_way_back else self.with_reach(planned)
-        proposal = Proposal(new, run.reloads.version + 1, verify, wanted.is_way_back)
-        version = self.described(
+            return await self._refuse(planned.refused, planned.changes)
+        if new == run.config and request.restores is None:
+            return self._record_unchanged(new, planned.notes)
+        if not request.is_way_back:
+            planned = self.with_reach(planned)
+        proposal = Proposal(new, run.reloads.version + 1, verify, request.is_way_back)
+        version = self._history_entry(
             "proposed",
             new,
             version=proposal.version,
             changes=planned.changes,
-            restores=wanted.restores,
-            notes=(*wanted.notes, *planned.notes),
+            restores=request.restores,
+            notes=(*request.notes, *planned.notes),
         )
-        await self._keep(version, new)
-        run.secrets.learn(new)  # before the first node has the new secrets
+        await self._add_to_history(version, new)
+        run.secrets.learn(new)  # so that messages hide the new secrets before the first node has them
         result = await self._target.apply(proposal)
         if isinstance(result, Refused):
-            return await self._refused(result.reasons, planned.changes, version, wrong=result.is_wrong)
+            return await self._refuse(result.reasons, planned.changes, version, is_wrong=result.is_wrong)
         version = replace(version, outcome="applied", epoch=result.epoch, notes=(*version.notes, *result.notes))
-        self._in_force(proposal, version)
-        await self._keep(version)
+        self._put_in_force(proposal, version)
+        await self._add_to_history(version)
         return Reloaded(True, proposal.version, result.epoch, planned.changes, notes=version.notes)
 
-    def _in_force(self, proposal: Proposal, version: Version) -> None:
-        """Put a version into force. This awaits nothing, so nothing else can happen on the loop meanwhile."""
+    def _put_in_force(self, proposal: Proposal, version: Version) -> None:
+        """Make a version that the nodes have the run's present one. It awaits nothing, so it is atomic."""
         run, reloads = self._run, self._run.reloads
-        self._way_back = None if proposal.is_way_back or run.config is None else (run.config, reloads.version)
-        run.config, reloads.version, reloads.epoch = proposal.config, proposal.version, version.epoch or 0
-        self._last = self._target.health()
-        if self._way_back is not None and self._target.refusals():
+        self._previous = None if proposal.is_way_back or run.config is None else (run.config, reloads.version)
+        run.config = proposal.config
+        reloads.version = proposal.version
+        reloads.epoch = version.epoch or 0
+        self._health_at_last_change = self._target.health()
+        if self._previous is not None and self._target.refusals():
             return  # it is rolled back at once, and counts only as that
-        reloads.applied += not version.restores
-        reloads.rolled_back += bool(version.restores)
-        reloads.last_successful, reloads.last_at = not proposal.is_way_back, self._clock.wall()
-        event = "config.rolled_back" if version.restores else "config.applied"
-        epoch = "" if version.epoch is None else f" since epoch {version.epoch}"
-        back = f" with the values of version {version.restores}" if version.restores else ""
-        said = "; ".join([*map(str, version.changes), *version.notes]) or "nothing changed"
-        level = "warning" if proposal.is_way_back else "info"
-        self._target.tell(event, f"version {reloads.version} active{epoch}{back}: {said}", level)
+        if version.restores:
+            reloads.rolled_back += 1
+        else:
+            reloads.applied += 1
+        reloads.last_successful = not proposal.is_way_back
+        reloads.last_at = self._clock.wall()
 
-    def _unchanged(self, new: Config, notes: tuple[str, ...]) -> Reloaded:
+        event = "config.rolled_back" if version.restores else "config.applied"
+        since = "" if version.epoch is None else f" since epoch {version.epoch}"
+        origin = f" with the values of version {version.restores}" if version.restores else ""
+        details = "; ".join([*map(str, version.changes), *version.notes]) or "nothing changed"
+        level = "warning" if proposal.is_way_back else "info"
+        self._target.tell(event, f"version {reloads.version} active{since}{origin}: {details}", level)
+
+    def _record_unchanged(self, new: Config, notes: tuple[str, ...]) -> Reloaded:
         """Record that the values are the same, even if they come from other places. No node needs to be told."""
-        self._run.config, reloads = new, self._run.reloads
+        self._run.config = new
+        reloads = self._run.reloads
         reloads.applied += 1
-        reloads.last_successful, reloads.last_at = True, self._clock.wall()
+        reloads.last_successful = True
+        reloads.last_at = self._clock.wall()
         self._target.tell("config.unchanged", "; ".join([f"version {reloads.version} stays: nothing changed", *notes]))
         return Reloaded(True, reloads.version, reloads.epoch, notes=notes)
 
-    async def _watched(self, before: Health, seconds: float) -> Verdict:
+    # --- Watching and rolling back ---
+
+    async def _watch(self, usual: Health, seconds: float) -> Verdict:
         """Watch the run after a change for `seconds`, or until it does worse, ends, or another change is waiting."""
-        target, began = self._target, self._clock.now()
-        if (refusals := target.refusals()) or seconds <= 0:
+        target = self._target
+        began = self._clock.now()
+        refusals = target.refusals()
+        if refusals or seconds <= 0:
             return Verdict(0.0, refusals)
-        applied = target.health()
+        at_change = target.health()
         while (left := began + seconds - self._clock.now()) > 0:
-            await asyncio.sleep(min(left, SECONDS_BETWEEN_LOOKS))
-            passed, state = self._clock.now() - began, self._run.lifecycle.state
+            await asyncio.sleep(min(left, _POLL_SECONDS))
+            passed = self._clock.now() - began
+            state = self._run.lifecycle.state
             if state is State.FAILED:
                 return Verdict(passed, (target.failure(),))
             if state is not State.RUNNING:
                 return Verdict(passed, cut_short=f"the run is {state.value}")
-            if found := target.refusals() or worse(before, applied, target.health()):
-                return Verdict(passed, found)
+            if refusals := target.refusals():
+                return Verdict(passed, refusals)
+            if worse := regressions(usual, at_change, target.health()):
+                return Verdict(passed, worse)
             if self._waiting:
                 return Verdict(passed, cut_short="another change was asked for")
         return Verdict(seconds)
 
-    async def _judged(self, report: Reloaded, verdict: Verdict, present: Config, number: int) -> Reloaded:
-        run = self._run
+    async def _act_on_verdict(self, report: Reloaded, verdict: Verdict, old: Config, old_number: int) -> Reloaded:
+        """Return the final report of a change that was watched. If the run did worse, go back to the `old` version."""
         report = replace(report, verified=verdict.seconds)
         if verdict.cut_short:
             return replace(report, notes=(*report.notes, f"not watched to the end: {verdict.cut_short}"))
         if not verdict.worse:
             return report
+        if not self._run.lifecycle.over:
+            return await self._roll_back(report, verdict, old, old_number)
         version = self.history.of(report.version)
-        if run.lifecycle.over:
-            after = f"the run failed {verdict.seconds:.1f} s after version {report.version} was applied"
-            reasons = (after, *verdict.worse, f"start it again with the values of version {number}")
-            await self._keep(replace(version, outcome="failed", notes=(*version.notes, *reasons)))
-            return replace(report, applied=False, refused=reasons)
-        return await self._put_back(report, verdict, present, number)
+        failure = f"the run failed {verdict.seconds:.1f} s after version {report.version} was applied"
+        reasons = (failure, *verdict.worse, f"start it again with the values of version {old_number}")
+        await self._add_to_history(replace(version, outcome="failed", notes=(*version.notes, *reasons)))
+        return replace(report, applied=False, refused=reasons)
 
-    async def _put_back(self, report: Reloaded, verdict: Verdict, present: Config, number: int) -> Reloaded:
+    async def _roll_back(self, report: Reloaded, verdict: Verdict, old: Config, old_number: int) -> Reloaded:
         """Roll back a change after which the run did worse. Secrets go back too, because they worked a moment ago."""
-        run, bad = self._run, self.history.of(report.version)
+        run = self._run
+        bad = self.history.of(report.version)
         after = f" after {verdict.seconds:.1f} s" if verdict.seconds else ""
         reasons = (*verdict.worse, f"so version {bad.version} was rolled back{after}")
-        assert run.config is not None  # noqa: S101 - it has just been changed
-        secrets = tuple(f"{name} went back too" for name in changed_secrets(run.config, present))
-        back = await self._change(ConfigRequest(lambda _: present, number, (*reasons, *secrets), is_way_back=True))
-        if not back.applied:
+        secret_notes = tuple(f"{name} went back too" for name in changed_secrets(self._present_config(), old))
+        request = ConfigRequest(lambda _: old, restores=old_number, notes=(*reasons, *secret_notes), is_way_back=True)
+        rollback = await self._change(request)
+        if not rollback.applied:
             run.reloads.last_successful = False
-            problems = ("it could not be rolled back: " + "; ".join(back.refused),)
-            await self._keep(replace(bad, notes=(*bad.notes, *verdict.worse, *problems)))
-            return replace(report, refused=(*verdict.worse, *problems), version=run.reloads.version)
-        await self._keep(replace(bad, outcome="rolled_back", notes=(*bad.notes, *reasons)))
+            problems = (*verdict.worse, "it could not be rolled back: " + "; ".join(rollback.refused))
+            await self._add_to_history(replace(bad, notes=(*bad.notes, *problems)))
+            return replace(report, refused=problems, version=run.reloads.version)
+        await self._add_to_history(replace(bad, outcome="rolled_back", notes=(*bad.notes, *reasons)))
         return replace(
-            back,
+            rollback,
             applied=False,
             rolled_back=True,
             changes=report.changes,
             refused=reasons,
-            notes=(*report.notes, *secrets),
+            notes=(*report.notes, *secret_notes),
             verified=verdict.seconds,
         )
 
-    def _not_now(self, wanted: ConfigRequest | None = None) -> Iterable[str]:
-        if wanted is not None and self._waits_for_resume(wanted):
+    # --- Refusals and the history ---
+
+    def _reasons_against_now(self, request: ConfigRequest | None = None) -> Iterable[str]:
+        """Return why the run takes no change at this moment, whatever its values are."""
+        if request is not None and self._waits_for_resume(request):
             return ("the run is paused, and reads its configuration again when it is resumed",)
         return why_not_now(self._run.config, self._run.lifecycle.state)
 
-    async def _refused(
+    async def _refuse(
         self,
         reasons: tuple[str, ...],
         changes: tuple[Change, ...] = (),
         proposed: Version | None = None,
         *,
-        wrong: bool = True,
+        is_wrong: bool = True,
     ) -> Reloaded:
-        """Report and record a refusal. It counts as a rejected reload only if the configuration is `wrong`."""
+        """Report and record a refusal. It counts as a rejected reload only if the configuration `is_wrong`."""
         run = self._run
-        if wrong:
+        if is_wrong:
             run.reloads.rejected += 1
             run.reloads.last_successful = False
-        self._target.tell("config.rejected" if wrong else "config.not_applied", "; ".join(reasons), "warning")
-        version = proposed or self.described("refused", None, changes=changes)
-        await self._keep(replace(version, outcome="refused", version=None, notes=(*version.notes, *reasons)))
+        self._target.tell("config.rejected" if is_wrong else "config.not_applied", "; ".join(reasons), "warning")
+        version = proposed or self._history_entry("refused", None, changes=changes)
+        await self._add_to_history(replace(version, outcome="refused", version=None, notes=(*version.notes, *reasons)))
         return Reloaded(False, run.reloads.version, None, changes, reasons)
 
-    async def _keep(self, version: Version, config: Config | None = None) -> None:
+    async def _add_to_history(self, version: Version, config: Config | None = None) -> None:
         """Add a version to the history, and to the journal if there is one. If that fails, the change continues."""
-        run, keeper = self._run, self.history.keeper
+        run = self._run
+        write_to_journal = self.history.keeper
         self.history.put(version, config)
-        if keeper is None:
+        if write_to_journal is None:
             return
         try:
-            # A verb of an ended run must not wait, and in virtual time a wait would move the clock.
+            # An ended run may have no loop to wait on, and in virtual time a wait would move the clock.
             if run.lifecycle.over or isinstance(self._clock, VirtualClock):
-                keeper(version)
+                write_to_journal(version)
             else:
-                await asyncio.to_thread(keeper, version)
+                await asyncio.to_thread(write_to_journal, version)
         except user_failure() as error:
             problem = f"not written to {self.history.place}: {show_error(error)}"
             self._target.tell("config.journal_failed", problem, "error")
-
-
-__all__ = ["Changes", "ConfigRequest", "RunParts"]

@@ -1,4 +1,10 @@
-"""How a new configuration reaches the nodes of a run: by a barrier here, or by orders to shards."""
+"""Bring a new configuration to the nodes of a run, and read how they are doing.
+
+`Changes` checks a requested configuration, and hands it to a `ConfigTarget` as a `Proposal`. A run on workers has a
+target of its own, in the package `cluster`. `BarrierTarget` is that of a run on one event loop. It sends a barrier, a
+marker that travels between the items, at which each node switches; so each item is handled under exactly one version.
+The barriers of a run are numbered, and that number is the epoch.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +17,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.engine.behind_hangs import met_unless_hanging, take_turn
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.readings.build_status import why_not_ready
+from streamweave_lab.engine.readings.readiness import why_not_ready
 from streamweave_lab.engine.reconfigure.verify import Health, Work
 from streamweave_lab.status.document import LoopStatus
 from streamweave_lab.status.health import without_item
@@ -26,25 +32,25 @@ class Proposal:
     verify: float
     """For how many seconds the run will be watched afterwards."""
     is_way_back: bool
-    """Whether it replaces a version that did harm. Then nothing but the state of the run may keep it out."""
+    """Whether it rolls back a version that did harm. Then it is applied even while a call of a node hangs."""
 
 
 @dataclass(frozen=True)
 class Applied:
-    """The nodes have a proposal, or will get it. Its number is used, even if a shard refuses it."""
+    """The nodes have a proposal, or will get it. Its version number is used up, even if a worker refuses it later."""
 
     epoch: int | None = None
-    """None on workers, where each shard has epochs of its own."""
+    """None on workers, where each copy of the graph counts its own epochs."""
     notes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
 class Refused:
-    """The version before a proposal stays in force."""
+    """A proposal was not applied, and the present version stays in force."""
 
     reasons: tuple[str, ...]
     is_wrong: bool = False
-    """Whether the configuration may be to blame."""
+    """Whether the configuration may be to blame, and not just the moment."""
 
 
 class ConfigTarget(Protocol):
@@ -77,57 +83,58 @@ def why_not_now(config: Config | None, state: State) -> Iterator[str]:
 
 
 class BarrierTarget:
-    """The nodes of a run on one event loop. They change at one barrier, so that each item has one version."""
+    """The nodes of a run on one event loop. They all switch at the same barrier."""
 
     def __init__(self, run: Execution) -> None:
         self._run = run
 
     async def apply(self, proposal: Proposal) -> Applied | Refused:
-        """Send a barrier with the configuration. Nothing else happens on the loop between its end and the return.
+        """Send a barrier with the configuration, and return as soon as it has passed the last node.
 
-        If the barrier waits for a call that hangs, this returns before its end, and says so.
+        If the barrier is stuck behind a user's function that hangs, this returns earlier, with a note that says so.
         """
         run = self._run
+        # `held` gets the lock that allows one barrier at a time. A barrier that is stuck takes it over from this block.
         async with AsyncExitStack() as held:
-            if (hang := await take_turn(run, held, insists=proposal.is_way_back)) is not None:
+            hang = await take_turn(run, held, insists=proposal.is_way_back)
+            if hang is not None:
                 return Refused((hang.sentence,))
             await held.enter_async_context(run.ending_for("configuration"))
             if reasons := tuple(why_not_now(run.config, run.lifecycle.state)):
                 return Refused(reasons)
-            sent = run.send_barrier(config=proposal.config)
-            if (hang := await met_unless_hanging(run, held, sent)) is not None:
+            barrier = run.send_barrier(config=proposal.config)
+            hang = await met_unless_hanging(run, held, barrier)
+            if hang is not None:
                 return Applied(run.core.epoch, (f"some nodes take it only when this is over: {hang.sentence}",))
-        if (met := sent.result()) is None:
+        passed = barrier.result()
+        if passed is None:
             how = "ended" if run.failure is None else "failed"
             return Refused((f"the run {how} before every node had met epoch {run.core.epoch}",), is_wrong=True)
-        return Applied(met.epoch)
+        return Applied(passed.epoch)
 
     def health(self) -> Health:
-        """See ConfigTarget."""
+        """Return the counters of the nodes, and why the run is not ready."""
         run = self._run
-        resting = run.core.restarting
-        nodes = {
-            state.node.name: Work(
-                sum(state.items_in.values()) if state.items_in else sum(state.items_out.values()),
-                state.errors,
-                state.restarts + bool(resting & state.bit),
-            )
-            for state in run.core.runners
-        }
+        nodes = {}
+        for runner in run.core.runners:
+            items_by_port = runner.items_in if runner.items_in else runner.items_out  # a source has no inputs
+            restarts = runner.restarts
+            if run.core.restarting & runner.bit:  # a bit set of the nodes that have failed, and wait to restart
+                restarts += 1
+            nodes[runner.node.name] = Work(sum(items_by_port.values()), runner.errors, restarts)
         loop = run.monitor.status() if run.monitor is not None else LoopStatus()
-        return Health(
-            nodes, tuple([without_item(reason.said) for reason in why_not_ready(run, loop, run.lifecycle.state)])
-        )
+        reasons = why_not_ready(run, loop, run.lifecycle.state)
+        return Health(nodes, tuple(without_item(reason.said) for reason in reasons))
 
     def refusals(self) -> tuple[str, ...]:
         """Return nothing: a node that cannot work with a configuration fails."""
         return ()
 
     def failure(self) -> str:
-        """See ConfigTarget."""
+        """Name the node at which the run has failed, and the class of its error."""
         failure = self._run.failure
         return "failed" if failure is None else f"failed: {failure.node}: {type(failure.error).__name__}"
 
     def tell(self, event: str, message: str, level: str = "info") -> None:
-        """See ConfigTarget."""
+        """Add an event to the run."""
         self._run.events.add(event, message, level=level)

@@ -1,4 +1,9 @@
-"""Find the changes of a configuration that do not reach the running graph, by reading the code of its nodes.
+"""Warn when a field of the configuration changes during a run, but the new value will not reach the code that uses it.
+
+A node gets each new configuration through `configure`, and a user's function through its last argument. But code may
+also have read the field from a configuration in its closure or module, or when the graph was built, and then keeps the
+old value. To find both, this reads bytecode for chains of attributes on a configuration: `config.sink.path` gives the
+dotted name "sink.path". A name stands for a field, or for a section with all its fields.
 
 Only what is certain is reported: code that passes a configuration on may read any field of it.
 """
@@ -20,68 +25,83 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.function_base import FunctionNode
 
 _WHOLE = ""
-"""Stands among dotted names for the whole configuration."""
-_LOADS = ("LOAD_FAST", "LOAD_DEREF", "LOAD_GLOBAL", "STORE_FAST_LOAD_FAST")
+"""The dotted name of the whole configuration."""
+_VARIABLE_LOADS = ("LOAD_FAST", "LOAD_DEREF", "LOAD_GLOBAL", "STORE_FAST_LOAD_FAST")
+"""The names of the instructions that load a variable begin with one of these."""
+_ATTRIBUTE_LOADS = ("LOAD_ATTR", "LOAD_METHOD")
 
 
-def out_of_reach(graph: Graph, config: Config, changed: Iterable[str]) -> tuple[str, ...]:
+def describe_ineffective_changes(graph: Graph, config: Config, changed: Iterable[str]) -> tuple[str, ...]:
     """Return a sentence for each changed field that no node takes, or whose old value a part of the graph keeps."""
-    fields = [name for name in changed if not _is_of_the_process(config, name)]
-    if not fields or graph._whole is not None:  # a shard has only some of the nodes, and the coordinator reports
+    changed_fields = [field for field in changed if not _is_process_setting(config, field)]
+    is_shard = graph._whole is not None  # a worker has only some of the nodes, so the starting process reports
+    if not changed_fields or is_shard:
         return ()
-    known = [leaf.name for leaf in leaves(type(config))]
-    taken = {node: _within(_taken_by(node), known) for node in graph}
-    kept = {
-        f"{name} reads it from": _within(_read_from_outside(each.subject for each in used), known) - {_WHOLE}
-        for name, used in Definitions(graph).used.items()
+    all_fields = [leaf.name for leaf in leaves(type(config))]
+    taken_by_node = {node: _as_fields_or_sections(_names_taken_by(node), all_fields) for node in graph}
+
+    def certain(names: Iterable[str]) -> set[str]:
+        return _as_fields_or_sections(names, all_fields) - {_WHOLE}
+
+    captured_by_node = {
+        node_name: certain(_captured_names(definition.subject for definition in definitions))
+        for node_name, definitions in Definitions(graph).used.items()
     }
-    built = _within(_read_by(graph._built_by, 0) if graph._built_by else (), known) - {_WHOLE}
+    read_while_building = certain(_names_read_from_parameter(graph._built_by, 0)) if graph._built_by else set()
+
     remedy = f"to change it during a run, give a function the argument config={type(config).__name__}"
+    stale = f"an older configuration, and keeps that value until a restart; {remedy}"
     notes = []
-    for name in fields:
-        takers = [node for node, read in taken.items() if _covers(read, name)]
-        keepers = [who for who, read in kept.items() if _covers(read, name)]
-        # A node of the user's own may be built with a value, and get the later ones in `configure`.
-        if _covers(built, name) and all(isinstance(node, FunctionNode) for node in takers):
-            keepers.append("the graph was built from")
+    for field in changed_fields:
+        takers = [node for node, names in taken_by_node.items() if _covers(names, field)]
+        capturers = [node_name for node_name, names in captured_by_node.items() if _covers(names, field)]
+        # A node of the user's own class may be built with a value, and get the later ones in `configure`.
+        only_functions_take_it = all(isinstance(node, FunctionNode) for node in takers)
         if not takers:
-            notes.append(f"{name}: no node takes it, so the change has no effect before a restart; {remedy}")
-        elif keepers:
-            notes.append(f"{name}: {keepers[0]} an older configuration, and keeps that value until a restart; {remedy}")
+            notes.append(f"{field}: no node takes it, so the change has no effect before a restart; {remedy}")
+        elif capturers:
+            notes.append(f"{field}: {capturers[0]} reads it from {stale}")
+        elif _covers(read_while_building, field) and only_functions_take_it:
+            notes.append(f"{field}: the graph was built from {stale}")
     return tuple(notes)
 
 
-def _is_of_the_process(config: Config, name: str) -> bool:
+def _is_process_setting(config: Config, field: str) -> bool:
     """Return whether a field is in a section that no node needs to take, such as that of the log."""
-    return hasattr(getattr(config, name.partition(".")[0]), "goes_before")
+    section = getattr(config, field.partition(".")[0])
+    return hasattr(section, "goes_before")  # only such sections list the variables and options that override them
 
 
-def _taken_by(node: Node) -> Iterable[str]:
+def _names_taken_by(node: Node) -> Iterable[str]:
     """Return the dotted names that a node may read from each new configuration."""
     configure = type(node).configure
     if configure is Node.configure:
         return ()
-    if origin_of(configure.__module__) == "package" and getattr(node, "config_type", Config) is None:
+    is_built_in = origin_of(configure.__module__) == "package"
+    if is_built_in and getattr(node, "config_type", Config) is None:  # it was made without `config=`
         return ()
     if configure is not FunctionNode.configure:
-        return _read_by(configure, 1)
+        return _names_read_from_parameter(configure, 1)  # the one after `self`
+    # The node passes the configuration to a user's function, as its last parameter without a default.
     positional, keywords = node._arguments
     functions = [each for each in (*positional, *keywords.values()) if callable(each) and not isinstance(each, type)]
     if len(functions) != 1 or not isinstance(functions[0], FunctionType):
         return (_WHOLE,)
-    return _read_by(functions[0], functions[0].__code__.co_argcount - len(functions[0].__defaults__ or ()) - 1)
+    function = functions[0]
+    required_parameters = function.__code__.co_argcount - len(function.__defaults__ or ())
+    return _names_read_from_parameter(function, required_parameters - 1)
 
 
-def _read_by(function: object, parameter: int) -> Iterable[str]:
-    """Return the dotted names that a function reads from its parameter with this index."""
-    if not isinstance(function, FunctionType) or not 0 <= parameter < function.__code__.co_argcount:
+def _names_read_from_parameter(function: object, index: int) -> Iterable[str]:
+    """Return the dotted names that a function reads from its parameter with this index; _WHOLE if that is unclear."""
+    if not isinstance(function, FunctionType) or not 0 <= index < function.__code__.co_argcount:
         return (_WHOLE,)
     if hasattr(function, "__wrapped__") or function.__code__.co_kwonlyargcount:
         return (_WHOLE,)
-    return _reads(function.__code__, function.__code__.co_varnames[parameter])
+    return _attribute_chains(function.__code__, function.__code__.co_varnames[index])
 
 
-def _read_from_outside(subjects: Iterable[object]) -> Iterator[str]:
+def _captured_names(subjects: Iterable[object]) -> Iterator[str]:
     """Yield the dotted names that functions read from a configuration in their closure or their module."""
     for function in subjects:
         if isinstance(function, FunctionType):
@@ -92,35 +112,42 @@ def _read_from_outside(subjects: Iterable[object]) -> Iterator[str]:
                     values[name] = cell.cell_contents
             for name, value in values.items():
                 if issubclass(type(value), Config):
-                    yield from _reads(code, name)
+                    yield from _attribute_chains(code, name)
 
 
-def _reads(code: CodeType, variable: str) -> Iterator[str]:
-    """Yield the attributes after each use of a variable, such as "sink.path"; also in the functions inside."""
-    steps = [each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG"]
-    for index, step in enumerate(steps):
-        loaded = step.argval if isinstance(step.argval, tuple) else (step.argval,)  # 3.13 loads two at once
-        if step.opname.startswith(_LOADS) and variable in loaded:
-            after = steps[index + 1 :] if loaded[-1] == variable else []
-            attributes = takewhile(lambda each: each.opname in ("LOAD_ATTR", "LOAD_METHOD"), after)
+def _attribute_chains(code: CodeType, variable: str) -> Iterator[str]:
+    """Yield the attributes that follow each use of a variable, such as "sink.path"; also in the functions inside.
+
+    A use without attributes, as in `f(config)`, gives _WHOLE.
+    """
+    instructions = [each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG"]
+    for index, instruction in enumerate(instructions):
+        if not instruction.opname.startswith(_VARIABLE_LOADS):
+            continue
+        # Python 3.13 may load two variables in one instruction. Attributes that follow belong to the second.
+        loaded = instruction.argval if isinstance(instruction.argval, tuple) else (instruction.argval,)
+        if loaded[-1] == variable:
+            attributes = takewhile(lambda each: each.opname in _ATTRIBUTE_LOADS, instructions[index + 1 :])
             yield ".".join(each.argval for each in attributes)
+        elif variable in loaded:
+            yield _WHOLE
     for inner in code.co_consts:
-        if isinstance(inner, CodeType) and variable not in (*inner.co_varnames, *inner.co_cellvars):
-            yield from _reads(inner, variable)
+        if isinstance(inner, CodeType):
+            has_own_variable = variable in (*inner.co_varnames, *inner.co_cellvars)
+            if not has_own_variable:
+                yield from _attribute_chains(inner, variable)
 
 
-def _within(names: Iterable[str], fields: Collection[str]) -> set[str]:
+def _as_fields_or_sections(names: Iterable[str], fields: Collection[str]) -> set[str]:
     """Shorten each name to a field or section, because a method or property of a section may read all of it."""
-    found = set()
+    shortened = set()
     for name in names:
         while name and not any(_covers([name], field) for field in fields):
             name = name.rpartition(".")[0]
-        found.add(name)
-    return found
+        shortened.add(name)
+    return shortened
 
 
 def _covers(names: Iterable[str], field: str) -> bool:
+    """Return whether one of the names is this field, or a section around it."""
     return any(name in (_WHOLE, field) or field.startswith(f"{name}.") for name in names)
-
-
-__all__ = ["out_of_reach"]

@@ -1,4 +1,8 @@
-"""Judge whether a run does worse after a configuration change than before it."""
+"""Judge whether a run does worse after a configuration change than before it, so that the change is rolled back.
+
+A run does worse if it has a new reason not to be ready, if a node has restarted, or if a node rejects a clearly larger
+share of its items. The judgement compares readings of the nodes' counters, each of which is a `Health`.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ ENOUGH_ITEMS = 100
 
 @dataclass(frozen=True)
 class Work:
-    """What one node has done since the run began."""
+    """The counters of one node. `errors` are the items that it has rejected."""
 
     items: int = 0
     errors: int = 0
@@ -37,38 +41,42 @@ class Verdict:
     """The result of watching a run after a change."""
 
     seconds: float
+    """For how long the run was watched."""
     worse: tuple[str, ...] = ()
     """A sentence for each way in which the run does worse."""
     cut_short: str | None = None
-    """Why watching ended early; "" if it did not."""
+    """Why watching ended early; None if it did not."""
 
 
-def since(last: Health, now: Health) -> Health:
-    """Return what a run has done since its last change, to judge the next one.
+def baseline(at_last_change: Health, now: Health) -> Health:
+    """Return what a run has done since its last change. The next change is judged against that.
 
-    A node that has done little since then is judged by everything it has done.
+    A node that has handled few items since then is judged by everything it has done.
     """
     nodes = {}
-    for name, work in now.nodes.items():
-        past = last.nodes.get(name, Work())
-        fresh = Work(work.items - past.items, work.errors - past.errors, work.restarts - past.restarts)
-        nodes[name] = fresh if fresh.items >= ENOUGH_ITEMS else work
+    for name, total in now.nodes.items():
+        recent = _work_between(at_last_change.nodes.get(name, Work()), total)
+        nodes[name] = recent if recent.items >= ENOUGH_ITEMS else total
     return Health(nodes, now.reasons)
 
 
-def worse(before: Health, applied: Health, now: Health) -> tuple[str, ...]:
-    """Describe in which ways a run does worse since a change was applied than before it was requested."""
-    found = [f"it is not ready: {reason}" for reason in now.reasons if reason not in before.reasons]
-    for name, work in now.nodes.items():
-        start, past = applied.nodes.get(name, Work()), before.nodes.get(name, Work())
-        errors, items = work.errors - start.errors, work.items - start.items
-        share, usual = _share(errors, items), _share(past.errors, past.items)
-        if errors >= FEWEST_ERRORS and share > 2 * usual + MARGIN:
-            found.append(f"{name} refuses {share:.0%} of its items, up from {usual:.1%}")
-        if work.restarts > start.restarts:
-            found.append(f"{name} has failed and begins again")
-    return tuple(found)
+def regressions(usual: Health, at_change: Health, now: Health) -> tuple[str, ...]:
+    """Describe in which ways a run has done worse since a change than is `usual`, which is its `baseline`."""
+    sentences = [f"it is not ready: {reason}" for reason in now.reasons if reason not in usual.reasons]
+    for name, total in now.nodes.items():
+        recent = _work_between(at_change.nodes.get(name, Work()), total)
+        share = _rejected_share(recent)
+        usual_share = _rejected_share(usual.nodes.get(name, Work()))
+        if recent.errors >= FEWEST_ERRORS and share > 2 * usual_share + MARGIN:
+            sentences.append(f"{name} refuses {share:.0%} of its items, up from {usual_share:.1%}")
+        if recent.restarts > 0:
+            sentences.append(f"{name} has failed and begins again")
+    return tuple(sentences)
 
 
-def _share(errors: int, items: int) -> float:
-    return errors / max(items, errors, 1)
+def _work_between(earlier: Work, later: Work) -> Work:
+    return Work(later.items - earlier.items, later.errors - earlier.errors, later.restarts - earlier.restarts)
+
+
+def _rejected_share(work: Work) -> float:
+    return work.errors / max(work.items, work.errors, 1)

@@ -1,4 +1,8 @@
-"""Notice that a cell has changed the list that a resumed Replay continues in. A checkpoint has only its position."""
+"""Notice that a notebook cell has changed the list from which a resumed `Replay` source sends its items.
+
+A checkpoint has only the source's position, so the new run skips that many items, whatever they are. When a run
+replaces an earlier one in the same process, both lists are at hand, and a sample of the skipped items can be compared.
+"""
 
 from __future__ import annotations
 
@@ -10,28 +14,39 @@ from streamweave_lab.engine.replacing.live_state import is_plain
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.operators.replay.replay import Replay
 
-_SAMPLE = 100
+_SAMPLE_ITEMS = 100
 
 
-def other_items(earlier: Graph, graph: Graph, kept: Mapping[str, NodeSnapshot]) -> Iterator[tuple[str, str]]:
-    """Yield a source and a sentence for each Replay whose items before its position differ from the `earlier` ones."""
-    for name, each in kept.items():
-        was, now = _sequence_of(earlier.nodes.get(name)), _sequence_of(graph[name])
-        if was is None or now is None or was is now or not each.position:
+def other_items(earlier: Graph, graph: Graph, snapshots: Mapping[str, NodeSnapshot]) -> Iterator[tuple[str, str]]:
+    """Yield the name and a warning for each Replay whose skipped items differ from those in the `earlier` graph."""
+    for name, snapshot in snapshots.items():
+        old_items = _sequence_of(earlier.nodes.get(name))
+        new_items = _sequence_of(graph[name])
+        if old_items is None or new_items is None or old_items is new_items or not snapshot.position:
             continue
-        sent = min(each.position, len(was), len(now))
-        sample = range(0, sent, sent // _SAMPLE + 1)
-        if (first := next((at for at in sample if _differ(was[at], now[at])), None)) is not None:
-            differs = f"{name} has other items than in the earlier run, such as item {first:,}"
-            yield name, f"{differs}, and skips the first {each.position:,}; to replay all, start without resume="
+        skipped = min(snapshot.position, len(old_items), len(new_items))
+        for index in range(0, skipped, skipped // _SAMPLE_ITEMS + 1):
+            if _certainly_differ(old_items[index], new_items[index]):
+                finding = f"{name} has other items than in the earlier run, such as item {index:,}"
+                remedy = "to replay all, start without resume="
+                yield name, f"{finding}, and skips the first {snapshot.position:,}; {remedy}"
+                break
 
 
 def _sequence_of(node: object) -> Any:
-    items = node._items if isinstance(node, Replay) else None
-    return items if isinstance(items, list | tuple | range) or type(items).__name__ == "ndarray" else None
+    """Return the items of a Replay if they can be indexed; None for an iterator, or for any other node."""
+    if not isinstance(node, Replay):
+        return None
+    items = node._items
+    is_numpy_array = type(items).__name__ == "ndarray"  # by name, because NumPy is optional
+    return items if isinstance(items, list | tuple | range) or is_numpy_array else None
 
 
-def _differ(was: Any, now: Any) -> bool:
+def _certainly_differ(old: Any, new: Any) -> bool:
     """Compare plain values by their texts, in which nan equals nan. Other objects may be equal without saying so."""
-    values = [each.tolist() if type(each).__module__ == "numpy" else each for each in (was, now)]
-    return is_plain(values) and repr(values[0]) != repr(values[1])
+    old, new = _without_numpy(old), _without_numpy(new)
+    return is_plain([old, new]) and repr(old) != repr(new)
+
+
+def _without_numpy(value: Any) -> Any:
+    return value.tolist() if type(value).__module__ == "numpy" else value

@@ -1,4 +1,9 @@
-"""Say what has changed when a run continues from the state of an earlier one."""
+"""Say what has changed when a run continues from the state of an earlier one, and print warnings in a notebook.
+
+Someone who runs a cell again should learn which results are from the old code. So a resumed run adds a line such as
+"continues at item 500 of read; new code: parse; state kept: count; earlier results are from the old code" to its
+events. In a Jupyter kernel, that line and the most important warnings are also printed under the cell.
+"""
 
 from __future__ import annotations
 
@@ -14,60 +19,78 @@ from streamweave_lab.showing import printable
 from streamweave_lab.status.document import EventStatus
 
 OLD_RESULTS = "earlier results are from the old code"
-_MOST_NAMES = 8
-_OF_ANY_RUN = frozenset(("node.state_lost", "source.used_before"))
-_OF_A_RESUME = frozenset(("config.differs", "run.began_anew", "source.not_replayed", "source.other_items"))
-_OF_A_LIVE_RUN = _OF_ANY_RUN | _OF_A_RESUME | {"sink.file_changed", "sink.rows_kept", "source.items_left"}
+_MAX_NAMES = 8
+
+# The warnings that are printed under the cell, in addition to those about data.
+_PRINTED_FOR_ANY_RUN = frozenset(("node.state_lost", "source.used_before"))
+_PRINTED_FOR_A_LIVE_RUN = frozenset(
+    (
+        "config.differs",
+        "run.began_anew",
+        "sink.file_changed",
+        "sink.rows_kept",
+        "source.items_left",
+        "source.not_replayed",
+        "source.other_items",
+    )
+)
 
 
-def what_changed(graph: Graph, kept: Mapping[str, NodeSnapshot], gone: Iterable[str]) -> str:
-    """Return one line: where the sources continue, which code is new, and whose state is kept."""
-    places = [f"item {each.position:,} of {name}" for name, each in kept.items() if each.position is not None]
-    new_code = nodes_with_new_code(graph, kept)
+def what_changed(graph: Graph, snapshots: Mapping[str, NodeSnapshot], removed: Iterable[str]) -> str:
+    """Return one line on a resume from `snapshots`: where the sources continue, what is new, whose state is kept."""
+    positions = [f"item {each.position:,} of {name}" for name, each in snapshots.items() if each.position is not None]
+    new_code = nodes_with_new_code(graph, snapshots)
     with_state = [
         node.name
         for node in graph
-        if node.name in kept and kept[node.name].state is not None and not isinstance(node, Source)
+        if node.name in snapshots and snapshots[node.name].state is not None and not isinstance(node, Source)
     ]
-    lists = {
+    names_by_title = {
         "new code": new_code,
-        "new nodes": [name for name in graph.nodes if name not in kept],
-        "removed": list(gone),
+        "new nodes": [name for name in graph.nodes if name not in snapshots],
+        "removed": list(removed),
         "state kept": with_state,
     }
-    parts = [f"continues at {_listed(places)}" if places else "continues"]
-    parts += [f"{title}: {_listed(names)}" for title, names in lists.items() if names]
+    parts = [f"continues at {_listed(positions)}" if positions else "continues"]
+    parts += [f"{title}: {_listed(names)}" for title, names in names_by_title.items() if names]
     if new_code:
         parts.append(OLD_RESULTS)
     return "; ".join(parts)
 
 
-def what_is_new(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> str:
-    """Return only the part of that line about new code; "" if there is none."""
-    new_code = nodes_with_new_code(graph, kept)
+def what_is_new(graph: Graph, snapshots: Mapping[str, NodeSnapshot]) -> str:
+    """Return a line that names only the nodes with new code; "" if there is none."""
+    new_code = nodes_with_new_code(graph, snapshots)
     return f"new code: {_listed(new_code)}; {OLD_RESULTS}" if new_code else ""
 
 
 def _listed(names: list[str]) -> str:
-    more = len(names) - _MOST_NAMES
-    return ", ".join(names[:_MOST_NAMES]) + (f" and {more:,} more" if more > 0 else "")
+    more = len(names) - _MAX_NAMES
+    return ", ".join(names[:_MAX_NAMES]) + (f" and {more:,} more" if more > 0 else "")
 
 
 def say_under_the_cell(run: str, line: str, *, is_warning: bool = False) -> None:
-    """Print a line about a run, if this process is a kernel."""
+    """Print a line about the run with the name `run`, if this process is a Jupyter kernel."""
     if in_kernel():
         print(printable(f"run {run!r}: {line}"), file=sys.stderr if is_warning else sys.stdout, flush=True)
 
 
 def warn_under_the_cell(run: str, happened: EventStatus, *, is_live: bool) -> None:
-    """Observe a run, and print the warnings about its results, and those that running a cell again can cause.
+    """Print an event if it warns about a run's results, or about something that running a cell again can cause.
 
-    The console of a live run shows the other warnings about its input. A run of `run_to_end()` has no console.
+    This is called for each event of a run. A run `is_live` if `start()` has begun it. Its console shows the other
+    warnings about its sources. A run of `run_to_end()` has no console, so these are printed too.
     """
-    event, is_warning = happened.event, happened.level == "warning"
-    if is_live:
-        is_shown = is_warning and (event in _OF_A_LIVE_RUN or event.startswith("data."))
-    else:
-        is_shown = is_warning and (event in _OF_ANY_RUN or event.startswith(("data.", "source.")))
-    if is_shown or (is_live and event == "run.windows_closed"):
+    if _is_printed(happened, is_live=is_live):
         say_under_the_cell(run, happened.message, is_warning=True)
+
+
+def _is_printed(happened: EventStatus, *, is_live: bool) -> bool:
+    event = happened.event
+    if is_live and event == "run.windows_closed":  # whatever its level
+        return True
+    if happened.level != "warning":
+        return False
+    if event in _PRINTED_FOR_ANY_RUN or event.startswith("data."):
+        return True
+    return event in _PRINTED_FOR_A_LIVE_RUN if is_live else event.startswith("source.")

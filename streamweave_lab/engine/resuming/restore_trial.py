@@ -1,4 +1,9 @@
-"""Restore state into throwaway copies of nodes, to learn whether a run could continue from it."""
+"""Restore state into throwaway copies of nodes, to learn whether a run could continue from it.
+
+A start that replaces a live run does this first, so that a mistake in the new graph does not cost the old run.
+Rehearsals use the same copies. The graph's own nodes are never touched, and a copy is opened only if that cannot
+disturb the outside or the run that still works. For the others, only the migration of their state is tried.
+"""
 
 from __future__ import annotations
 
@@ -24,17 +29,14 @@ IN_MEMORY_SINKS = (Collect, Latest, Count)
 """Sinks that keep their items within the run, and touch nothing outside."""
 
 
-def check_restorable(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> None:
-    """Raise what a run of `graph` would raise when it restores `kept`. Nothing outside changes.
-
-    Sinks that write somewhere, and sources that talk to a server or cannot be read twice, are not opened.
-    """
-    for name, each in kept.items():
-        drawn = graph[name]
-        if each.state is None and not each.position:
+def check_restorable(graph: Graph, snapshots: Mapping[str, NodeSnapshot]) -> None:
+    """Raise the StateError that a run of `graph` would raise when it restores `snapshots`. Nothing outside changes."""
+    for name, snapshot in snapshots.items():
+        node = graph[name]
+        if snapshot.state is None and not snapshot.position:
             continue
         try:
-            try_node(drawn, each)
+            try_node(node, snapshot)
         except StateError:
             raise
         except user_failure():  # it cannot be opened: the run reports that, or opens it when the earlier one has ended
@@ -43,58 +45,69 @@ def check_restorable(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> None:
 
 def check_configurable(graph: Graph, config: Config | None) -> None:
     """Raise ConfigError if a function of `graph` takes a configuration, and `config` is not of its class."""
-    for drawn in graph:
-        if isinstance(drawn, FunctionNode):
-            drawn._check_config(config)
+    for node in graph:
+        if isinstance(node, FunctionNode):
+            node._check_config(config)
 
 
-def try_node(drawn: Node, kept: NodeSnapshot | None, config: Config | None = None) -> None:
+def try_node(node: Node, snapshot: NodeSnapshot | None, config: Config | None = None) -> None:
     """Raise what a node would when it is opened, restored and configured, as far as a copy can be tried."""
-    if _may_be_opened_twice(drawn):
-        with opened_copy(drawn, SYSTEM_CLOCK.wall()) as node:
-            if kept is not None and kept.state is not None:
-                restore_logic(node, migrated(node, kept), kept)
-            elif kept is not None and isinstance(node, Source):
-                seek_source(node, kept)
+    if _may_be_opened_twice(node):
+        with opened_copy(node, SYSTEM_CLOCK.wall()) as trial:
+            if snapshot is not None:
+                _restore(trial, snapshot)
             if config is not None:
-                node.configure(config)
-    elif kept is not None and kept.state is not None:
-        migrated(drawn, kept)
-    elif kept is not None and isinstance(drawn, Source) and not drawn._goes_back():
-        seek_source(copy.copy(drawn), kept)
+                trial.configure(config)
+        return
+    if snapshot is None:
+        return
+    if snapshot.state is not None:
+        migrated(node, snapshot)  # only for its errors
+    elif isinstance(node, Source) and not node._goes_back():
+        seek_source(copy.copy(node), snapshot)  # a source that cannot be replayed may refuse its position
+
+
+def _restore(trial: Node, snapshot: NodeSnapshot) -> None:
+    if snapshot.state is not None:
+        restore_logic(trial, migrated(trial, snapshot), snapshot)
+    elif isinstance(trial, Source):
+        seek_source(trial, snapshot)
 
 
 def _may_be_opened_twice(node: Node) -> bool:
-    if isinstance(node, Committing):
+    if isinstance(node, Committing):  # it talks to a server
         return False
     if isinstance(node, Source):
-        return node._goes_back()
+        return node._goes_back()  # whether it can send its items again, unlike a pipe or a queue
     return type(node) in IN_MEMORY_SINKS or not isinstance(node, Sink)
 
 
 @contextmanager
-def opened_copy(drawn: Node, at: float) -> Iterator[Node]:
-    """Give an open copy of a node that sends nothing, and whose clock stands at `at` seconds."""
-    node, clock = throwaway_copy(drawn), VirtualClock()
-    clock.move_to(at)
-    node._outbox, node._emitted, node.clock = _Nowhere(), {}, clock
-    node.opened()
+def opened_copy(node: Node, clock_time: float) -> Iterator[Node]:
+    """Give an open copy of a node that sends nothing, and whose clock stands still at `clock_time` seconds."""
+    trial = throwaway_copy(node)
+    clock = VirtualClock()
+    clock.move_to(clock_time)
+    trial.clock = clock
+    trial._outbox = _Nowhere()
+    trial._emitted = {}
+    trial.opened()
     try:
-        yield node
+        yield trial
     finally:
-        node.closed()
+        trial.closed()
 
 
 class _Nowhere:
-    """An Outbox that sends nothing."""
+    """Takes the place of the `Outbox`, through which a node talks to its run, and ignores everything."""
+
+    rows_behind = False
 
     def send(self, port: str, items: list[Any], times: list[float] | None) -> None:
         """Ignore the items."""
 
     def reject(self, item: Any, error: BaseException, time: float | None) -> None:
         """Ignore the rejected item."""
-
-    rows_behind = False
 
     def late(self, items: list[Any], times: list[float]) -> None:
         """Ignore the late items."""
