@@ -106,10 +106,11 @@ def run_to_end(
     else:
         from streamweave_lab.cluster.virtual import run_shards_to_end
 
-        if not deterministic or store is not None or resume or allow_changed or at_end != "close":
+        has_state_options = store is not None or bool(resume) or allow_changed or at_end != "close"
+        if has_state_options or not deterministic:
             raise ValueError(f"graph {graph.name!r}: shards= cannot be used with the other options of run_to_end")
         run = run_shards_to_end(graph, config, shards)
         losses = run.status().losses
     warn_of_losses(graph.name, losses, own_frames=2)  # point at the caller of `Graph.run_to_end`
-    run._has_warned = True  # so that reading its results does not warn again
+    run._has_warned = True  # so that `run.done()` does not warn again
     return run

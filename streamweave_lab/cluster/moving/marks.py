@@ -53,6 +53,11 @@ def merged_marks(saved: Sequence[Marks], shards: int) -> Marks:
     return merged
 
 
+def empty_marks() -> Marks:
+    """Return the marks of a node that has seen nothing yet."""
+    return merged_marks([], shards=1)
+
+
 def edge_of_channel(channel: str) -> str:
     """Return the edge, as the user has drawn it, that a node knows under this name.
 

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from streamweave_lab.cluster.moving.marks import merged_marks, with_counts_renamed, with_unread, without_inputs
+from streamweave_lab.cluster.moving.marks import empty_marks, with_counts_renamed, with_unread, without_inputs
 from streamweave_lab.cluster.moving.next_run import NextRun
 from streamweave_lab.cluster.moving.node_state import keeps_snapshots, redivided_snapshots, refuse_indivisible
 from streamweave_lab.cluster.moving.saved import SavedRun
@@ -135,10 +135,11 @@ def _add_sending_node(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> N
     if not items:
         return
     name = exchange_name(edge) + SEND
+    # A node counts its items by port and by edge. The hidden node has one of each.
     counts = {"in": {"in": items}, "edges": {f"{edge.source!r} -> {name}.in": items}}
-    marks = merged_marks([], 1) | {"counts": summed_counts([counts])}
+    marks = empty_marks() | {"counts": summed_counts([counts])}
     first_shard = next_run.shards_of(edge.source.node.name)[0]
-    snapshots[first_shard][name] = NodeSnapshot(version=1, state=0, marks=marks)
+    snapshots[first_shard][name] = NodeSnapshot(version=1, state=0, marks=marks)  # its state: no block sent yet
 
 
 def _items_of_target(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> int:
@@ -155,4 +156,4 @@ def _items_of_target(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> in
 
 
 def _stateless_snapshot(node: Node) -> NodeSnapshot:
-    return NodeSnapshot(node.state_version, None, merged_marks([], 1), None, node.pickled_state)
+    return NodeSnapshot(node.state_version, state=None, marks=empty_marks(), pickled=node.pickled_state)

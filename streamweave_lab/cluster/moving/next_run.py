@@ -58,7 +58,7 @@ class NextRun:
             return next(each.key for each in self.plan.exchanged if repr(each.edge) == repr(edge))
         if edge.source.name == "error":  # it carries failures, to which the key of the items does not apply
             return None
-        return self.plan.divided.get(edge.source.node.name)
+        return self.plan.divided.get(edge.source.node.name)  # the key by which the sender's items are divided already
 
     def deal(self, node: Node) -> Deal:
         """Return the rule that divides the state of a node among its shards.

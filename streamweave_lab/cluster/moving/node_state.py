@@ -9,6 +9,8 @@ for each node which of four cases holds:
 - It is refused, because a user's class has saved the state in a form that nobody else can divide.
 
 A snapshot has the node's own `state`, and `marks`, in which the engine saves such things as event time and counts.
+`users_hook(node, names)` tells whether a user's subclass overrides one of these methods. A `Deal` maps keys to shards,
+and a Divisible node's `_dealt(states, deal)` returns its state for each shard of the deal.
 """
 
 from __future__ import annotations
@@ -111,13 +113,15 @@ def _changes_write_mode(node: Node, saved: SavedRun, next_run: NextRun) -> bool:
     """Return whether a sink goes from writing at once (on one loop) to writing after commits (on shards), or back."""
     was_on_shards = saved.layout is not None
     is_on_shards = next_run.layout is not None
-    return isinstance(node, DestinationSink) and node._can_undo and was_on_shards != is_on_shards
+    can_write_at_once = isinstance(node, DestinationSink) and node._can_undo  # it can remove rows after a crash
+    return can_write_at_once and was_on_shards != is_on_shards
 
 
 def _can_divide(node: Node) -> bool:
     """Return whether the state has a built-in form, which no method of a user's subclass changes."""
     if isinstance(node, DestinationSink):
         return not users_hook(node, ("snapshot", "restore", "on_shard", "among_shards", "on_epoch"))
+    # A source that reads splits, such as files or partitions, also decides in `parts` which shard reads which.
     hooks = ("snapshot", "restore", "parts") if isinstance(node, InSplits) else ("snapshot", "restore")
     return isinstance(node, Divisible) and not users_hook(node, hooks)
 
@@ -194,7 +198,8 @@ def _divide_states(node: Node, states: dict[int, Any], saved: SavedRun, next_run
             old_shards = saved.shards_of(node.name) if saved.layout else ()  # to a sink, one loop is no shard
             next_shards = next_run.shards_of(node.name) if next_run.layout else ()
             cannot_replay = [source.name for source in sources_before(next_run.graph, node) if not source._goes_back()]
-            return handed_over(node, states, old_shards, next_shards, cannot_replay)
+            # The sink's next copies get states with which they continue the output of its old ones.
+            return handed_over(node, states, before=old_shards, after=next_shards, unreplayable_sources=cannot_replay)
         assert isinstance(node, Divisible)  # noqa: S101 - others were refused
         return node._dealt(list(states.values()), next_run.deal(node))
     except StateError:

@@ -124,7 +124,7 @@ class Beginning:
         """
         if self.resume:
             return ""
-        warning = left_behind(graph, self.log.newest())
+        warning = left_behind(graph, self.log.newest())  # "" if no earlier state is worth a warning
         if not warning or current_shard_log(self.log.store, graph.name) is None:
             return warning
         with self.log.store.transaction() as db:
@@ -155,7 +155,7 @@ class Beginning:
 
     def differs(self, config: Config | None) -> str:
         """Return how the configuration differs from that of the state; "" if it does not. Call this after `begin`."""
-        last_commit = self.log.description()
+        last_commit = self.log.description()  # a checkpoint without the state of its nodes
         return "" if last_commit is None else config_differs(last_commit, config)
 
     def clean_up(self) -> None:

@@ -6,6 +6,9 @@ simply skip as many rows as it has written, as it may on one event loop. It remo
 it continues after them, and the run warns that they may be there twice.
 
 Nothing is removed here. The decision goes into the state that the sink gets, and the sink acts on it at its start.
+The states that `taken_back` and `cut_back_to` make order the removal, and those of `handed_over` keep all rows. A
+sink's state names its "writers": the ids under which its copies have written, and by which its journal finds rows.
+A sink `_can_undo` if it keeps such a journal, and `_removes_rows` if it also has no key by which rows replace others.
 """
 
 from __future__ import annotations
@@ -47,8 +50,8 @@ def settle_later_output(
     newest = newest_state_of_nodes(store, graph.name, [sink.name for sink in sinks])
     if newest is None or not _may_be_later(newest, resumed):
         return moved, ()
-    shards_wrote = bool(resumed.head.shards or newest.head.shards)
-    shards_wrote = shards_wrote or shards_saved_after(store, graph.name, resumed.first.id)
+    either_is_of_shards = resumed.head.shards > 0 or newest.head.shards > 0
+    shards_wrote = either_is_of_shards or shards_saved_after(store, graph.name, resumed.first.id)
 
     snapshots = {shard: dict(by_node) for shard, by_node in moved.snapshots.items()}
     effects = []
@@ -99,7 +102,8 @@ def _decide_for_sink(
         file_lengths = resumed.head.output[sink.name]  # from a savepoint of an earlier release
         return cut_back_to(file_lengths, next_shards), removes
     if rows_come_again and sink._removes_rows() and _can_take_back(sink, resumed_states, resumed):
-        states = taken_back(resumed_states, _shards_of_sink(sink, resumed), next_shards, newest_states.values())
+        old_shards = _shards_of_sink(sink, resumed)
+        states = taken_back(resumed_states, before=old_shards, after=next_shards, newest=newest_states.values())
         if not _first_writers(newest_states) <= _first_writers(resumed_states):
             removes += "; so do the rows of a run that began anew, which may be there twice"
         return states, removes
@@ -114,7 +118,7 @@ def _decide_for_sink(
 
 def _readable_states(sink: DestinationSink, whole: WholeState) -> dict[int, Any]:
     """Return a sink's states as far as they are intact, and of today's class and version."""
-    if users_hook(sink, ("snapshot", "restore")):  # it has state of its own, which must go back with all other state
+    if users_hook(sink, ("snapshot", "restore")):  # a user's subclass has its own state, which must go back too
         return {}
     states = {}
     for shard in whole.head.layout.get(sink.name, ()):
@@ -139,7 +143,8 @@ def _first_writers(states: _StateByShard) -> set[str]:
 def _can_take_back(sink: DestinationSink, states: _StateByShard, resumed: WholeState) -> bool:
     """Return whether the resumed states name all writers of the sink, so that it can tell their later rows."""
     is_complete = len(states) == len(resumed.head.layout[sink.name])
-    return is_complete and bool(writers_in(states.values())) and not users_hook(sink, ("on_shard", "on_epoch"))
+    user_handles_shards = users_hook(sink, ("on_shard", "on_epoch")) is not None  # a subclass overrides one of these
+    return is_complete and bool(writers_in(states.values())) and not user_handles_shards
 
 
 def _states_after_all_rows(
@@ -151,4 +156,4 @@ def _states_after_all_rows(
     last_shards = _shards_of_sink(sink, newest)
     if last_shards == next_shards:
         return newest_states
-    return handed_over(sink, newest_states, last_shards, next_shards, ())
+    return handed_over(sink, newest_states, before=last_shards, after=next_shards, unreplayable_sources=())

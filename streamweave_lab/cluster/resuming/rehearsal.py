@@ -42,7 +42,7 @@ def rehearse_move(
     try:
         upgrade = prepare_upgrade(store, state, graph, plan, allow_changed=allow_changed)
     except StateError as error:
-        return Rehearsal(False, {}, (str(error),))
+        return Rehearsal(ready=False, outcomes={}, problems=(str(error),))
 
     snapshots = [(name, snapshot) for name in graph.nodes for snapshot in upgrade.saved.snapshots_of(name).values()]
     report = rehearse_snapshots(graph, snapshots, config, notes=upgrade.notes)

@@ -46,7 +46,7 @@ def stage(log: ShardLog, state: WholeState | None) -> None:
     with log.store.reading() as db:
         if state is None and not stored_under(db, stored_name(log.graph, _STAGED)):
             return
-    with log.store.transaction(alone=False) as db:
+    with log.store.transaction(alone=False) as db:  # shards of an earlier run may go on committing meanwhile
         delete_copy(log, db, _STAGED)
         if state is not None:
             write_copy(log, db, _STAGED, state)
@@ -81,14 +81,15 @@ def resume_of_shard(
     # The start has compared the nodes already, and a new node has no state on a shard until its first commit there.
     resume = resume_from(last, graph, allow_changed=True)
     snapshots = resume.kept
-    check_made_with(graph, snapshots, allow_changed=allow_changed)
+    check_made_with(graph, snapshots, allow_changed=allow_changed)  # refuses other arguments, such as another key
     # AWAKE is the time until which a node is known to have run. The idle time must not count as downtime.
     idle_seconds = max(0.0, (confirmed_at or 0.0) - last.taken_at)
     for snapshot in snapshots.values():
         if AWAKE in snapshot.marks:
             snapshot.marks[AWAKE] += idle_seconds
     is_migrated = any(snapshot.version != graph[name].state_version for name, snapshot in snapshots.items())
-    is_changed = is_migrated or changed_nodes(last, graph) or any(changes(graph, snapshots))
+    has_other_arguments = any(changes(graph, snapshots))
+    is_changed = is_migrated or has_other_arguments or bool(changed_nodes(last, graph))
     return replace(resume, secured=not is_changed)  # a changed shard saves a checkpoint before its first item
 
 

@@ -41,10 +41,10 @@ def try_nodes(plan: SpreadPlan, state: SavedRun | None, config: Config | None, *
         shards = plan.places[name]
         for shard in sorted(shards):
             part = plan.parts[name][shard] if name in plan.parts else original  # a divided source has one for each
-            node = placed(part, Placement(shard, shards, 0))
+            node = placed(part, Placement(shard, shards, epoch=0))  # the node as this shard would have it
             if isinstance(node, DestinationSink) and not snapshots:
                 with _raising_only(graph, node, FileExistsError, StateError):
-                    node._check_before_replacing()
+                    node._check_before_replacing()  # whether its `mode` refuses the output that is there
             elif shard in snapshots or shard == min(shards):  # without state, one shard stands for all
                 with _raising_only(graph, node, counted_errors):
                     try_node(node, snapshots.get(shard), config)

@@ -91,7 +91,7 @@ def prepare_upgrade(
         changes += (f"no longer on {edge}, which drops {how_many(count, 'item')} that waited there",)
     for snapshots in saved.snapshots.values():
         of_nodes = {name: each for name, each in snapshots.items() if name in graph.nodes}  # not the ends of edges
-        check_made_with(graph, of_nodes, allow_changed=allow_changed)
+        check_made_with(graph, of_nodes, allow_changed=allow_changed)  # refuses other arguments, such as another key
     try:
         moved = move_state(saved, graph, plan)
     except StateError as error:
@@ -99,7 +99,7 @@ def prepare_upgrade(
     after, sink_effects = settle_later_output(store, state, graph, plan, moved)
     key_warnings = tuple(_warn_of_changed_keys(node) for node in misplaced_nodes(saved, graph))
     if store is None or state.savepoint is None:
-        return Upgrade(state, saved, after, changes, None, sink_effects + key_warnings)
+        return Upgrade(state, saved, after, changes, effects=sink_effects + key_warnings)
 
     way_back = plan_way_back(
         store,
@@ -112,7 +112,7 @@ def prepare_upgrade(
     # What was decided for a sink above replaces the general sentence about it.
     decided = {effect.node: effect for effect in sink_effects}
     effects = tuple(decided.get(effect.node, effect) for effect in way_back.effects)
-    return Upgrade(state, saved, after, changes, replace(way_back, effects=effects), key_warnings)
+    return Upgrade(state, saved, after, changes, way_back=replace(way_back, effects=effects), effects=key_warnings)
 
 
 def take_over_state(
@@ -139,7 +139,7 @@ def take_over_state(
     record = log.record()
     if record is None:
         return upgrade
-    log.end(record.run)
+    log.end(record.run)  # from now on, no shard of that run can commit
     if log.commits() == commits_seen:
         return upgrade
     state = find_existing(store, graph.name, resume)
@@ -180,7 +180,7 @@ def _decode(state: WholeState, graph: Graph) -> SavedRun:
             ) from error
         blocks.append(UnreadBlock(stored.edge, stored.sender, stored.receiver, block))
     if not head.shards:
-        return SavedRun(None, 1, snapshots, blocks)
+        return SavedRun(layout=None, shards=1, snapshots=snapshots, blocks=blocks)
     return SavedRun(head.layout, head.shards, snapshots, blocks)
 
 

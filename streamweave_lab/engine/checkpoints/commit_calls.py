@@ -171,7 +171,7 @@ class Commits:
                 outcome = await self._in_thread(name, call)
             error = outcome.exception()
             if error is None:
-                outage.passed(run.core.clock.now())
+                outage.passed(run.core.clock.now())  # ends the reported wait, if there was one
                 return outcome.result()
             if run.lifecycle.over or not is_temporary(error) or self._gives_up_start(error, outage):
                 outage.forget()
@@ -218,14 +218,14 @@ class Commits:
             if kind == "source":
                 self._read_outages[name] = new_outage()
             link = Link(
-                partial(self._call_on_loop, self._request_checkpoint),
-                partial(self._call_on_loop, partial(self._wake, runner.index)),
-                self._read_outages[name] if kind == "source" else self._outages[name],
-                has_store,
-                inf if self._is_shard else _ROW_WAIT_SECONDS,  # a shard commits at its own pace
-                self._at_end,
+                ask=partial(self._call_on_loop, self._request_checkpoint),
+                wake=partial(self._call_on_loop, partial(self._wake, runner.index)),
+                outage=self._read_outages[name] if kind == "source" else self._outages[name],
+                has_store=has_store,
+                longest_wait=inf if self._is_shard else _ROW_WAIT_SECONDS,  # a shard commits at its own pace
+                at_end=self._at_end,
+                is_temporary=self._run.graph._has_temporary_store,
             )
-            link.is_temporary = self._run.graph._has_temporary_store
             self._links[name] = node._link = link
             if hook is None and needs_commits(node, has_store=has_store):
                 hook = node.committed

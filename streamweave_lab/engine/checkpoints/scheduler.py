@@ -47,6 +47,8 @@ CHECKPOINT_SECONDS = 30.0
 RETRY_SECONDS = 1.0
 """Seconds until the next try if a checkpoint was due and could not be taken."""
 
+_FIRST_EPOCH = 0
+"""Epochs number the barriers of a run. The first checkpoint is taken before any barrier."""
 _STATES_FOR_REQUESTS = (State.RUNNING, State.DRAINING, State.SUSPENDING)
 """In these states a node gets a checkpoint if it asks. Regular checkpoints are taken only while the run is running."""
 
@@ -61,6 +63,8 @@ class CheckpointScheduler:
         self._run = run
         self._writer = writer
         self.commits = Commits(run, self._request_checkpoint, has_store=writer is not None)
+        """Calls nodes and the store in threads; `insist` repeats a call during an outage. It also says whether
+        checkpoints `are_needed`, because a sink or a shard can send nothing on without them."""
         if isinstance(writer, StoreWriter):
             self.commits.keep_journals(lambda: writer.has_savepoints)
         self.gate: asyncio.Event | None = None
@@ -102,7 +106,7 @@ class CheckpointScheduler:
             try:
                 self._do_quick_steps(self._steps.checks)
             except NodeError as failed:
-                run.core.opening = failed.node
+                run.core.opening = failed.node  # so that the run blames this node
                 raise failed.error from failed.error.__cause__
 
     def begin(self) -> None:
@@ -205,7 +209,9 @@ class CheckpointScheduler:
         resumed = run.core.newest_snapshots
         of_sinks = {sink.name: resumed[sink.name] for sink in sinks if sink.name in resumed}
         async with self._writing:
-            report = await self._save(Cut(run.name, 0, "start", self._first_snapshots | of_sinks, run.config))
+            report = await self._save(
+                Cut(run.name, _FIRST_EPOCH, "start", self._first_snapshots | of_sinks, run.config)
+            )
             _check_gone_back(way_back, report)
 
     async def _commit_beginning(self, snapshots: dict[str, NodeSnapshot]) -> None:
@@ -220,7 +226,9 @@ class CheckpointScheduler:
         async with self._writing:
             if self._writer is not None and run.resume_from is None:
                 await self._look_at_earlier_runs(self._writer)
-            report = await self._commit(Cut(run.name, 0, "start", snapshots, run.config), run.core.clock.now())
+            report = await self._commit(
+                Cut(run.name, _FIRST_EPOCH, "start", snapshots, run.config), run.core.clock.now()
+            )
             if (way_back := self._way_back()) is not None:
                 await self._note_return(way_back, report)
 
@@ -264,7 +272,7 @@ class CheckpointScheduler:
             began = run.core.clock.now()
             met = await run.send_barrier(snapshot=True)
             if met is None:
-                return Checkpointed(False, problem="the run ended before every node had met the barrier")
+                return Checkpointed(committed=False, problem="the run ended before every node had met the barrier")
             async with self._writing:
                 return await self._commit(Cut(run.name, met.epoch, reason, met.snapshots, run.config), began)
 
@@ -344,7 +352,7 @@ class CheckpointScheduler:
                     newest_id = run.resume_from.id
                 fallback = f"the newest is checkpoint {newest_id}" if newest_id else "there is no earlier one"
                 problem = f"the state could not be saved in a checkpoint: {report.problem or ''}; {fallback}"
-                run.failed("", NO_ITEM, StateError(problem))
+                run.failed("", NO_ITEM, StateError(problem))  # no single node or item is to blame
             run.finish()
         finally:
             if writer is not None:
@@ -382,7 +390,7 @@ class CheckpointScheduler:
         except NodeError as failed:
             failure = failed
             problem = f"{failed.node}: {run.error_shown(failed.error)}"
-            report = Checkpointed(False, epoch=cut.epoch, problem=problem)
+            report = Checkpointed(committed=False, epoch=cut.epoch, problem=problem)
         report = replace(report, seconds=run.core.clock.now() - began)
         if self._writer is not None:
             self._record_result(self._writer, report)
@@ -406,7 +414,7 @@ class CheckpointScheduler:
         """Write a checkpoint. If that fails, the report says why. Raises: NodeError."""
         writer, clock = self._writer, self._run.core.clock
         if writer is None:
-            return Checkpointed(True, epoch=cut.epoch)
+            return Checkpointed(committed=True, epoch=cut.epoch)
         began = clock.now()
         try:
             write = partial(self._write, writer, cut)
@@ -415,12 +423,12 @@ class CheckpointScheduler:
             if isinstance(error, LostPiecesError):  # the store lacks what the changes build on, so send all next time
                 for state in cut.incremental_states():
                     state.lost()
-            return Checkpointed(False, epoch=cut.epoch, problem=self._describe_problem(error))
+            return Checkpointed(committed=False, epoch=cut.epoch, problem=self._describe_problem(error))
         for state in cut.incremental_states():
             state.saved()
         writer.positions = cut.positions
         self.commits.adapt_to_save_time(clock.now() - began)
-        return Checkpointed(True, info.id, cut.epoch, seconds=0.0, bytes=info.bytes)  # `_commit` sets the seconds
+        return Checkpointed(committed=True, id=info.id, epoch=cut.epoch, bytes=info.bytes)
 
     def _write(self, writer: CheckpointWriter, cut: Cut) -> Info:
         """In a thread: make the output of the ordinary nodes durable too, and write the checkpoint."""
@@ -448,7 +456,9 @@ class CheckpointScheduler:
         if not is_outage(error) or (never_answered(error) and not is_shard):  # its address may be wrong
             return False
         if isinstance(error, Exception) and writer.problem is None:
-            self._record_result(writer, Checkpointed(False, epoch=cut.epoch, problem=self._describe_problem(error)))
+            self._record_result(
+                writer, Checkpointed(committed=False, epoch=cut.epoch, problem=self._describe_problem(error))
+            )
         return True
 
     def _describe_problem(self, error: Exception) -> str:

@@ -8,6 +8,8 @@ steps on the run's event loop:
 3. Watch the run for `verify` seconds. If it does worse, apply the previous values again, as a new version.
 
 A request that arrives during step 3 ends the watching early, unless it only repeats the change that is being watched.
+Each gets a `Reloaded` report. On workers, some may refuse a version that others have taken; the target lists that in
+`refusals()`, and the version is rolled back too.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from typing import Any, NamedTuple, Protocol
 from streamweave_lab.actor import actor
 from streamweave_lab.clock import Clock, VirtualClock
 from streamweave_lab.config.diff import Change, Plan, plan_change
-from streamweave_lab.config.history import History, Version, changed_secrets, restore_version
+from streamweave_lab.config.history import History, Outcome, Version, changed_secrets, restore_version
 from streamweave_lab.config.model import Config, files_of
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events.event_log import Events
@@ -133,7 +135,7 @@ class Changes:
         return report
 
     def with_reach(self, planned: Plan) -> Plan:
-        """Return the plan with a note on each change that would not reach the nodes."""
+        """Return a plan, which lists the changed fields, with a note on each that would not reach the nodes."""
         if planned.refused or self._run.config is None:
             return planned
         fields = [change.field for change in planned.changes]
@@ -150,7 +152,7 @@ class Changes:
                 number = self.history.before(run.reloads.version)
             target = self.history.of(number)
         except ConfigError as error:  # the number is wrong, but no configuration was refused
-            return Reloaded(False, run.reloads.version, refused=error.problems)
+            return Reloaded(applied=False, version=run.reloads.version, refused=error.problems)
 
         try:
             request = request_rollback(self.history, target, self._present_config())
@@ -163,9 +165,11 @@ class Changes:
         async with self._in_turn():
             refusals = self._target.refusals()
             if refusals and self._previous is not None and self._run.reloads.version == number:
-                await self._roll_back(Reloaded(True, number), Verdict(0.0, refusals), *self._previous)
+                old, old_number = self._previous
+                report = Reloaded(applied=True, version=number)
+                await self._roll_back(report, Verdict(seconds=0.0, worse=refusals), old, old_number)
 
-    def _history_entry(self, outcome: str, config: Config | None, **facts: object) -> Version:
+    def _history_entry(self, outcome: Outcome, config: Config | None, **facts: object) -> Version:
         """Return a new entry for the history, with the author of the present request. `facts` are its other fields."""
         author = actor()
         if config is not None:
@@ -306,7 +310,9 @@ class Changes:
         version = replace(version, outcome="applied", epoch=result.epoch, notes=(*version.notes, *result.notes))
         self._put_in_force(proposal, version)
         await self._add_to_history(version)
-        return Reloaded(True, proposal.version, result.epoch, planned.changes, notes=version.notes)
+        return Reloaded(
+            applied=True, version=proposal.version, epoch=result.epoch, changes=planned.changes, notes=version.notes
+        )
 
     def _put_in_force(self, proposal: Proposal, version: Version) -> None:
         """Make a version that the nodes have the run's present one. It awaits nothing, so it is atomic."""
@@ -340,7 +346,7 @@ class Changes:
         reloads.last_successful = True
         reloads.last_at = self._clock.wall()
         self._target.tell("config.unchanged", "; ".join([f"version {reloads.version} stays: nothing changed", *notes]))
-        return Reloaded(True, reloads.version, reloads.epoch, notes=notes)
+        return Reloaded(applied=True, version=reloads.version, epoch=reloads.epoch, notes=notes)
 
     # --- Watching and rolling back ---
 
@@ -350,20 +356,20 @@ class Changes:
         began = self._clock.now()
         refusals = target.refusals()
         if refusals or seconds <= 0:
-            return Verdict(0.0, refusals)
+            return Verdict(0.0, worse=refusals)
         at_change = target.health()
         while (left := began + seconds - self._clock.now()) > 0:
             await asyncio.sleep(min(left, _POLL_SECONDS))
             passed = self._clock.now() - began
             state = self._run.lifecycle.state
             if state is State.FAILED:
-                return Verdict(passed, (target.failure(),))
+                return Verdict(passed, worse=(target.failure(),))
             if state is not State.RUNNING:
                 return Verdict(passed, cut_short=f"the run is {state.value}")
             if refusals := target.refusals():
-                return Verdict(passed, refusals)
+                return Verdict(passed, worse=refusals)
             if worse := regressions(usual, at_change, target.health()):
-                return Verdict(passed, worse)
+                return Verdict(passed, worse=worse)
             if self._waiting:
                 return Verdict(passed, cut_short="another change was asked for")
         return Verdict(seconds)
@@ -432,7 +438,7 @@ class Changes:
         self._target.tell("config.rejected" if is_wrong else "config.not_applied", "; ".join(reasons), "warning")
         version = proposed or self._history_entry("refused", None, changes=changes)
         await self._add_to_history(replace(version, outcome="refused", version=None, notes=(*version.notes, *reasons)))
-        return Reloaded(False, run.reloads.version, None, changes, reasons)
+        return Reloaded(applied=False, version=run.reloads.version, changes=changes, refused=reasons)
 
     async def _add_to_history(self, version: Version, config: Config | None = None) -> None:
         """Add a version to the history, and to the journal if there is one. If that fails, the change continues."""

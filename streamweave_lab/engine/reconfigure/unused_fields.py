@@ -43,11 +43,13 @@ def describe_ineffective_changes(graph: Graph, config: Config, changed: Iterable
     def certain(names: Iterable[str]) -> set[str]:
         return _as_fields_or_sections(names, all_fields) - {_WHOLE}
 
+    # `Definitions.used` lists the user's functions and classes on which each node depends.
     captured_by_node = {
         node_name: certain(_captured_names(definition.subject for definition in definitions))
         for node_name, definitions in Definitions(graph).used.items()
     }
-    read_while_building = certain(_names_read_from_parameter(graph._built_by, 0)) if graph._built_by else set()
+    builder = graph._built_by  # the user's function that has made the graph from a configuration, if there was one
+    read_while_building = certain(_names_read_from_parameter(builder, 0)) if builder else set()
 
     remedy = f"to change it during a run, give a function the argument config={type(config).__name__}"
     stale = f"an older configuration, and keeps that value until a restart; {remedy}"
@@ -83,7 +85,7 @@ def _names_taken_by(node: Node) -> Iterable[str]:
     if configure is not FunctionNode.configure:
         return _names_read_from_parameter(configure, 1)  # the one after `self`
     # The node passes the configuration to a user's function, as its last parameter without a default.
-    positional, keywords = node._arguments
+    positional, keywords = node._arguments  # those with which the node was made
     functions = [each for each in (*positional, *keywords.values()) if callable(each) and not isinstance(each, type)]
     if len(functions) != 1 or not isinstance(functions[0], FunctionType):
         return (_WHOLE,)

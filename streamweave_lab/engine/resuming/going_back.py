@@ -6,6 +6,10 @@ sentence for each source and sink before it changes anything, and a rehearsal sh
 
 The store notes each such return. So this module can also refuse a state from the work that a return has given up,
 whose rows the sinks may have removed. Nothing here changes the store.
+
+Nodes say what they can do. A source `_goes_far_back` if it can send even old items again. A `DestinationSink` (one that
+writes to a file, table or server) `_can_undo` if it keeps a journal of its writes, `_replaces_by` the columns of its
+key if it has one, and `_removes_rows` at a resume if it can undo and has no key.
 """
 
 from __future__ import annotations
@@ -93,7 +97,7 @@ def restored_savepoint_name(store: Store, checkpoint: Checkpoint) -> str | None:
     if checkpoint.reason != RESTORED:
         return None
     for noted in reversed(returns_of(store, checkpoint.graph)):
-        if noted.to == checkpoint.taken_at:
+        if noted.to == checkpoint.taken_at:  # a return is noted with the time of its savepoint, which a copy keeps
             return noted.name
     return "?"
 
@@ -139,7 +143,9 @@ def _effects_on_sources_and_sinks(graph: Graph, saved_nodes: Collection[str], *,
         if sink.name not in saved_nodes:
             yield Effect(sink.name, "sink.going_back", f"{sink.name} is not in the savepoint, and begins anew")
         elif isinstance(sink, Collect | Latest | Count):
-            yield Effect(sink.name, "sink.going_back", f"{sink.name} holds what it held at the savepoint", True)
+            yield Effect(
+                sink.name, "sink.going_back", f"{sink.name} holds what it held at the savepoint", is_harmless=True
+            )
         else:
             stuck_sources = sources_without_replay(graph, sink, saved_nodes)
             fate = _fate_of_output(sink, stuck_sources, on_workers=on_workers)
@@ -164,10 +170,10 @@ def _fate_of_output(sink: Node, stuck_sources: list[str], *, on_workers: bool) -
         return "cannot take back what it has done since the savepoint, and gets those items again"
     if key := sink._replaces_by():
         return f"keeps {rows}, and replaces each when its key ({', '.join(key)}) comes again; the others stay"
-    could_remove = sink._can_undo and not on_workers
+    could_remove = sink._can_undo and not on_workers  # for workers, the caller decides that and replaces this sentence
     if could_remove and not stuck_sources:
         return f"removes {rows}, and writes them again; copies that others have taken stay"
-    if not sink._can_undo and not sink._can_write_anew():
+    if not sink._can_undo and not sink._can_write_anew():  # it places rows by their number, and cannot count anew
         return f"keeps {rows}, and skips as many of the next ones, whatever they are"
     why = f", because {', '.join(stuck_sources)} cannot go back" if could_remove else ""
     return f"keeps {rows}{why}; those that come again are there twice"

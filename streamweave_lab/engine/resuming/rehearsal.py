@@ -76,7 +76,8 @@ def _rehearse_nodes(
         # Changes are allowed here even if they would stop a start, so that the report has the outcome of each node.
         snapshots = fitting_snapshots(state, graph, allow_changed=True)
     except StateError as error:
-        return Rehearsal(False, {}, (*changes, str(error)))
+        return Rehearsal(ready=False, outcomes={}, problems=(*changes, str(error)))
+    # A snapshot also names the arguments that its state was made with, such as the key function.
     changes += [str(change) for change in made_with.changes(graph, snapshots)]
     report = rehearse_snapshots(graph, snapshots.items(), config, notes=changes)
     if changes and not allow_changed:

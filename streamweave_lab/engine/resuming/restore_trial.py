@@ -62,7 +62,7 @@ def try_node(node: Node, snapshot: NodeSnapshot | None, config: Config | None = 
     if snapshot is None:
         return
     if snapshot.state is not None:
-        migrated(node, snapshot)  # only for its errors
+        migrated(node, snapshot)  # converts state of an older version; called only for its errors
     elif isinstance(node, Source) and not node._goes_back():
         seek_source(copy.copy(node), snapshot)  # a source that cannot be replayed may refuse its position
 
@@ -90,7 +90,7 @@ def opened_copy(node: Node, clock_time: float) -> Iterator[Node]:
     clock.move_to(clock_time)
     trial.clock = clock
     trial._outbox = _Nowhere()
-    trial._emitted = {}
+    trial._emitted = {}  # where `emit` collects items for the outbox
     trial.opened()
     try:
         yield trial

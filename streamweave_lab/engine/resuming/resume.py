@@ -74,7 +74,7 @@ class CheckpointOptions:
         return self.may_hand_over and self.store is None and self.resume is True
 
     def __post_init__(self) -> None:
-        record_bytes(self.record, has_store=self.store is not None)
+        record_bytes(self.record, has_store=self.store is not None)  # only for its errors
         if self.store is not None and not isinstance(self.store, Store):
             raise StateError(f"store= needs a store, such as sw.SqliteStore(path), not {show(self.store)}")
         _check_resume_choice(self.resume)
@@ -145,11 +145,12 @@ def resume_in_place(options: CheckpointOptions, state: WholeState, graph: Graph,
     wants_newest = options.resume is True
     may_be_older = not wants_newest or bool(state.passed_over)
     if store is not None and may_be_older and not allow_changed:
-        check_not_given_up(store, graph, checkpoint, state.label)
+        check_not_given_up(store, graph, checkpoint, state.label)  # a return to a savepoint may have undone its work
     resume = resume_from(checkpoint, graph, allow_changed=allow_changed)
     is_older = bool(state.passed_over) or (not wants_newest and _has_later_commit(store, graph, checkpoint))
     return replace(
         resume,
+        # A run is secured if a crash would bring it back to this very state, so that it needs no first checkpoint.
         secured=wants_newest and not changed_nodes(checkpoint, graph),
         is_older=is_older,
         differs=config_differs(checkpoint, config),
@@ -210,7 +211,7 @@ def make_resume(state: WholeState, graph: Graph, snapshots: Mapping[str, NodeSna
 
 def closed_early(reason: str, graph: Graph) -> str:
     """Return a sentence if a run that ended for this reason has closed windows that were unfinished; otherwise ""."""
-    names = cut_short_by_drain(graph)
+    names = cut_short_by_drain(graph)  # the nodes that send results early when their inputs end
     if reason not in ("end", "drain") or not names:
         return ""
     remedy = 'start runs with at_end="suspend"' if reason == "end" else "suspend runs instead of draining them"
@@ -252,7 +253,7 @@ def fitting_snapshots(state: WholeState, graph: Graph, *, allow_changed: bool) -
         raise misfit_error(f"{state.label} of {graph.name!r}", changes)
     names = [name for name in checkpoint.nodes if name in graph.nodes]
     snapshots = {name: decoded_snapshot(checkpoint, name, graph[name]) for name in names}
-    check_made_with(graph, snapshots, allow_changed=allow_changed)
+    check_made_with(graph, snapshots, allow_changed=allow_changed)  # compares the arguments of the nodes
     return snapshots
 
 
@@ -303,5 +304,6 @@ def decoded_snapshot(checkpoint: Checkpoint, name: str, node: Node | None) -> No
         values: dict[str, Any] = stored.value(pickled=pickled)
     except StateError as error:
         raise StateError(f"{name}: {error}") from error
+    # Marks are what the engine saves beside the state. Those of earlier releases lack one, which gets a default.
     marks = with_active_until_mark(values["marks"], node, checkpoint.taken_at)
     return NodeSnapshot(stored.version, values["state"], marks, values["position"], pickled)

@@ -78,6 +78,7 @@ def run_shadow(graph: Graph, snapshots: Mapping[str, NodeSnapshot], items: int, 
     facts: list[Fact] = []  # what the engine's core reports, such as refused items and failures
     clock = VirtualClock()
     host = VirtualHost(clock)
+    # The core gives the nodes their turns. The host keeps their timers, and `jump` moves the clock to the next one.
     core = Core(graph, nodes, clock, host, _BATCH_ITEMS)
     try:
         open_nodes(core, config, usable)
@@ -90,7 +91,7 @@ def run_shadow(graph: Graph, snapshots: Mapping[str, NodeSnapshot], items: int, 
             if not core.runnable and not host.jump():
                 break
     except user_failure() as error:
-        facts.append(RunFailed(core.opening or "?", error))
+        facts.append(RunFailed(core.opening or "?", error))  # `opening` names the node that was being opened
     core.halt()
     return _summarize(graph, core, facts, not_run)
 
@@ -197,6 +198,7 @@ def _make_stand_in(original: Node, kind: type[Node]) -> Node:
     extra_ports = [port for port in (*original.inputs, *original.outputs) if not hasattr(kind, port)]
     shared = ("name", "inputs", "outputs", *extra_ports)
     vars(node).update({name: value for name, value in vars(original).items() if name in shared})
+    # The attributes that `Node.__init__` would set, and two that the engine reads:
     node._outbox = None
     node._item_time = None
     node._emitted = {}

@@ -92,6 +92,13 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     `expire_after` forgets a key that has had no item for that many seconds of the run's clock. It calls
     `on_key_expired()` first. A key with a timer or a timeout is kept for another such period.
 
+    To change the saved state, increase `state_version` and define `migrate`. The state is a dict whose entry "values"
+    has each `PerKey`, such as `{"clicks": {"ann": 3}}`; change only that entry. A new `PerKey` needs no migration.
+    `migrate` may also rename, merge or drop keys, on workers too. The timers of a key follow its values, so a merged
+    key has those of all its parts, and `expire_after` counts anew. To find that out, `migrate` is called again with the
+    values of each key that has a timer. A key without values keeps its timers. To decide yourself, change the entries
+    "timers" and "timeouts", which are lists of `(time, key)`.
+
     Raises: GraphError if `key` is not a function or name, or `every` or `hold` is out of range.
     """
 
