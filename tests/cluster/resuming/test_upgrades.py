@@ -12,6 +12,8 @@ import streamweave_lab as sw
 from streamweave_lab.cli.main import main
 from streamweave_lab.cluster import worker
 from streamweave_lab.cluster.resuming import beginning, staging
+from streamweave_lab.cluster.resuming.finding import find_existing
+from streamweave_lab.cluster.resuming.upgrade import take_over_state
 from streamweave_lab.cluster.shard import hosted_shard
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.cluster.shard.writer import StaleShardError
@@ -164,7 +166,8 @@ def test_shards_whose_coordinator_has_died_commit_nothing_after_their_state_was_
 
     monkeypatch.setattr(run._cluster, "_round", dead)
     try:
-        upgrade = beginning.moved_at_rest(site.store, site.graph(), None, True, allow_changed=False)
+        state = find_existing(site.store, site.graph().name, True)
+        upgrade = take_over_state(site.store, True, state, site.graph(), None, allow_changed=False)
         site.add(10)
         wait_until(lambda: any(0 not in job.shards for job in worker._JOBS.values()))
         assert site.log.commits() == upgrade.before.head.commits
