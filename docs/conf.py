@@ -44,7 +44,7 @@ def add_contents(_: Sphinx, page: str, source: list[str]) -> None:
     """Make the lists of pages and notebooks the site's table of contents."""
     if page in (root_doc, "docs/reference/index"):
         pages = re.findall(r"\]\(([\w/-]+)\.md\)", source[0].rpartition("## Documentation")[2])
-    elif page in ("docs/course", "docs/runbooks"):
+    elif page in ("docs/learn/course", "docs/operate/runbooks"):
         pages = re.findall(r"\]\(([\w/.]+)\.ipynb\)", source[0])
     else:
         return
