@@ -41,7 +41,7 @@ class AfterCommit(Driver):
 
     def __init__(self, sink: DestinationSink, destination: Destination) -> None:
         # At most half of the buffer goes into a write, so that the other half can fill meanwhile.
-        size = WriteSize(first_rows=1_000, max_rows=common.MOST_KEPT // 2, target_seconds=1.0, max_growth=50)
+        size = WriteSize(first_rows=1_000, max_rows=common.MAX_WAITING_ROWS // 2, target_seconds=1.0, max_growth=50)
         super().__init__(sink, destination, size, is_quick=False)
         self._waiting.writer = new_writer(sink)
         self._snapshot_end = 0
@@ -137,7 +137,7 @@ class AfterCommit(Driver):
     @property
     def _write_size(self) -> int:
         """How many rows to gather for a write. In virtual time that must not depend on the real speed."""
-        return self._size.rows if self.is_apart else common.MOST_KEPT // 2
+        return self._size.rows if self.writes_in_thread else common.MAX_WAITING_ROWS // 2
 
     def _request_checkpoint_if_due(self) -> None:
         """Ask for a checkpoint when enough rows wait for one, or when they have waited long enough."""

@@ -81,7 +81,7 @@ class AtOnce(Driver):
         else:  # numbered rows, as a shard saves them; only the plain destination can continue from those
             self._undoable = None
             self.is_quick = False
-            self.is_apart = not self._is_virtual
+            self.writes_in_thread = not self._is_virtual
             super()._restore(state)
 
     def check(self) -> None:
@@ -151,7 +151,7 @@ class AtOnce(Driver):
         elif (end := optional_method(self._destination, "end")) is not None:
             end()  # tells the destination that the next write, even without rows, is the last
             self._final_jobs.append(lambda: self._write(self._waiting.pending()))
-        if self.is_apart:  # so that the run does not end before the destination is closed
+        if self.writes_in_thread:  # so that the run does not end before the destination is closed
             self._final_jobs.append(self._close)
         self.work()
         self._flush_if_standalone()
@@ -182,7 +182,7 @@ class AtOnce(Driver):
     @property
     def room_needed(self) -> int | None:
         """How many items the run should keep on their way to the sink: two writes in its thread. Otherwise None."""
-        return 2 * self._size.rows if self.is_apart else None
+        return 2 * self._size.rows if self.writes_in_thread else None
 
     # --- Jobs ---
 
@@ -226,7 +226,7 @@ class AtOnce(Driver):
         now, due = self._sink.clock.now(), self._job_began_at + SILENT_SECONDS
         if now < due:
             self._wake_at(due)
-        elif self.is_apart:
+        elif self.writes_in_thread:
             self._outage.silent("its destination", SILENT_SECONDS, now)
 
     def _next_job(self) -> Job | None:
@@ -243,7 +243,7 @@ class AtOnce(Driver):
             if self._must_look or (undoable.due is not None and undoable.due <= self._sink.clock.now()):
                 self._must_look = False
                 return undoable.look
-        if waiting.rows and not self.is_apart:
+        if waiting.rows and not self.writes_in_thread:
             return self._write_on_loop
         needs_first_write = undoable is None and not waiting.is_begun  # it prepares the destination, even without rows
         if waiting.rows or needs_first_write:
@@ -253,7 +253,7 @@ class AtOnce(Driver):
         return self._final_jobs.popleft() if self._final_jobs and not self.holds_items else None
 
     def _begin_job(self, job: Job) -> None:
-        if self.is_apart or (job is self._chore and not self._is_virtual):
+        if self.writes_in_thread or (job is self._chore and not self._is_virtual):
             self._job_began_at = self._sink.clock.now()
             future = self._thread.submit(job)
             self._running_job = job, future
@@ -316,7 +316,7 @@ class AtOnce(Driver):
             raise
 
     def _close(self) -> None:
-        if self._running_job is not None and not self.is_apart:  # a chore runs in the thread; wait for it
+        if self._running_job is not None and not self.writes_in_thread:  # a chore runs in the thread; wait for it
             with suppress(Exception):  # the destination's `close` tries the chore again, and reports its error
                 self._running_job[1].result()
         (self._undoable or self._destination).close()

@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-MOST_KEPT = 100_000
+MAX_WAITING_ROWS = 100_000
 """With this many unwritten rows, the sink takes no more items, except those that are in the way of a barrier."""
 
 
@@ -76,7 +76,7 @@ class Driver(ABC):
         """Whether the run's clock is simulated, or there is no run. Then no thread is used."""
         self.is_quick = is_quick
         """Whether the destination never waits for another program, so that it is called on the event loop."""
-        self.is_apart = not is_quick and not self._is_virtual
+        self.writes_in_thread = not is_quick and not self._is_virtual
         """Whether rows are written in the sink's own thread."""
         self._thread = OwnThread(f"sink {sink.name}")
 
@@ -227,7 +227,7 @@ class Driver(ABC):
         with self._count_lock:
             self._is_closed = True
         try:
-            if self.is_apart:
+            if self.writes_in_thread:
                 self.closing = self._thread.submit(self._close)
             else:
                 self._close()
@@ -255,7 +255,7 @@ class Driver(ABC):
 
     # --- Questions of the engine ---
 
-    def lets_pass(self, *, ends: bool) -> bool:
+    def lets_barrier_pass(self, *, ends: bool) -> bool:
         """Return whether a checkpoint's barrier may pass the sink now. With `ends`, it is the run's last barrier."""
         return not self.holds_items and self.rows_allow_barrier(ends=ends)
 
@@ -288,14 +288,14 @@ class Driver(ABC):
     @property
     def has_room(self) -> bool:
         """Whether the sink takes more items."""
-        return len(self._waiting.rows) < MOST_KEPT and not self.holds_items
+        return len(self._waiting.rows) < MAX_WAITING_ROWS and not self.holds_items
 
     @property
     def writing_since(self) -> float:
         """When the write began that is under way in the sink's thread; infinity if there is none."""
         return self._write_began_at
 
-    def seconds_apart(self) -> float:
+    def seconds_in_thread(self) -> float:
         """Return for how long the sink's thread has written."""
         return self._thread_seconds + max(0.0, SYSTEM_CLOCK.now() - self._write_began_at)
 
@@ -311,16 +311,16 @@ class Driver(ABC):
     def _write(self, pending: Pending) -> Written:
         """Write rows, measure the time, and queue the result for `_process_results`. From any thread."""
         began = SYSTEM_CLOCK.now()
-        if self.is_apart:
+        if self.writes_in_thread:
             self._write_began_at = began
         try:
             written = self._write_to_destination(pending)
         finally:
             seconds = SYSTEM_CLOCK.now() - began
-            if self.is_apart:
+            if self.writes_in_thread:
                 self._thread_seconds += seconds
                 self._write_began_at = inf
-        if self.is_apart:
+        if self.writes_in_thread:
             self._count_as_written(pending.end)
         self._results.append(_WriteResult(pending.end, written, len(pending.rows), seconds))
         return written
@@ -358,7 +358,7 @@ class Driver(ABC):
     def _call_and_wait(self, call: Callable[[], T]) -> T:
         """Make a call of the destination, in the sink's thread if that is used, and wait for its result."""
         work = call if self.is_quick else partial(self._call_and_close_again, call)
-        return self._thread.submit(work).result() if self.is_apart else work()
+        return self._thread.submit(work).result() if self.writes_in_thread else work()
 
     def _call_and_close_again(self, call: Callable[[], T]) -> T:
         """Make a call. One that comes after `close`, as the last commit does, connects again; so close once more."""

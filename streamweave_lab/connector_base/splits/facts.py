@@ -38,7 +38,7 @@ _HOLDING_STATES: dict[SplitState, int] = {"quiet": 0, "new": 1, "reading": 2, "a
 """The states that hold event time back. Of two splits with the same key, the lower number will stay there longer."""
 
 
-def seen(
+def describe_splits(
     splits: Splits,
     lag: float,
     recent_senders: Iterable[Split] = (),

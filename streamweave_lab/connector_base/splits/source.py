@@ -343,7 +343,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
             round_began = self.clock.now()
             has_arrivals = False
             if prefetch is None and round_began >= listed_at + self._list_seconds:
-                peers = splits.hear()
+                peers = splits.read_peer_progress()
                 listed_at = round_began
                 names = yield from self._wait_for_future(calls.names())
                 has_new_splits = self._update_split_list(names)
@@ -357,8 +357,8 @@ class SplitSource(InSplits[T], Committing, Divisible):
             prefetch = self._request_chunks(calls) if got_items and now < listed_at + self._list_seconds else None
 
             # Work out which splits hold event time back. Then merge; `poll` sends the items between these steps.
-            splits.looked(peers, self._listening_time, has_arrivals=has_arrivals)
-            yield from splits.merged()
+            splits.update_watermarks(peers, self._listening_time, has_arrivals=has_arrivals)
+            yield from splits.read_and_merge()
             self._warn_of_quiet_split(splits)
 
             places = self._places.values()
@@ -368,7 +368,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
                     listed_at = -inf
                     prefetch = None
                     continue
-                if splits.hear().has_ended:  # the other shards have ended too
+                if splits.read_peer_progress().has_ended:  # the other shards have ended too
                     return
             # If the reader has returned nothing without waiting, wait here instead.
             yield 0 if got_items else max(0.001, _READ_TIMEOUT - (now - round_began))

@@ -70,7 +70,7 @@ class Split:
         """Called once the first event time is known. The reader may free memory until its turn, and call `forget`."""
         self.has_ended = False
         """Whether nothing more will be put in."""
-        self.is_sequel = False
+        self.is_continuation = False
         """Whether this split continues another one, as the next file of a rotated log does."""
         self.idle_at = inf
         """From this clock time on, the split does not hold back the source's event time while it is empty."""

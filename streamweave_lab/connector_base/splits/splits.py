@@ -10,10 +10,10 @@ event times, it sends one split after the other, by their ranks. An unfinished s
 
 In a cluster, each shard (a copy of the graph) has its own Splits; the other shards are its *peers*. A reader repeats:
 
-    peers = splits.hear()
+    peers = splits.read_peer_progress()
     ...  # the scan: look for new splits and new data, and call `add` and `wake`
-    splits.looked(peers, now)
-    yield from splits.merged()  # after each of these steps, the source calls `take`
+    splits.update_watermarks(peers, now)
+    yield from splits.read_and_merge()  # after each of these steps, the source calls `take`
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ MAX_LEAD_ITEMS = 10_000
 """This many items may be sent ahead of a quiet split, whatever their event times."""
 MAX_LEAD_ITEMS_OVER_PEERS = 250_000
 """The same for the splits of other shards. It is higher because their reports take about a second."""
-SETTLE = 1.0
+NEW_SPLIT_GRACE_SECONDS = 1.0
 """After a split has appeared, event time stands still for this long, because more of the same period may follow."""
 
 _MERGE_SIZE = 4096
@@ -119,10 +119,10 @@ class Splits:
 
     # --- For the reader ---
 
-    def add(self, name: str, rank: int = 0, marks: Any = None, *, is_sequel: bool = False) -> Split:
+    def add(self, name: str, rank: int = 0, marks: Any = None, *, is_continuation: bool = False) -> Split:
         """Add a split and return it. `marks` is what `Split.marks` has returned for a checkpoint."""
         split = Split(name, rank, self.timing, self._columns)
-        split.is_sequel = is_sequel
+        split.is_continuation = is_continuation
         if marks:
             split.restore(marks)
             self._record_times(split)
@@ -145,11 +145,11 @@ class Splits:
             self._due.add(split)
             heappush(self._due_heap, (split.key, split.rank, next(self._serial_numbers), split))
 
-    def hear(self) -> Reach:
+    def read_peer_progress(self) -> Reach:
         """Return how far the other shards have come. Call this before a scan."""
         return _NO_PEERS if self._ask_peers is None else self._ask_peers()
 
-    def looked(self, peers: Reach, now: float, *, has_arrivals: bool = False) -> None:
+    def update_watermarks(self, peers: Reach, now: float, *, has_arrivals: bool = False) -> None:
         """End a scan, and work out which splits hold event time back. `has_arrivals` says that splits have appeared.
 
         All splits with data must have been woken, and the `idle_at` of the others must be up to date. `peers` must be
@@ -158,7 +158,7 @@ class Splits:
         """
         self._graces = [grace for grace in self._graces if grace.until > now]
         if has_arrivals and self.timing is not None:
-            self._graces.append(_Grace(now + SETTLE, max(self.high, self.peers.high)))
+            self._graces.append(_Grace(now + NEW_SPLIT_GRACE_SECONDS, max(self.high, self.peers.high)))
         self.peers = peers
         self.has_scanned = True
         self._scanned_at = now
@@ -167,7 +167,7 @@ class Splits:
             self.quiet = {split for split in empty if split.idle_at > now}
             self._lowest_quiet_key = min((split.newest for split in self.quiet), default=inf)
 
-    def is_succeeded(self, split: Split, continuation_start: float) -> bool:
+    def has_successor(self, split: Split, continuation_start: float) -> bool:
         """Return whether another split starts where this one ends, or later, so that this one is probably complete.
 
         Two kinds count: its own continuation, which starts at `continuation_start`, and splits that continue no other.
@@ -175,7 +175,7 @@ class Splits:
         latest_start = max(continuation_start, self._latest_start, self.peers.latest_start)
         return split.first is not None and latest_start >= split.newest and latest_start > split.first
 
-    def merged(self) -> Steps[None]:
+    def read_and_merge(self) -> Steps[None]:
         """Read and merge until no split is due, or all that are must wait. Take all of `merge` after each step."""
         while True:
             self.settle()
@@ -309,7 +309,7 @@ class Splits:
 
     def _latest_allowed_key(self) -> float:
         """Return the key beyond which items would be too far ahead of quiet splits or of other shards."""
-        self._lowest_peer_key = self.hear().low
+        self._lowest_peer_key = self.read_peer_progress().low
         return min(
             self._lead_over_quiet.latest_allowed_time(self.held_at, self._max_lead_seconds),
             self._lead_over_peers.latest_allowed_time(self._lowest_peer_key, self._max_lead_seconds),
@@ -355,7 +355,7 @@ class Splits:
 
     def _record_times(self, split: Split) -> None:
         self.high = max(self.high, split.newest)
-        if split.first is not None and not split.is_sequel:
+        if split.first is not None and not split.is_continuation:
             self._latest_start = max(self._latest_start, split.first)
 
 

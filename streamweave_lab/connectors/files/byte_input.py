@@ -15,7 +15,7 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.connector_base.read_ahead import ReadAhead
-from streamweave_lab.connectors.files.compression import PIECE, SIGNATURE_BYTES, compression_of, unpack, unzip
+from streamweave_lab.connectors.files.compression import CHUNK_BYTES, SIGNATURE_BYTES, compression_of, unpack, unzip
 from streamweave_lab.connectors.files.pooled_file import PooledFile
 from streamweave_lab.state.file_errors import explain_errors, explained
 from streamweave_lab.state.system_files import open_to_read
@@ -98,7 +98,7 @@ class ByteInput:
     def read_to(self, offset: int, into: bytearray | None = None) -> Steps[None]:
         """Read up to `offset`, or to the end if that comes first. The bytes are appended to `into`, or dropped."""
         while self.offset < offset:
-            chunk = self.read(min(PIECE, offset - self.offset))
+            chunk = self.read(min(CHUNK_BYTES, offset - self.offset))
             if chunk == b"":
                 return
             if chunk and into is not None:
@@ -160,7 +160,7 @@ class LocalInput(ByteInput):
 
     def _compressed_chunks(self) -> Iterator[bytes]:
         offset = 0
-        while chunk := self._bytes_at(offset, PIECE):
+        while chunk := self._bytes_at(offset, CHUNK_BYTES):
             offset += len(chunk)
             yield chunk
 
@@ -207,7 +207,7 @@ class ThreadedInput(ByteInput):
 
     def __init__(self, content: Content) -> None:
         self._content = content
-        self._read_ahead = ReadAhead(content.pieces, most=4)
+        self._read_ahead = ReadAhead(content.chunks, most=4)
 
     def close(self) -> None:
         """End the thread."""

@@ -14,7 +14,7 @@ from typing import IO, Any
 
 from streamweave_lab.extras import needing
 
-PIECE = 64 * 1024
+CHUNK_BYTES = 64 * 1024
 """The largest size of a chunk, in bytes."""
 SIGNATURE_BYTES = 10
 """How many bytes `compression_of` needs."""
@@ -70,7 +70,7 @@ def unpack(chunks: Iterator[bytes], kind: str, name: object) -> Iterator[bytes]:
                     break
                 member = _decompressor(kind, name, data)
             try:
-                content = member.decompress(data, PIECE)
+                content = member.decompress(data, CHUNK_BYTES)
             except Exception as error:  # each library has its own class
                 raise OSError(f"{failure}: it is damaged ({error}); {_REMEDY}") from error
             if content:
@@ -148,7 +148,7 @@ def unzip(file: IO[bytes], name: object) -> Iterator[bytes]:
             if not names:
                 raise ValueError(f"{name} is a zip file without files, except hidden ones")
             with archive.open(names[0]) as member:
-                yield from iter(lambda: member.read(PIECE), b"")
+                yield from iter(lambda: member.read(CHUNK_BYTES), b"")
     except (zipfile.BadZipFile, zlib.error, EOFError) as error:
         raise CutOffError(f"{name} cannot be unzipped: it is damaged or cut off ({error}); {_REMEDY}") from error
     except RuntimeError as error:  # a password, or a method that Python lacks
@@ -156,7 +156,7 @@ def unzip(file: IO[bytes], name: object) -> Iterator[bytes]:
 
 
 __all__ = [
-    "PIECE",
+    "CHUNK_BYTES",
     "SIGNATURE_BYTES",
     "CutOffError",
     "compression_of",

@@ -17,12 +17,12 @@ from tempfile import TemporaryFile, gettempdir
 from threading import Event
 from typing import IO, Any, cast
 
-from streamweave_lab.connectors.files.compression import PIECE, is_workbook, recognise, unpack, unzip
+from streamweave_lab.connectors.files.compression import CHUNK_BYTES, is_workbook, recognise, unpack, unzip
 from streamweave_lab.connectors.files.input_size import FileSize
 from streamweave_lab.connectors.files.pooled_file import PooledFile
 from streamweave_lab.connectors.files.urls import Url, is_url, warn_nobody
-from streamweave_lab.connectors.files.web.charsets import in_charset
-from streamweave_lab.connectors.files.web.pages import unless_page
+from streamweave_lab.connectors.files.web.charsets import apply_declared_charset
+from streamweave_lab.connectors.files.web.pages import refuse_web_page
 from streamweave_lab.state.file_errors import explain_errors
 from streamweave_lab.state.system_files import open_to_read
 
@@ -83,7 +83,7 @@ class Content:
         if self._size is not None and offset and (size := self._size.unpacked):
             self.estimated_records = records * max(1.0, size / offset)
 
-    def pieces(self, stop: Event) -> Generator[bytes, None, None]:
+    def chunks(self, stop: Event) -> Generator[bytes, None, None]:
         """Yield the bytes from the beginning, as they come. No chunk is empty. Raises: OSError; ValueError."""
         with ExitStack() as stack:
             file, chunks = self._open(stack, stop)
@@ -132,16 +132,18 @@ class Content:
         download = stack.enter_context(url.download(stop, self.warn))
 
         def read() -> Generator[bytes, None, None]:
-            with url.explain_errors(), closing(download.pieces()) as chunks:
+            with url.explain_errors(), closing(download.chunks()) as chunks:
                 for chunk in chunks:
                     _check_stop(stop)
                     yield chunk
 
-        chunks = unless_page(download, stack.enter_context(closing(read())), self.name, wants_data=self.wants_data)
+        chunks = refuse_web_page(download, stack.enter_context(closing(read())), self.name, wants_data=self.wants_data)
         self.compression, chunks = recognise(chunks)
         if self.compression is None and self.guesses_encoding:
             content_type = download.headers.get("Content-Type", "")
-            return in_charset(chunks, content_type, self.name, lambda message: self.warn("source.charset", message))
+            return apply_declared_charset(
+                chunks, content_type, self.name, lambda message: self.warn("source.charset", message)
+            )
         if self.compression is None or self.compression == "zip":
             return chunks
         return unpack(chunks, self.compression, self.name)
@@ -238,7 +240,7 @@ def _read_if_ready(file: IO[bytes], *, may_block: bool) -> bytes | None:
     """Return the next chunk; b"" at the end; None if a pipe has nothing yet."""
     if may_block and not _is_readable(file):
         return None
-    return file.read(PIECE)
+    return file.read(CHUNK_BYTES)
 
 
 def _is_readable(file: IO[bytes]) -> bool:

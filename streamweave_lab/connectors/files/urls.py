@@ -26,7 +26,7 @@ from pydantic import SecretStr
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.connectors.files.compression import SIGNATURE_BYTES, compression_of, is_hidden
 from streamweave_lab.connectors.files.web.errors import DownloadError
-from streamweave_lab.connectors.files.web.pages import linked_files, unless_page
+from streamweave_lab.connectors.files.web.pages import linked_files, refuse_web_page
 from streamweave_lab.connectors.files.web.retries import RETRY_SECONDS, Retries
 from streamweave_lab.extras import needing
 from streamweave_lab.installation import install_command
@@ -146,7 +146,7 @@ class Url:
 
         def read(address: str) -> bytes:
             page = bytearray()
-            with self._download(address, hooks) as download, closing(download.pieces()) as chunks:
+            with self._download(address, hooks) as download, closing(download.chunks()) as chunks:
                 for chunk in chunks:
                     page += chunk
                     if len(page) > _MAX_PAGE_BYTES:
@@ -252,8 +252,8 @@ class Url:
         if download.can_seek and "html" not in download.headers.get("Content-Type", ""):
             return stack.enter_context(download.as_file())
         file = stack.enter_context(NamedTemporaryFile())  # noqa: SIM115 - fsspec needs the name of a tar file
-        with closing(download.pieces()) as chunks:
-            file.writelines(unless_page(download, chunks, str(self), wants_data=True))
+        with closing(download.chunks()) as chunks:
+            file.writelines(refuse_web_page(download, chunks, str(self), wants_data=True))
         file.seek(0)
         return file
 

@@ -52,7 +52,7 @@ def seconds_each(state: NodeRunner, recent: Reading, now: float) -> float:
 
 def _seconds_in_full_batches(state: NodeRunner) -> float:
     """Return at most what an item costs a node whose calls have a fixed cost; infinity for other nodes."""
-    if isinstance(state, DestinationRunner) and state.driver is not None and state.driver.is_apart:
+    if isinstance(state, DestinationRunner) and state.driver is not None and state.driver.writes_in_thread:
         size = state.driver._size
         return size.calls.most_each(size.rows) + state.run_seconds / max(1, state.done)
     if state.cost.fixed > TURN_SECONDS and not state.slot_count:

@@ -4,7 +4,7 @@ import pyarrow as pa
 import pytest
 
 from streamweave_lab.columns.batch import Block, Columns
-from streamweave_lab.connector_base.splits.facts import seen
+from streamweave_lab.connector_base.splits.facts import describe_splits
 from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.connector_base.splits.split import Refused
 from streamweave_lab.graph.on_columns import GivesColumns, Wanted
@@ -24,7 +24,7 @@ class Given(InSplits, GivesColumns):
             split = own.add(str(rank), rank)
             split.steps = self.read(split, steps)
             own.wake(split)
-        self._steps = own.merged()
+        self._steps = own.read_and_merge()
 
     def read(self, split, steps):
         for pieces in steps:
@@ -75,7 +75,7 @@ def test_a_split_knows_how_much_of_its_columns_was_sent():
     assert [len(source.poll(limit)) for limit in (50, 50, 3)] == [10, 2, 3]
     first = next(iter(source._splits.all))
     assert source._splits.merge.taken_by_split() == {first: 15}
-    assert seen(source._splits, 0).counts["reading"] == 1
+    assert describe_splits(source._splits, 0).counts["reading"] == 1
     source._splits.settle()
     assert (first.unsent(), first.sent, len(first.items), source.made) == ((12, 3), 15, 5, 0)
     assert list(source.poll(50)) == [15, 16, 17, 18, 19]

@@ -92,7 +92,7 @@ def test_rows_are_seen_after_a_checkpoint_that_the_sink_asks_for_within_a_second
 
 
 def test_a_full_sink_asks_for_checkpoints_and_so_never_stalls(path, store, monkeypatch):
-    monkeypatch.setattr(driver, "MOST_KEPT", 600)
+    monkeypatch.setattr(driver, "MAX_WAITING_ROWS", 600)
     calls = []
     run = sw.Graph("g", sw.Replay("n", numbered(30_000)) >> To("sink", Noting, path, calls)).run_to_end(store=store)
     assert numbers_in(path) == list(range(30_000))
@@ -125,7 +125,7 @@ def test_while_the_database_is_locked_the_loop_goes_on_the_run_says_why_and_it_c
             await until(lambda: "outage" in run.status().causes)
             assert "sink waits" in run.status().reasons[0]
             assert "locked" in str(run.explain())
-            assert run.status().node("sink").held <= driver.MOST_KEPT + 8192
+            assert run.status().node("sink").held <= driver.MAX_WAITING_ROWS + 8192
         await until(lambda: run.status().ready)
         assert (await run.drain()).complete
         assert numbers_in(path) == list(range(run["n"].position))

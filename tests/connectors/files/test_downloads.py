@@ -99,7 +99,7 @@ def read(url, stop=None, warnings=None, attributes=None, **options):
     vars(content).update(attributes or {})
     if warnings is not None:
         content.warn = lambda *warning: warnings.append(warning)
-    return b"".join(content.pieces(stop or Waits()))
+    return b"".join(content.chunks(stop or Waits()))
 
 
 def archive(**members):

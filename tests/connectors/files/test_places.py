@@ -16,7 +16,7 @@ import pytest
 from pydantic import SecretStr
 
 from streamweave_lab.connector_base.read_ahead import ReadAhead
-from streamweave_lab.connectors.files.compression import PIECE, recognise, unpack
+from streamweave_lab.connectors.files.compression import CHUNK_BYTES, recognise, unpack
 from streamweave_lab.connectors.files.file_kinds import binary_format
 from streamweave_lab.connectors.files.places import Content, locate
 from streamweave_lab.connectors.files.urls import Url
@@ -33,8 +33,8 @@ SECRET = "hunter22"
 
 
 def read(path, **options):
-    pieces = list(Content(path if isinstance(path, Url) else locate(path, options)).pieces(threading.Event()))
-    assert all(0 < len(piece) <= PIECE for piece in pieces)
+    pieces = list(Content(path if isinstance(path, Url) else locate(path, options)).chunks(threading.Event()))
+    assert all(0 < len(piece) <= CHUNK_BYTES for piece in pieces)
     return b"".join(pieces)
 
 
@@ -75,7 +75,7 @@ def test_a_zip_with_several_files_is_refused_with_paths_that_work(tmp_path):
 
 def test_a_named_pipe_gives_each_line_at_once_and_ends_with_its_writer(tmp_path):
     os.mkfifo(path := tmp_path / "pipe")
-    reader = ReadAhead(Content(path).pieces)
+    reader = ReadAhead(Content(path).chunks)
     assert (reader.take(), reader.ended) == (None, False)
     with path.open("wb", buffering=0) as pipe:
         pipe.write(b"a\n")
@@ -85,7 +85,7 @@ def test_a_named_pipe_gives_each_line_at_once_and_ends_with_its_writer(tmp_path)
 
 def test_closing_ends_the_thread_of_a_pipe_without_a_writer(tmp_path):
     os.mkfifo(path := tmp_path / "pipe")
-    reader = ReadAhead(Content(path).pieces)
+    reader = ReadAhead(Content(path).chunks)
     reader.close()
     reader._thread.join(60)
     assert not reader._thread.is_alive()

@@ -182,7 +182,7 @@ def test_each_part_of_a_long_text_is_searched_once(read, monkeypatch):
             return found
 
     monkeypatch.setattr(json_array, "_TOKEN", tokens := Counting())
-    monkeypatch.setattr(places, "PIECE", 999)
+    monkeypatch.setattr(places, "CHUNK_BYTES", 999)
     rows = [{"data": 'x"\\' * 40_000}, 1]
     assert read(JSONArray, rows)[0] == rows
     assert tokens.characters < 250_000

@@ -111,7 +111,7 @@ def test_rows_of_a_checkpoint_are_not_written_to_other_columns(table):
 
 
 def test_a_full_sink_takes_no_items_until_the_locked_database_has_its_rows(tmp_path, monkeypatch):
-    monkeypatch.setattr(driver, "MOST_KEPT", 5)
+    monkeypatch.setattr(driver, "MAX_WAITING_ROWS", 5)
     monkeypatch.setattr(sqlite_destination, "BUSY_SECONDS", 0)
     table = Table(SQLiteTable, tmp_path / "rows.db")
     worker = OnWorker(table.sink())

@@ -325,7 +325,7 @@ def test_a_dead_broker_holds_up_senders_and_a_stop_does_not_wait_for_it(monkeypa
             assert (await asyncio.wait_for(run.stop(), 60)).dropped["out"] > 0
         await until(lambda: "sink out" not in [thread.name for thread in threading.enumerate()])
 
-    monkeypatch.setattr(driver, "MOST_KEPT", 100)
+    monkeypatch.setattr(driver, "MAX_WAITING_ROWS", 100)
     with KafkaBroker() as kafka:
         asyncio.run(main(kafka))
 

@@ -20,7 +20,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connector_base.splits.splits import SETTLE, Splits
+from streamweave_lab.connector_base.splits.splits import NEW_SPLIT_GRACE_SECONDS, Splits
 from streamweave_lab.connectors.files.follow.followed_files import (
     FILES_PER_STEP,
     Entry,
@@ -142,7 +142,9 @@ class Follower(TextReader):
         """Bring the tracks up to date with the disk. If files move meanwhile, list them again."""
         if self._is_multi_file and not self._has_listed:
             yield from self._sample_first_files(lambda: self._files.find().files.values())
-        self._peer_progress = self._splits.hear()  # the event times of the other shards, which must predate the listing
+        self._peer_progress = (
+            self._splits.read_peer_progress()
+        )  # the event times of the other shards, which must predate the listing
         self._listed_at = self._node.clock.now()
         while True:
             entries = yield from list_entries(self._root, self._wanted_names(), self._tracks)
@@ -220,9 +222,9 @@ class Follower(TextReader):
         track.changed_at = now
         track.written_at = now - age
         if track.text is not None:
-            track.split = self._splits.add(track.entry.name, marks=track.marks, is_sequel=shares_log)
+            track.split = self._splits.add(track.entry.name, marks=track.marks, is_continuation=shares_log)
             track.split.put_aside = partial(self._release_memory, track)
-            if age < SETTLE and self._is_multi_file:
+            if age < NEW_SPLIT_GRACE_SECONDS and self._is_multi_file:
                 self._has_arrivals = True
 
     def _move_track(self, track: Track, entry: Entry, *, is_listed: bool) -> None:
@@ -285,12 +287,12 @@ class Follower(TextReader):
         is_listing_fresh = False  # a run may wait for long between `prepare` and its first read
         while True:
             was_busy = yield from self._wake_tracks()
-            self._splits.looked(self._peer_progress, self._listed_at, has_arrivals=self._has_arrivals)
+            self._splits.update_watermarks(self._peer_progress, self._listed_at, has_arrivals=self._has_arrivals)
             self._has_arrivals = False
             self._postponed_logs = set()
             self._kept_bytes = 0
             position_before = self._node.position
-            yield from self._splits.merged()
+            yield from self._splits.read_and_merge()
             if self._splits.is_waiting:  # some items are too far ahead to be sent, so only sent items are progress
                 was_busy = self._node.position > position_before
             yield 0 if was_busy or not is_listing_fresh else max(_POLL_SECONDS, _WAIT_PER_FILE * len(self._tracks))
@@ -330,7 +332,7 @@ class Follower(TextReader):
         its log.
         """
         may_be_complete = self._node.idle_after is None and not track.has_grown
-        is_complete = may_be_complete and self._splits.is_succeeded(split, latest_start)
+        is_complete = may_be_complete and self._splits.has_successor(split, latest_start)
         if is_complete or track.is_rotated or not track.is_listed:
             return min(self._node._quiet_seconds, _FINISHED_AFTER)
         return self._node._quiet_seconds

@@ -113,7 +113,7 @@ class JSONArray(RecordSource):
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
         keys = self.key.split(".") if isinstance(self.key, str) else list(self.key or ())
         rows = JSONRows(self.types, content.added_columns, JSONDates(self.types, self.time, self.date_format))
-        with closing(content.pieces(stop)) as chunks:
+        with closing(content.chunks(stop)) as chunks:
             document = _Document(chunks, content.name, self.encoding, rows)
             document.enter(keys)
             rows.learn_dates(document.texts_ahead(), self._findings, content.name)

@@ -69,9 +69,9 @@ class Reader:
     def read(self) -> Steps[None]:
         """Merge the splits until all have ended, pausing while this shard is too far ahead of the other shards."""
         while True:
-            peer_progress = self._splits.hear()
-            self._splits.looked(peer_progress, self._node.clock.now())
-            yield from self._splits.merged()
+            peer_progress = self._splits.read_peer_progress()
+            self._splits.update_watermarks(peer_progress, self._node.clock.now())
+            yield from self._splits.read_and_merge()
             if not self._splits.is_waiting:
                 return
             yield _PEER_POLL_SECONDS

@@ -20,7 +20,9 @@ _WESTERN_CODECS = ("iso8859-1", "cp1252")
 """Browsers read both as cp1252, which the readers find by themselves."""
 
 
-def in_charset(blocks: Iterator[bytes], content_type: str, name: str, warn: Callable[[str], None]) -> Iterator[bytes]:
+def apply_declared_charset(
+    blocks: Iterator[bytes], content_type: str, name: str, warn: Callable[[str], None]
+) -> Iterator[bytes]:
     """Yield the bytes of the file `name`, converted to UTF-8 if `content_type` has a charset that is never guessed.
 
     Raises: ValueError if the text does not fit such a charset.
@@ -101,4 +103,4 @@ def _as_utf8(blocks: Iterator[bytes], charset: str, error_message: str) -> Itera
         raise ValueError(error_message) from None
 
 
-__all__ = ["in_charset"]
+__all__ = ["apply_declared_charset"]

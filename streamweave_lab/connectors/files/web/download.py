@@ -1,6 +1,6 @@
 """Download: the bytes of one version of a file on a web server, however often the connection is lost.
 
-The file sources read it in a thread, either once from start to end (`pieces` yields blocks of bytes), or as a seekable
+The file sources read it in a thread, either once from start to end (`chunks` yields blocks of bytes), or as a seekable
 file (`as_file`). After a lost connection, the download continues in one of two ways:
 
 - If the server has a validator for the file (a strong ETag or a date), it asks for the remaining bytes with a Range.
@@ -21,7 +21,7 @@ from itertools import chain
 from typing import Any, NamedTuple
 
 from streamweave_lab.connector_base.http_rules import parse_http_date
-from streamweave_lab.connectors.files.compression import PIECE, unpack
+from streamweave_lab.connectors.files.compression import CHUNK_BYTES, unpack
 from streamweave_lab.connectors.files.web.client import Answer, Client
 from streamweave_lab.connectors.files.web.errors import DownloadError, OutageError
 from streamweave_lab.connectors.files.web.retries import Retries
@@ -82,9 +82,9 @@ class Download:
 
     def as_file(self) -> io.BufferedReader:
         """Return a file that asks for the ranges that are read. It needs `can_seek`."""
-        return io.BufferedReader(_RangeFile(self, self._version.size or 0), PIECE)
+        return io.BufferedReader(_RangeFile(self, self._version.size or 0), CHUNK_BYTES)
 
-    def pieces(self) -> Generator[bytes, None, None]:
+    def chunks(self) -> Generator[bytes, None, None]:
         """Yield the file once, without its Content-Encoding. Raises: DownloadError; OSError; InterruptedError.
 
         Where no range continues it, it is fetched again, and must begin with the bytes that were yielded.
@@ -143,8 +143,8 @@ class Download:
                         if offset > self._furthest_offset:
                             self._furthest_offset = offset
                             self._retries.succeeded()
-                        for at in range(0, len(data), PIECE):
-                            yield data[at : at + PIECE]
+                        for at in range(0, len(data), CHUNK_BYTES):
+                            yield data[at : at + CHUNK_BYTES]
                 except OutageError as error:
                     outage = error
             if offset == size or (size is None and outage is None):

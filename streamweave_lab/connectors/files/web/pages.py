@@ -1,6 +1,6 @@
 """Two things that the file sources do with HTML pages.
 
-- `unless_page` refuses a page that a server has sent in the place of a data file, such as a login form.
+- `refuse_web_page` refuses a page that a server has sent in the place of a data file, such as a login form.
 - `linked_files` lists a folder on a web server by following the links of its index page.
 """
 
@@ -38,7 +38,7 @@ _MAX_DEPTH = 32
 """A server may answer each path with the same page, whose links then lead ever deeper."""
 
 
-def unless_page(download: Download, blocks: Iterator[bytes], url: str, *, wants_data: bool) -> Iterator[bytes]:
+def refuse_web_page(download: Download, blocks: Iterator[bytes], url: str, *, wants_data: bool) -> Iterator[bytes]:
     """Return the same blocks of a download, after checking that they are not an unwanted web page.
 
     `wants_data` says that the reader can never use HTML. Other readers, such as that of plain lines, get a page
@@ -106,4 +106,4 @@ def linked_files(folder: str, depth: int | None, read: Callable[[str], bytes]) -
                     raise OSError(f'its folders are more than {_MAX_DEPTH} deep; write "*/" for each level, not "**"')
 
 
-__all__ = ["linked_files", "unless_page"]
+__all__ = ["linked_files", "refuse_web_page"]

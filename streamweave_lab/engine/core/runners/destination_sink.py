@@ -60,8 +60,8 @@ class DestinationRunner(SelectiveRunner):
     def attach(self) -> Driver:
         """Note that the sink is open, and return its driver."""
         self.driver = driver = self.node._driver
-        self.slot_count = 1 if driver.is_apart else 0
-        if self.node._call_timeout is not None and driver.is_apart and self._calls is None:
+        self.slot_count = 1 if driver.writes_in_thread else 0
+        if self.node._call_timeout is not None and driver.writes_in_thread and self._calls is None:
             self._calls = CallWatch(self.core, self, self._writes, self._time_out)
             self._calls.start_timer()
         return driver
@@ -116,7 +116,7 @@ class DestinationRunner(SelectiveRunner):
 
     def seconds_run(self, now: float) -> float:
         """Return the seconds of work on the event loop and in the sink's thread."""
-        return super().seconds_run(now) + (0.0 if self.driver is None else self.driver.seconds_apart())
+        return super().seconds_run(now) + (0.0 if self.driver is None else self.driver.seconds_in_thread())
 
     def before_closing_for_restart(self) -> None:
         """Have the sink keep its driver, also if an attempt has failed after `opened`."""
@@ -132,7 +132,7 @@ class DestinationRunner(SelectiveRunner):
     def _forward_barrier(self, barrier: Barrier) -> None:
         """Pass a barrier on, or keep it until the driver has written enough."""
         needs_written_rows = barrier.snapshot or barrier.last
-        if needs_written_rows and self.driver and not self.driver.lets_pass(ends=barrier.last):
+        if needs_written_rows and self.driver and not self.driver.lets_barrier_pass(ends=barrier.last):
             self._waiting_barrier = barrier
         else:
             self._waiting_barrier = None

@@ -18,7 +18,7 @@ from itertools import chain
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.connector_base.splits.facts import seen
+from streamweave_lab.connector_base.splits.facts import describe_splits
 from streamweave_lab.connector_base.splits.progress import Reach
 from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.engine.core.runners.source import SourceRunner
@@ -97,7 +97,7 @@ class SplitsRunner(SourceRunner):
             recent_senders = chain.from_iterable(group for at, group in tuple(self._recent_sends) if at > since)
             until = now + _SECONDS_FOR_EACH * max(0, len(splits.all) - _ALWAYS_FRESH)
             wall = self.core.clock.wall() if isinstance(self.source, SplitSource) and not is_over else None
-            self._description = seen(splits, self.source.lag, recent_senders, is_over=is_over, wall=wall)
+            self._description = describe_splits(splits, self.source.lag, recent_senders, is_over=is_over, wall=wall)
             self._description_expires = until
         return self._description
 

@@ -258,7 +258,7 @@ def test_elements_are_the_same_however_the_file_is_cut(read, items, other, piece
     document = {"a": other, "data": {"items": items, "z": other}, "z": other}
     data = json.dumps(document, ensure_ascii=False, indent=indent or None).encode(encoding)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(places, "PIECE", piece)
+        patch.setattr(places, "CHUNK_BYTES", piece)
         assert read(JSONArray, data, key="data.items") == (items, [])
 
 

@@ -24,7 +24,7 @@ from typing import IO, Any, NamedTuple
 import pyarrow as pa
 from pyarrow import ipc, parquet
 
-from streamweave_lab.connectors.files.compression import PIECE, CutOffError
+from streamweave_lab.connectors.files.compression import CHUNK_BYTES, CutOffError
 from streamweave_lab.connectors.files.file_kinds import wrong_format
 from streamweave_lab.connectors.files.places import Content, is_pipe, temporary_copy
 from streamweave_lab.connectors.files.read.records.batches import identify
@@ -92,7 +92,7 @@ def open_parquet(content: Content, stop: Event) -> Iterator[ColumnarFile]:
                 file.seek(0)
                 new_reader = partial(parquet.ParquetFile, pa.BufferReader(file.read()), pre_buffer=False)
             else:
-                new_reader = partial(parquet.ParquetFile, file, buffer_size=PIECE, pre_buffer=False)
+                new_reader = partial(parquet.ParquetFile, file, buffer_size=CHUNK_BYTES, pre_buffer=False)
             parquet_file = _ParquetFile(content, new_reader, checksum)
             content.estimated_records = parquet_file.rows
         yield ColumnarFile(parquet_file.schema, lambda: parquet_file.rows, parquet_file.batches)
@@ -127,7 +127,9 @@ class _ParquetFile:
                     batch_rows = max(8, min(_PARQUET_ROWS, rows_that_fit))
                     column_count = len(columns) if columns else group.num_columns
                     is_large = may_grow and group.num_rows >= _DICTIONARY_ROWS
-                    decoder_bytes = min(group.total_byte_size + PIECE * column_count, _COLUMN_BYTES * column_count)
+                    decoder_bytes = min(
+                        group.total_byte_size + CHUNK_BYTES * column_count, _COLUMN_BYTES * column_count
+                    )
                     if is_large:  # its read buffers
                         decoder_bytes += min(group.total_byte_size, _LARGE_READ_BYTES * column_count)
                     batches_per_pass = max(4, group.num_rows // batch_rows // _MAX_PASSES)
@@ -228,7 +230,7 @@ def _within_budget(
 def open_arrow(content: Content, stop: Event) -> Iterator[ColumnarFile]:
     """Give an Arrow file or stream. Raises: as `open_parquet`."""
     with ExitStack() as stack:
-        chunks = stack.enter_context(closing(content.pieces(stop)))
+        chunks = stack.enter_context(closing(content.chunks(stop)))
         stream = _Stream(chunks)
         format_error = partial(wrong_format, wanted="an Arrow file or stream", own_source="Arrow")
         if stream.peek(8).startswith(_STREAM_MAGIC):
@@ -242,7 +244,7 @@ def open_arrow(content: Content, stop: Event) -> Iterator[ColumnarFile]:
             chunks.close()
             file = stack.enter_context(content.seekable(stop))
         else:
-            file = stack.enter_context(temporary_copy(iter(lambda: stream.read(PIECE), b""), stop))
+            file = stack.enter_context(temporary_copy(iter(lambda: stream.read(CHUNK_BYTES), b""), stop))
         opened = _ArrowFile(content, file, _checksum(content, file, b"ARROW1", format_error))
         yield ColumnarFile(opened.schema, opened.count, opened.batches)
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import IO, Any, NamedTuple
 
 from streamweave_lab.connector_base.splits.split import Refused
-from streamweave_lab.connectors.files.compression import PIECE
+from streamweave_lab.connectors.files.compression import CHUNK_BYTES
 
 
 def bad_record(raw: Any, reason: str) -> Refused:
@@ -58,9 +58,9 @@ def identify(file: IO[bytes]) -> tuple[bytes, bytes, int]:
 
     This identifies a file whose format has its index at the end. The file must be at its beginning, and is left there.
     """
-    head, size = file.read(PIECE), file.seek(0, os.SEEK_END)
-    file.seek(max(0, size - PIECE))
-    tail = file.read(PIECE)
+    head, size = file.read(CHUNK_BYTES), file.seek(0, os.SEEK_END)
+    file.seek(max(0, size - CHUNK_BYTES))
+    tail = file.read(CHUNK_BYTES)
     file.seek(0)
     return head, tail, zlib.crc32(b"%d %b%b" % (size, head, tail))
 

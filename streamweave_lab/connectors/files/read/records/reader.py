@@ -231,7 +231,9 @@ class RecordReader(Reader):
         """Read the files that are there; with `follow`, again and again."""
         while True:
             self._kept_bytes = 0
-            peer_progress = self._splits.hear()  # the event times of the other shards, which must predate the listing
+            peer_progress = (
+                self._splits.read_peer_progress()
+            )  # the event times of the other shards, which must predate the listing
             now = self._node.clock.now()
             listing, versions = yield from result_of(self._in_thread(self._list))
             has_arrivals = yield from self._apply_listing(listing, versions)
@@ -240,8 +242,8 @@ class RecordReader(Reader):
             if not self._files.follow:
                 yield from super().read()
                 return
-            self._splits.looked(peer_progress, now, has_arrivals=has_arrivals)
-            yield from self._splits.merged()
+            self._splits.update_watermarks(peer_progress, now, has_arrivals=has_arrivals)
+            yield from self._splits.read_and_merge()
             yield _POLL_SECONDS
 
     def _list(self) -> tuple[Listing, dict[str, str]]:
