@@ -13,8 +13,8 @@ from threading import Event, Lock, Thread
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.recording import vitals
-from streamweave_lab.recording.book import halved
 from streamweave_lab.recording.entries import EVENT, MOMENT, PULSE, ROUTINE, Entry
+from streamweave_lab.recording.segments import halved
 from streamweave_lab.recording.writer import Writer
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import ended_text, failure_of, how_ended

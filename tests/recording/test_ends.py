@@ -18,7 +18,7 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
-from streamweave_lab.recording import book
+from streamweave_lab.recording import segments as book
 from streamweave_lab.recording.entries import MOMENT, Entry, unpacked
 from streamweave_lab.status.run_end import RunEnd
 from tests.recording.shop import ended, endless, events, pages, price, shop, until

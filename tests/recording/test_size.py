@@ -8,11 +8,12 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.clock import VirtualClock
-from streamweave_lab.recording import book, recorder, vitals
-from streamweave_lab.recording.book import Book
+from streamweave_lab.recording import recorder, vitals
+from streamweave_lab.recording import segments as book
 from streamweave_lab.recording.entries import EVENT, MOMENT, PULSE, Entry
 from streamweave_lab.recording.reading import read_shelf
 from streamweave_lab.recording.recorder import Recorder
+from streamweave_lab.recording.segments import Book
 from streamweave_lab.state.record_storage import FolderShelf
 from streamweave_lab.status.run_end import RunEnd
 from tests.recording.shop import ended, shop
