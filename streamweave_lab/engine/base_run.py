@@ -238,7 +238,13 @@ class OwnRun(AnyRun, Run):
     def debug(self) -> None:
         """After a failure, open the debugger in the failing call of your function, with its item and local variables.
 
-        That is IPython's debugger in a notebook, and else pdb. The run cannot continue from there.
+        That is IPython's debugger in a notebook, and else pdb; `q` leaves it. The run cannot continue from there.
+
+        - If the function ran in another process (`start(workers=…)`, `Map(workers=…)`, an attached run), call
+          `graph.run_to_end()`, which uses no workers, and then `%debug`.
+        - If a `sw.col`, a built-in aggregate or a function such as `int` has failed, look at `run.failure.item` and
+          `run.failure.error`.
+        - For an item that has left by an `error` port, call `pdb.post_mortem(failure.error.__traceback__)`.
 
         Raises: StreamweaveError if the run has not failed, or not in a Python function of yours in this process.
         """
@@ -281,7 +287,8 @@ class OwnRun(AnyRun, Run):
     def plan_reload(self) -> Plan:
         """Return what `reload` would change now, and change nothing. Raises: ConfigError."""
         present = self._require_config()
-        return self.changes.with_reach(plan(present, present.reread()))
+        changes = plan(present, present.reread())
+        return self.changes.with_reach(changes)  # this adds the nodes that they affect
 
     @on_own_loop
     async def plan(self) -> Plan:

@@ -8,7 +8,8 @@ has failed", and the Execution acts on them. Users hold a LocalRun, whose method
    `send_barrier` sends a *barrier*: a marker that follows the items through all nodes.
 3. `finish`, `stop`, `failed` or `abandon` leads to `end`, which halts the nodes, counts the losses and announces them.
 
-Call the methods on the run's loop, unless their docstring says "from any thread".
+Call the methods on the run's loop, unless their docstring says "from any thread". A run on workers has one Execution
+for each *shard*, a worker's copy of the graph.
 """
 
 from __future__ import annotations
@@ -109,14 +110,16 @@ class Execution:
         """For each async node: its unfinished calls, some of which may hang."""
         self._connect_core_to_events()
         self.peeks = Peeks(self.core, self.events)
+        """Samples the items at ports for a console."""
         self.progress = ProgressReader(self.core)
         self.outside = Outside(self)
+        """Reads the state of the servers of sources and sinks."""
         self.estimates: Estimates | None = None
         """The latest diagnosis and progress, which a console reuses for about a second."""
         self.monitor: LoopMonitor | None = None
         """Finds out what blocks the loop. None in virtual time."""
         self.recording: Recording | None = None
-        """Writes the run's history. None for a shard, and in virtual time unless `run_to_end` has a store."""
+        """Writes the run's history. None in a shard, and in virtual time unless `run_to_end` has a store."""
 
         # The beginning
         self.resume_from: Resume | None = None
@@ -169,7 +172,7 @@ class Execution:
     def _connect_core_to_events(self) -> None:
         """Let the parts of the core that quote items or report by themselves use this run's events and redaction."""
         for runner in self.core.runners:
-            if runner.gauge is not None:
+            if runner.gauge is not None:  # it keeps examples of late items
                 runner.gauge.write = self.events.texts.item
         for calls in self.call_watches:
             calls.report = self.events.add
@@ -234,7 +237,8 @@ class Execution:
 
     def refuse_start(self, error: BaseException) -> NoReturn:
         """Fail the run, because `error` keeps it from beginning. Raises: the errors of `begin`."""
-        self.failed(self.core.opening or "", NO_ITEM, error)
+        node_being_opened = self.core.opening or ""
+        self.failed(node_being_opened, NO_ITEM, error)
         if isinstance(error, ConfigError | StateError | KeyboardInterrupt):
             raise error
         assert self.failure is not None  # noqa: S101 - `failed` has set it
@@ -378,7 +382,7 @@ class Execution:
         self.failed("", NO_ITEM, AbandonedError(why, describe_progress(unfinished)))
         if self.events.newest:
             message = self.events.newest[0].message
-            if not advice_of(self.losses):
+            if not advice_of(self.losses):  # otherwise the message names the places already
                 message += describe_drops(self.dropped)
             report_abandoned(self.name, message)
 
@@ -414,8 +418,9 @@ class Execution:
         for callback in callbacks:
             callback()
         # Nodes that have ended may still hold items for a later run. These are lost too if the state was not saved.
+        is_shard = self.graph.cluster_run is not None
         last = self.last_checkpoint
-        must_be_saved = self.is_suspend_requested or self.core.keeps_open or self.graph.cluster_run is not None
+        must_be_saved = self.is_suspend_requested or self.core.keeps_open or is_shard
         is_saved = self.is_handed_over or (last is not None and last.committed)
         self.core.halt(unkept=must_be_saved and not is_saved)
 

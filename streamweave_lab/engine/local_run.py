@@ -134,7 +134,12 @@ class LocalRun(OwnRun):
 
     @on_own_loop
     async def started(self) -> None:
-        """Wait until the run has begun, which takes time if it replaces another. Raises: RunFailedError."""
+        """Wait until the run has begun, which takes time if it replaces another.
+
+        `configure`, `pause`, `checkpoint` and the like wait for the end of that other run by themselves.
+
+        Raises: RunFailedError if the run has failed.
+        """
         with self._awaited():
             while self.replacing is not None and not self.replacing.done() and not self.settled:
                 await asyncio.wait([self.replacing])
@@ -176,7 +181,11 @@ class LocalRun(OwnRun):
         """Save the state of the whole graph at one barrier, with the positions of its sources.
 
         The state is copied on the event loop and written in a thread. If that fails, or still waits for a hanging call
-        after five minutes, the report says why and the run continues.
+        after five minutes, the report says why and the run continues. A checkpoint replaces nothing before it is
+        complete. Of large state in built-in keyed nodes and in `PerKey`, most checkpoints write only the keys that were
+        used since the one before; a `snapshot` of your own is written whole.
+
+        A run with a store also takes checkpoints regularly, except while it is paused and in `run_to_end()`.
 
         Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
         """
@@ -307,7 +316,7 @@ class LocalRun(OwnRun):
         """
         check_verb(verb)
         loop, method = self.loop, getattr(self, verb)
-        if self.settled and not self.core.clean_ups.under_way:
+        if self.settled and not self.core.clean_ups.under_way:  # nothing is left to wait for, and the loop may be gone
             return _run_without_loop(method(*args, **kwargs))
         if loop is None or loop.is_closed():
             raise IllegalMoveError(self.name, verb, self.lifecycle.state.value)

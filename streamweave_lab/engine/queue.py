@@ -53,6 +53,7 @@ class Queue(Source[T]):
     """
 
     makes_lists = True
+    """Tells the engine that `poll` returns new lists, which it need not copy."""
 
     def __init__(
         self,
@@ -128,7 +129,8 @@ class Queue(Source[T]):
 
     def restore(self, state: Any) -> None:
         """Put the saved items before all others."""
-        self.position, self._saved = state["position"], state["items"]
+        self.position = state["position"]
+        self._saved = state["items"]
         with self._inbox.lock:
             self._lane.items.extendleft(reversed(self._saved))
 
@@ -176,7 +178,7 @@ class QueueRunner(SourceRunner):
     def inject(self, barrier: Barrier) -> None:
         """Send a barrier. Waiting items are saved with it; in a drain, or if they cannot be encoded, they go first."""
         queue = self.source
-        if not self.finished and (barrier.last or barrier.snapshot):
+        if not self.finished and (barrier.last or barrier.snapshot):  # the run ends, or takes a checkpoint
             with queue._inbox.lock:
                 if barrier.last:
                     queue._inbox.refuse(queue._lane, "its run takes in nothing new")
@@ -202,8 +204,8 @@ class QueueRunner(SourceRunner):
     def _poll_soon(self) -> None:
         is_released = not vars(self)  # the runners of an ended run lose all attributes, to free their items
         if not is_released and not self.core.halted:
-            self.ask_again()
-            self.core.mark_changed(self.bit)
+            self.ask_again()  # ends the Wait that `poll` has returned
+            self.core.mark_changed(self.bit)  # makes the scheduler look at this node
 
 
 def join_queues(
@@ -212,8 +214,9 @@ def join_queues(
     """Connect a new run to its queues. Raises: GraphError if one feeds a run that this one does not replace."""
     runners = [each for each in sources if isinstance(each, QueueRunner)]
     for runner in runners:
-        other = runner.source._inbox.newest.run
-        if other is not None and not (replaces and other == run):
+        other = runner.source._inbox.newest.run  # the name of the run that it feeds now
+        is_replaced = replaces and other == run
+        if other is not None and not is_replaced:
             raise GraphError(f"{runner.source!r} still feeds the run {other!r}; end that run, or make another Queue")
     for runner in runners:
         runner.join(run, loop)

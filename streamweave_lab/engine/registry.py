@@ -1,6 +1,6 @@
 """The runs of this process, by the name of their graph: the table behind `sw.runs()`.
 
-Starting a graph enters its run here, in entry of the earlier run of that name. A run is kept alive until it ends.
+Starting a graph enters its run here, in place of the earlier run of that name. A run is kept alive until it ends.
 After that only its users keep it, and a small summary (an EndedRun) stays here. Runs that are still active when the
 interpreter exits are failed and reported, so that a script does not lose items silently.
 """
@@ -31,7 +31,7 @@ class _Entry:
     """The newest run of one name."""
 
     def __init__(self, run: OwnRun, handed_over: HandedOverState) -> None:
-        self._run = ref(run)  # the summary keeps it alive until it ends
+        self._run = ref(run)  # `EndedRun.active_run` keeps it alive until it ends
         self.handed_over = handed_over
         if run.record is None:
             run.record = EndedRun(run)
@@ -66,7 +66,7 @@ def active_runs() -> list[OwnRun]:
         while run is not None:
             if not run.lifecycle.over:
                 active.append(run)
-            run = run._waits_for
+            run = run._waits_for  # the earlier run that it replaces, if that has not ended yet
     return active
 
 

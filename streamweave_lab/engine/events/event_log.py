@@ -29,12 +29,7 @@ from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_i
 from streamweave_lab.graph.node import Node
 from streamweave_lab.showing import printable, show, show_text, show_traceback
 from streamweave_lab.status.document import EndCause, EventStatus
-from streamweave_lab.status.losses import (
-    LOSS_WARNINGS,
-    Loss,
-    by_the_end,
-    losses_text,
-)
+from streamweave_lab.status.losses import LOSS_WARNINGS, Loss, by_the_end, losses_text
 
 Observer = Callable[[str, EventStatus, float], None]
 """Gets the name of the run, the event, and the real wall time."""
@@ -61,7 +56,8 @@ class Observing:
     """Wraps an observer, so that its errors are caught. When it first raises, `blame` is called to report that."""
 
     def __init__(self, function: Callable[..., object], blame: Blame = warn_of) -> None:
-        if (kind := kind_of(function)) is not None:
+        kind = kind_of(function)  # such as "async"; None for a plain function
+        if kind is not None:
             raise TypeError(
                 f"an observer must be a plain function, not the {kind} function {_name_of(function)}; "
                 f"for long work, start a task in a plain function"
@@ -131,6 +127,7 @@ _MAX_PER_NODE = {"checkpoint.committed": 1, "node.item_refused": 10, "node.item_
 _ONCE_PER_MESSAGE = LOSS_WARNINGS | {"node.state_lost", "run.changed"}
 """Events that every shard adds with the same message. Only the first is kept."""
 _SECONDS_BETWEEN_REFUSALS = 1.0
+_MAX_QUOTED_CHARACTERS = 200
 
 
 class _RefusalEvent(NamedTuple):
@@ -169,9 +166,8 @@ class Events:
 
     def blame(self, what: str, error: BaseException) -> None:
         """Report, as an event and a warning, that an observer or callback of the user's has raised an error."""
-        message = (
-            f"{what} raised {redact_error(self._redact, error)}; the run is not affected, and this is reported once"
-        )
+        error_text = redact_error(self._redact, error)
+        message = f"{what} raised {error_text}; the run is not affected, and this is reported once"
         entry = self.add("run.observer_failed", message, level="warning", error=error)
         warn(f"run {self._run_name!r}: {entry.message}\n{entry.traceback}")
 
@@ -240,7 +236,7 @@ class Events:
 
     def ended_in_order(self, message: str, cause: EndCause, losses: tuple[Loss, ...]) -> None:
         """Add the last event of a run that has finished or was suspended, with its losses if it has any."""
-        dropped = by_the_end(losses)
+        dropped = by_the_end(losses)  # the part that the end itself has caused
         if losses:
             message += f"; {losses_text(losses)}"
         self.add("run.stopped", message, level="warning" if dropped else "info", cause=cause, dropped=dropped)
@@ -262,7 +258,8 @@ class Events:
         older = self.newest
         if entry.event in _MAX_PER_NODE:
             similar = [each for each in older if (each.event, each.node) == (entry.event, entry.node)]
-            surplus = {id(each) for each in similar[_MAX_PER_NODE[entry.event] - 1 :]}
+            room = _MAX_PER_NODE[entry.event] - 1  # the new one takes a place too
+            surplus = {id(each) for each in similar[room:]}
             older = tuple(each for each in older if id(each) not in surplus)
         self.newest = (entry, *older[: KEPT - 1])
         if self._held_back is None:
@@ -279,7 +276,7 @@ class Events:
             self._last_refusal_by_node[failure.node] = _RefusalEvent(last.at, last.suppressed + refused.count)
             return
         self._last_refusal_by_node[failure.node] = _RefusalEvent(now, refused.count - 1)
-        error = self._hide(redact_error(self._redact, failure.error))[:200]
+        error = self._hide(redact_error(self._redact, failure.error))[:_MAX_QUOTED_CHARACTERS]
         self.add(
             "node.item_skipped" if refused.dropped else "node.item_refused",
             f"{failure.node}: {error}",

@@ -110,7 +110,7 @@ class Recording:
         """Begin to read how the run before ended. This changes nothing in the store."""
         run = self._run()
         try:
-            storage = shelf_of(self.store)
+            storage = shelf_of(self.store)  # the part of the store for records; None if it has none
         except Exception as error:  # of a user's own store
             self._warn(f"record_shelf() has raised {type(error).__name__}")
             return
@@ -135,7 +135,8 @@ class Recording:
         """
         if self._recorder is not None and self._writer is not None and not self._recorder.is_over:
             self._recorder.begin(writes=True)
-            await self._wait_for(self._writer.first, FIRST_SECONDS)
+            first_write = self._writer.first
+            await self._wait_for(first_write, FIRST_SECONDS)
             self.add_pending_events()
 
     def keep_recent(self) -> None:
@@ -190,11 +191,11 @@ class Recording:
             return None
         earlier: list[RecordedRun] = []
         with suppress(Exception):  # this run is worth showing even without the earlier ones
-            if self.store is not None and (storage := shelf_of(self.store)) is not None:
+            storage = None if self.store is None else shelf_of(self.store)
+            if storage is not None:
                 with closing(storage):
-                    earlier = [
-                        each for each in read_shelf(storage, run.name).runs if each.end.number < recent.end.number
-                    ]
+                    stored_runs = read_shelf(storage, run.name).runs
+                    earlier = [each for each in stored_runs if each.end.number < recent.end.number]
         return Record(run.name, "memory", (*earlier, recent))
 
     def recent(self) -> RecordedRun | None:
@@ -202,7 +203,7 @@ class Recording:
         if self._recorder is None or not self._recorder.has_begun:
             return None
         entries = self._recorder.recent()
-        end = last_pulse(entries) or RunEnd("unknown")
+        end = last_pulse(entries) or RunEnd("unknown")  # a pulse is the entry that says whether and how the run ended
         number = 1  # its place among the runs in the store
         if self._writer is not None and self._writer.number:
             number = self._writer.number

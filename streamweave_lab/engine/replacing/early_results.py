@@ -67,14 +67,16 @@ class EarlyResults:
             if _is_harmless(node, "opened") and _is_harmless(node, "restore"):
                 before = dict(vars(node))
                 with suppress(Exception):
-                    node.restore(node.brought_up(saved.state, saved.version))
+                    migrated = node.brought_up(saved.state, saved.version)  # to the node's present version of state
+                    node.restore(migrated)
                 changed = [name for name, value in vars(node).items() if before.get(name, _UNKNOWN) is not value]
                 self._restored.append((runner, {name: before.get(name, _UNKNOWN) for name in changed}))
 
     def prepare_for_begin(self) -> None:
         """Prepare the nodes for the beginning of the run. Only those that show a checkpoint are opened again."""
         for runner in self._opened:
-            runner.open = True  # not earlier, because `closed` may write the results somewhere
+            # Only now, because a node that counts as open is closed at a failure, and may then write its results.
+            runner.open = True
         for runner, before in self._restored:
             for name, value in before.items():  # `opened` does not reset what `__init__` has set
                 if value is _UNKNOWN:

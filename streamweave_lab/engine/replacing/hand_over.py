@@ -43,7 +43,11 @@ from streamweave_lab.threads import outcome_of
 
 
 class HandOver(Replacing):
-    """Suspends the earlier run into memory. If none is active, the new run begins anew."""
+    """Suspends the earlier run into memory. If none is active, the new run begins anew.
+
+    From its base it has `earlier`, the active runs of this name, the newest first; `previous`, the newest run of this
+    name even if that has ended; and `_trial_resume`, the state that `check` has tried, or None if it could not.
+    """
 
     def __init__(self, graph: Graph, config: Config | None, checkpointing: CheckpointOptions, verb: str | None) -> None:
         if verb in ("drain", "stop"):
@@ -54,6 +58,7 @@ class HandOver(Replacing):
         super().__init__(graph, config, checkpointing, verb)
         self._handed_over = registry.handed_over_state(graph.name)
         self._start_has_returned: Future[None] = Future()
+        """Done after `after_start`. A new run in another thread waits for this before it ends the earlier one."""
         self._prepared_resume: Future[Resume] | None = None
         """The outcome of preparing the handed-over state for the new graph, once the earlier run has ended."""
         self._printed_line = ""
@@ -83,7 +88,9 @@ class HandOver(Replacing):
             resume = self._resume_from(self._handed_over.cut)
         else:
             resume = self._prepared_resume.result()
-        return replace(resume, changed=self._printed_line or what_changed(self.graph, resume.kept, resume.gone))
+        if self._printed_line:
+            return replace(resume, changed=self._printed_line)
+        return replace(resume, changed=what_changed(self.graph, resume.kept, resume.gone))
 
     def after_begin(self, run: LocalRun) -> None:
         """Say where `run` has begun, and let the views of the earlier run follow it."""
@@ -96,7 +103,7 @@ class HandOver(Replacing):
         self._print_line(resume.changed)
         self._warn_of_other_items(run, resume)
         cut, succession = self._handed_over.take()
-        succession.continued_by(run, run.execution.events.blame)
+        succession.continued_by(run, blame=run.execution.events.blame)
         if not run.core.sources_open:  # a sink may still refuse to begin
             run.on_end(partial(_keep_if_unused, run.core, self._handed_over, cut, run.execution.succession))
 
@@ -106,7 +113,8 @@ class HandOver(Replacing):
         earlier = self._require_hand_over_from(self.earlier[0])
         if not is_running_or_paused(earlier):
             raise NotKnownYetError  # it has not begun yet, or is ending
-        return self._try_resume_from(on_loop_of(earlier, partial(state_now, earlier)).result(PATIENCE_SECONDS))
+        present_state = on_loop_of(earlier, partial(state_now, earlier)).result(PATIENCE_SECONDS)
+        return self._try_resume_from(present_state)
 
     def _require_hand_over_from(self, earlier: OwnRun) -> LocalRun:
         """Return the earlier run. Raises: StateError if it cannot hand its state over in memory."""
@@ -154,15 +162,18 @@ class HandOver(Replacing):
     async def _try_and_suspend(self, earlier: LocalRun) -> None:
         """Suspend `earlier`. If `check` could not try its state, do that first."""
         if self._trial_resume is None or earlier is not self.earlier[0]:
-            self._try_resume_from(await asyncio.wrap_future(on_loop_of(earlier, partial(state_now, earlier))))
+            present_state = await asyncio.wrap_future(on_loop_of(earlier, partial(state_now, earlier)))
+            self._try_resume_from(present_state)
         await asyncio.wrap_future(self._suspend(earlier))
 
     def _suspend(self, earlier: OwnRun) -> Future[dict[str, int] | None]:
         """Begin the suspend. The result is the positions of the sources, or None if the run is already ending."""
         assert isinstance(earlier, LocalRun)  # noqa: S101 - it was checked
-        return on_loop_of(
-            earlier, lambda: suspend_into(self._handed_over, earlier) if is_running_or_paused(earlier) else None
-        )
+
+        def suspend() -> dict[str, int] | None:
+            return suspend_into(self._handed_over, earlier) if is_running_or_paused(earlier) else None
+
+        return on_loop_of(earlier, suspend)
 
     def _resume_from(self, cut: Cut) -> Resume:
         check_sources(self.graph, cut.snapshots)

@@ -68,7 +68,7 @@ def state_now(run: LocalRun) -> Cut:
         name = runner.node.name
         try:
             final = run.core.final_snapshots.get(name)  # only a node that has ended has one
-            snapshots[name] = final or with_marks(runner, _copy_node_state(runner))
+            snapshots[name] = final or with_marks(runner, _copy_node_state(runner))  # adds the engine's notes
             _note_output_place(runner, snapshots[name])
         except user_failure() as error:
             raise StateError(
@@ -83,7 +83,7 @@ def _copy_node_state(runner: NodeRunner) -> Any:
         return {}  # asking it would begin a commit
     if runner.long_work:
         return None  # its state is in the middle of a change
-    return at_once(copying_snapshot(runner.node))
+    return at_once(copying_snapshot(runner.node))  # a deep copy, made in one go instead of over several turns
 
 
 def suspend_into(holder: HandedOverState, run: LocalRun) -> dict[str, int]:
@@ -118,7 +118,10 @@ def _note_output_place(runner: NodeRunner, snapshot: NodeSnapshot) -> None:
 
 def _writes_elsewhere(node: Node, kept: NodeSnapshot) -> bool:
     """Return whether a cell has given a sink another file or table. There it must begin as its `mode` says."""
-    return isinstance(node, DestinationSink) and kept.marks.get(_OUTPUT_PLACE) not in (None, node._place_written_to())
+    if not isinstance(node, DestinationSink):  # the base of the sinks that write files and tables
+        return False
+    earlier_place = kept.marks.get(_OUTPUT_PLACE)
+    return earlier_place is not None and earlier_place != node._place_written_to()
 
 
 def _has_finished(runner: NodeRunner) -> bool:
@@ -160,7 +163,7 @@ class _LiveState(EncodedState):
 
 def _encoded_or_live(name: str, kept: NodeSnapshot, node: Node | None) -> EncodedState:
     """Return a snapshot for the new `node`: encoded if that is needed and possible, and else the objects themselves."""
-    live = _LiveState(kept.version, "live", b"", whole=kept.as_whole())
+    live = _LiveState(kept.version, "live", b"", whole=kept.as_whole())  # of the format "live", without bytes
     if node is None:  # its state is dropped
         return live
     # Encoding takes ten times as long as the rest. A user's hook gets its own copy, because it may take that apart.
@@ -168,7 +171,7 @@ def _encoded_or_live(name: str, kept: NodeSnapshot, node: Node | None) -> Encode
         return live
     try:
         return encode_snapshot(name, replace(kept, pickled=kept.pickled and node.pickled_state))
-    except UnkeptError:
+    except UnkeptError:  # the codec cannot hold it
         return live
 
 

@@ -45,8 +45,9 @@ from streamweave_lab.threads import in_thread, outcome_of
 T = TypeVar("T")
 
 PATIENCE_SECONDS = 1.0
-"""How long `start` waits for another thread or a server. What answers later fails the new run instead of raising."""
+"""How long `start` waits for another thread or a server. A later refusal fails the new run instead of raising."""
 _NOTICE_AFTER_SECONDS = 2.0
+_BEGINS_ANEW = "begins anew, because the earlier run did not save its state in this store; its items come again"
 
 
 class NotKnownYetError(Exception):
@@ -116,8 +117,8 @@ class Replacing:
         """End the earlier runs. Return whether `run` may begin."""
         try:
             await self._wait_for_sink_checks(run)
-            run.core.opening = None
-            message = await self._end_and_describe(run)
+            run.core.opening = None  # no node is to blame for a failure from here on
+            outcome = await self._end_and_describe(run)
         except asyncio.CancelledError:
             raise
         except user_failure() as error:
@@ -127,7 +128,7 @@ class Replacing:
         run.execution.waits_for = None
         if run.lifecycle.over:
             return False
-        run.execution.events.add("run.replaced", f"replaced an earlier run of this name, {message}")
+        run.execution.events.add("run.replaced", f"replaced an earlier run of this name, {outcome}")
         self._results.prepare_for_begin()
         return True
 
@@ -142,10 +143,7 @@ class Replacing:
             return
         if resume is None:
             if self.checkpointing.resume is True and self.earlier:
-                message = (
-                    "begins anew, because the earlier run did not save its state in this store; its items come again"
-                )
-                run.execution.events.add("run.began_anew", message, level="warning")
+                run.execution.events.add("run.began_anew", _BEGINS_ANEW, level="warning")
             return
         self._warn_of_other_items(run, resume)
         if isinstance(previous, LocalRun) and self._shares_store(previous):
@@ -177,9 +175,10 @@ class Replacing:
         if isinstance(earlier, LocalRun) and self._resumes_from_its_suspend(earlier):
             from streamweave_lab.engine.replacing.live_state import state_now
 
-            return self._try_resume_from(on_loop_of(earlier, partial(state_now, earlier)).result(PATIENCE_SECONDS))
+            present_state = on_loop_of(earlier, partial(state_now, earlier)).result(PATIENCE_SECONDS)
+            return self._try_resume_from(present_state)
         try:
-            with without_waiting():
+            with without_waiting():  # a store that is locked raises at once
                 resume = self.checkpointing.resumed(self.graph, self.config)
         except user_failure() as error:
             if may_be_in_use(error):
@@ -196,11 +195,11 @@ class Replacing:
 
     def _shares_store(self, other: LocalRun) -> bool:
         # A cell that runs again makes another object for the same file.
-        return isinstance(other.checkpoints, StoreWriter) and repr(other.checkpoints.store) == repr(
-            self.checkpointing.store
-        )
+        writer = other.checkpoints
+        return isinstance(writer, StoreWriter) and repr(writer.store) == repr(self.checkpointing.store)
 
     def _try_resume_from(self, cut: Cut) -> Resume:
+        """Make the trial with `cut`, the snapshots of all nodes of an earlier run. Raises: StateError."""
         from streamweave_lab.engine.replacing.live_state import resume_from_memory
 
         resume = resume_from_memory(cut, self.graph, self.config, allow_changed=self.checkpointing.allow_changed)
@@ -252,7 +251,7 @@ class Replacing:
         for name, answer in self._sink_checks.items():
             error = answer.exception() if answer.done() else None
             if isinstance(error, FileExistsError | StateError) and not is_outage(error):
-                run.core.opening = name
+                run.core.opening = name  # so that the run's failure names this sink
                 raise error
 
     def _put_back(self, run: LocalRun, error: BaseException) -> None:
@@ -283,11 +282,12 @@ class Replacing:
             losses += await self._end_one(run, earlier, verb)
         how = {"drain": "drained", "suspend": "suspended", "stop": "stopped"}[verb]
         message = f"which was {how}; {losses_text(losses, 'nothing was dropped')}"
-        if by_the_end(losses):
+        if by_the_end(losses):  # the replacement itself has dropped items
             say_under_the_cell(run.name, f"replaced an earlier run, {message}", is_warning=True)
         return message
 
     async def _end_one(self, run: LocalRun, earlier: OwnRun, verb: str) -> tuple[Loss, ...]:
+        """End one earlier run, within the usual time limit unless that would lose items. Return its losses."""
         if not isinstance(earlier, LocalRun) or not self._must_lose_nothing(earlier):
             return await self._wait_with_notice(run, earlier, earlier._give_way(verb))
         await until_begun(earlier)  # it may have items in a Queue already
@@ -296,14 +296,15 @@ class Replacing:
     def _must_lose_nothing(self, earlier: LocalRun) -> bool:
         """Return whether items would be gone for good if the suspend of `earlier` ran out of time."""
         continues = self._verb is None and self.checkpointing.resume is True and self._shares_store(earlier)
-        return continues and not all(state.source._goes_back() for state in earlier.core.sources)
+        can_read_again = all(runner.source._goes_back() for runner in earlier.core.sources)
+        return continues and not can_read_again
 
     async def _wait_with_notice(self, run: LocalRun, earlier: OwnRun, ending: Coroutine[Any, Any, T]) -> T:
         """Wait for the end of an earlier run, and say so if that takes long."""
         ended = asyncio.ensure_future(ending)
         await asyncio.wait([ended], timeout=_NOTICE_AFTER_SECONDS)
         if not ended.done() and isinstance(earlier, LocalRun) and not run.lifecycle.over:
-            busy = busy_nodes([state for state in earlier.core.runners if not state.finished])
+            busy = busy_nodes([runner for runner in earlier.core.runners if not runner.finished])
             who = f"{', '.join(busy)} of the earlier run" if busy else "the earlier run"
             options = 'replace="stop" and without resume=' if self.checkpointing.hands_over else 'replace="stop"'
             message = f"waits until {who} has finished the items in flight; to give these up, start with {options}"

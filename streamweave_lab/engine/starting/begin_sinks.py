@@ -47,7 +47,7 @@ class StartSteps:
         self.beginnings: deque[Step] = deque()
         self.undoings: deque[Step] = deque()
         for runner in self.sinks:
-            name, driver = runner.node.name, runner.attach()
+            name, driver = runner.node.name, runner.attach()  # this creates the driver
             handover = runner.node._handover  # set if the sink takes over what other writers of it have left
             if handover is not None:
                 self.checks.append(Step(name, driver, handover.check))
@@ -101,7 +101,7 @@ def left_behind(graph: Graph, earlier: Checkpoint | None) -> str:
         return ""  # the earlier run was complete, and no sink adds to its rows
     twice = f", so {', '.join(appending)} may get rows twice" if appending else ""
     anew = f"but this run does not resume and begins anew{twice}"
-    if earlier.graph != graph.name:
+    if earlier.graph != graph.name:  # a shard saves its checkpoints under a name of its own
         return f"the store has the state of an earlier run on workers, {anew}"
     staying = "; the rows of both runs then stay" if appending else ""
     return f"the store has checkpoint {earlier.id}, {anew}; to go back, start again with resume={earlier.id}{staying}"

@@ -45,7 +45,7 @@ def run_here(
         runner = asyncio.Runner(loop_factory=VirtualLoop if is_virtual else _real_loop)
         loop = runner.get_loop()
         scheduler = _CallersContextScheduler(loop)
-        install_scheduler(scheduler)  # which refers to it weakly, so the variable is needed
+        install_scheduler(scheduler)  # this keeps only a weak reference, so the variable keeps the scheduler alive
         task = loop.create_task(main())
         try:
             _run_until_done(task)  # `runner.run` would turn an interrupt into a cancellation, which a function ignores
@@ -166,6 +166,7 @@ def _wind_down(main: asyncio.Task[Any], stop: Callable[[], None], interrupt: Bas
         with suppress(RuntimeError):  # the loop is closed already
             loop.call_soon_threadsafe(ending.cancel)
 
+    # A second more than the tasks get for their clean-up. A thread measures it, because the loop's time may be virtual.
     deadline = threading.Timer(clean_ups.CLEAN_UP_SECONDS + 1, give_up)
     deadline.daemon = True
     deadline.start()

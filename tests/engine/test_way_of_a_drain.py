@@ -1,0 +1,59 @@
+"""A reader who steps through a quick drain passes few files. Only the last Status, for `sw.runs()`, is stepped over."""
+
+import asyncio
+import sys
+from collections.abc import AsyncIterator
+from itertools import groupby
+from pathlib import Path
+from types import FrameType
+
+import streamweave_lab as sw
+from streamweave_lab.engine.readings.build_status import build_status
+from streamweave_lab.testing.loop import run_virtual
+
+PACKAGE = str(Path(sw.__file__).parent)
+
+
+class Way:
+    """A profiler that notes the file of each call in the package, except of those inside a Status."""
+
+    def __init__(self) -> None:
+        self.files: list[str] = []
+        self.statuses = 0
+        self._is_in_status = False
+
+    def __call__(self, frame: FrameType, event: str, _: object) -> None:
+        if frame.f_code is build_status.__code__ and event in ("call", "return"):
+            self._is_in_status = event == "call"
+            self.statuses += event == "call"
+        elif event == "call" and not self._is_in_status and frame.f_code.co_filename.startswith(PACKAGE):
+            self.files.append(Path(frame.f_code.co_filename).relative_to(PACKAGE).as_posix())
+
+
+async def one_row_and_silence() -> AsyncIterator[int]:
+    yield 1
+    await asyncio.sleep(3600)
+
+
+def test_a_quick_drain_makes_one_status_and_besides_it_passes_at_most_30_files_with_100_returns() -> None:
+    way = Way()
+
+    async def main() -> None:
+        graph = sw.Graph("way", sw.Replay("rows", one_row_and_silence()) >> sw.Map("map", abs) >> sw.Collect("all"))
+        run = graph.start()
+        await asyncio.sleep(0.5)
+        sys.setprofile(way)
+        try:
+            await run.drain(timeout=5)
+        finally:
+            sys.setprofile(None)
+
+    run_virtual(main())
+    # The virtual loop and its clock are no part of a real drain.
+    of_the_test = ("clock.py", "engine/starting/", "testing/")
+    visits = [file for file, _ in groupby(file for file in way.files if not file.startswith(of_the_test))]
+    files = set(visits)
+    assert way.statuses == 1
+    assert "engine/readings/diagnosis.py" not in files
+    assert len(files) <= 30
+    assert len(visits) - len(files) <= 100
