@@ -287,8 +287,8 @@ class OwnRun(AnyRun, Run):
     def plan_reload(self) -> Plan:
         """Return what `reload` would change now, and change nothing. Raises: ConfigError."""
         present = self._require_config()
-        changes = plan(present, present.reread())
-        return self.changes.with_reach(changes)  # this adds the nodes that they affect
+        planned = plan(present, present.reread())
+        return self.changes.with_reach(planned)  # this adds a note on each change that would not reach the nodes
 
     @on_own_loop
     async def plan(self) -> Plan:

@@ -222,7 +222,7 @@ class Execution:
         resume = self.resume_from
         with self.events.changing_state():
             self.lifecycle.move(State.RUNNING, "start")
-            origin = "" if resume is None else f", {resume.told}"
+            origin = "" if resume is None else f", {resume.origin}"
             self.events.add("run.started", f"started with {how_many(len(self.graph.nodes), 'node')}{origin}")
         if self.recording is not None:
             self.recording.open()

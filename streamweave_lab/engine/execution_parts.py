@@ -25,7 +25,7 @@ class Resume:
     """The number of the checkpoint."""
     kept: Mapping[str, NodeSnapshot]
     """The saved state of each node that continues, by its name."""
-    told: str
+    origin: str
     """The part of the event run.started that says where the state is from."""
     secured: bool = False
     """Whether a crash before the next checkpoint loses nothing: this one is the newest, and has the same nodes."""

@@ -50,7 +50,7 @@ def start(
             "record": record,
             "find_resume": find_resume,
         }
-        return start_on_one_loop(graph, config, host=host, replace=replace, keeping=checkpoint_options)
+        return start_on_one_loop(graph, config, host=host, replace=replace, checkpoint_arguments=checkpoint_options)
 
     from streamweave_lab.cluster.plan.spread import check_numbers
     from streamweave_lab.cluster.start import start_on_workers
@@ -101,7 +101,7 @@ def run_to_end(
             "record": record,
             "find_resume": find_resume,
         }
-        run = run_one_loop_to_end(graph, config, deterministic=deterministic, keeping=checkpoint_options)
+        run = run_one_loop_to_end(graph, config, deterministic=deterministic, checkpoint_arguments=checkpoint_options)
         losses = run.execution.losses
     else:
         from streamweave_lab.cluster.virtual import run_shards_to_end

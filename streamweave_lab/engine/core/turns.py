@@ -212,7 +212,7 @@ class Core(BarrierTracker):
             WORKING.run = outer_run
         if self.changed or self.deferred:
             self.update_activity(self.changed, now)
-        if now >= self.recent.due:
+        if now >= self.recent.due and self._unended_nodes:  # when all have ended, there is no pace left to judge
             self.recent.note(now)
         return self.take_facts() if self.facts else ()
 

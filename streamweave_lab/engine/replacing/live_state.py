@@ -136,18 +136,11 @@ def resume_from_memory(cut: Cut, graph: Graph, config: Config | None, *, allow_c
     """
     nodes = {name: _encoded_or_live(name, each, graph.nodes.get(name)) for name, each in cut.snapshots.items()}
     checkpoint = cut.as_checkpoint(nodes)
-    try:
-        resume = resume_from(checkpoint, graph, allow_changed=allow_changed)
-    except StateError as error:
-        raise StateError(_reword_for_earlier_run(str(error))) from error.__cause__
-    origin = _reword_for_earlier_run(resume.told.replace(f" of epoch {cut.epoch}", "", 1))
+    resume = resume_from(checkpoint, graph, allow_changed=allow_changed, label=EARLIER)
     kept = {name: each for name, each in resume.kept.items() if not _writes_elsewhere(graph[name], each)}
-    return replace(resume, kept=kept, told=origin, differs=_reword_for_earlier_run(config_differs(checkpoint, config)))
-
-
-def _reword_for_earlier_run(sentence: str) -> str:
-    """Make a sentence about the unwritten checkpoint, whose id is 0, speak of the earlier run instead."""
-    return sentence.replace("checkpoint 0 was written", f"{EARLIER} was started").replace("checkpoint 0", EARLIER)
+    differs = config_differs(checkpoint, config, label=EARLIER)
+    differs = differs.replace(f"{EARLIER} was written", f"{EARLIER} was started")  # that sentence is about a checkpoint
+    return replace(resume, kept=kept, differs=differs)
 
 
 @dataclass(frozen=True, slots=True)

@@ -34,10 +34,14 @@ _WRONG_LOOP_MESSAGE = re.compile("different (event )?loop|Event loop is closed|s
 """Matches the errors of asyncio and aiohttp about an object that belongs to another loop."""
 
 
-def run_to_end(graph: Graph, config: Config | None, *, deterministic: bool, keeping: Mapping[str, Any]) -> LocalRun:
-    """Return the ended run, or raise its failure. `keeping` has the arguments that make up its CheckpointOptions."""
-    options = StartOptions(graph, config, None, "virtual" if deterministic else "thread", CheckpointOptions(**keeping))
-    if deterministic and not _needs_event_loop(graph, has_store=options.checkpointing.store is not None):
+def run_to_end(
+    graph: Graph, config: Config | None, *, deterministic: bool, checkpoint_arguments: Mapping[str, Any]
+) -> LocalRun:
+    """Return the ended run, or raise its failure. The arguments are those of `Graph.run_to_end`."""
+    where = "virtual" if deterministic else "thread"
+    checkpointing = CheckpointOptions(**checkpoint_arguments)
+    options = StartOptions(graph, config, replace=None, where=where, checkpointing=checkpointing)
+    if deterministic and not _needs_event_loop(graph, has_store=checkpointing.store is not None):
         with interruptible():
             run = _run_without_loop(options)
     else:
@@ -55,7 +59,7 @@ def _needs_event_loop(graph: Graph, *, has_store: bool) -> bool:
 def _run_without_loop(options: StartOptions) -> LocalRun:
     clock = VirtualClock()
     host = VirtualHost(clock)
-    run = options.create_run(clock, host, None, _FIXED_BATCH)
+    run = options.create_run(clock, host, loop=None, batch_size=_FIXED_BATCH)
     run.lifecycle.move(State.STARTING, "start")
     run.execution.begin(partial(options.find_resume, run))
     gc_thresholds = collect_less_often()

@@ -61,14 +61,14 @@ _LAST_TASKS_SECONDS = 5.0
 
 
 def start(
-    graph: Graph, config: Config | None, *, host: str, replace: str | None, keeping: Mapping[str, Any]
+    graph: Graph, config: Config | None, *, host: str, replace: str | None, checkpoint_arguments: Mapping[str, Any]
 ) -> LocalRun:
-    """Start a run with the arguments of `Graph.start`. `keeping` has those that make up its CheckpointOptions."""
+    """Start a run with the arguments of `Graph.start`. Those about checkpoints come as one mapping."""
     if host not in ("loop", "thread"):
         raise ValueError(f'host must be "loop" or "thread", not {host!r}')
     if replace not in (None, "suspend", "drain", "stop"):
         raise ValueError(f'replace must be "suspend", "drain" or "stop", not {replace!r}')
-    checkpointing = CheckpointOptions(**keeping, may_hand_over=True)
+    checkpointing = CheckpointOptions(**checkpoint_arguments, may_hand_over=True)
     options = StartOptions(graph, config, replace, host, checkpointing, replaces=True)
     if in_kernel():
         hook_this_kernel()
