@@ -533,9 +533,29 @@ class Status(_Document):
     progress: ProgressStatus | None = None
     """None in the Status of an older release."""
     bottleneck_node: str | None = None
-    """The name of the node in `bottleneck`."""
+    """The name of the node in `bottleneck`. It is judged from the last two seconds, by the first rule that fits:
+
+    1. The nodes used three quarters of the event loop's time, and one of them always had work: it is the node with the
+       largest `load`, which may be a source.
+    2. A node used 90 % of its `slots`: it is that node.
+    3. Senders waited for a node most of the time: it is the busiest of that node and those after it. If none is busy,
+       it is that node, which may be waiting to restart after a failure.
+    4. An async source that has a `total` or `backlog` brought too little: it is that source. Without these, the run
+       cannot tell a slow source from one that has no items.
+
+    Otherwise it is None, because all nodes keep up with their input.
+    """
     standstill: Standstill | None = None
-    """None unless a source keeps event time from advancing."""
+    """None unless a source keeps event time from advancing. Its `cause` is one of these:
+
+    - "silent source": it holds the frontier, and has sent nothing for 2 s and for three of its usual gaps. With a
+      `split`, this holds only for the split that is furthest behind. In an outage, it has splits and cannot reach their
+      system, so that event time has stood still for 2 s.
+    - "time in the future": it sent items that are ahead of the clock, or a few that are far ahead of the others, and so
+      the others are late.
+    - "old items": it has sent only late items for 1.5 s, as when a producer sends them again.
+    - "same time": it holds the frontier, and has sent only items of one event time for 1.5 s.
+    """
     to_drain: WorkAhead | None = None
     """What a drain has to wait for, whether it is under way or would begin now; None if nothing is in flight."""
     frontier_split: HoldingSplit | None = None

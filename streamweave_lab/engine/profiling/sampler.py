@@ -1,7 +1,13 @@
-"""Look at the stacks of threads at random moments.
+"""A sampling profiler's clock: take the stacks of threads at random moments, and hand them to subscribers.
 
-The main thread is interrupted by a timer's signal if nobody else uses that. Other threads are looked at from a thread,
-which needs the GIL for it, and so sees too much of a line that gives the GIL up a moment later.
+A profile (`session.py`) adds a `Subscription` to the one `SAMPLER` of the process, calls `keep_alive` often while it
+runs, and removes the subscription at its end. Samples are taken in two ways:
+
+- The main thread is interrupted by the signal SIGALRM of the interval timer, if nobody else uses these. This is exact.
+- All other threads, and the main thread without the timer, are read from a sampling thread. That thread needs the GIL,
+  so it sees too much of a line that gives the GIL up a moment later.
+
+The timer is only borrowed. It is given back when the last profile ends, or when the user's code sets its own handler.
 """
 
 from __future__ import annotations
@@ -19,26 +25,29 @@ from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 
-THREAD_BLUR = 1e-4
-"""The seconds of that moment."""
-_PAUSE = 0.002
-"""The mean of the seconds between two samples."""
-_SHORTEST = 1e-5
+THREAD_BLUR_SECONDS = 1e-4
+"""By about this much a sample of the sampling thread may come late, while that thread waits for the GIL."""
+_MEAN_PAUSE_SECONDS = 0.002
+"""Between two samples."""
+_MIN_PAUSE_SECONDS = 1e-5
+"""A pause of 0 would switch the timer off."""
 _SWITCH_SECONDS = 2e-5
-"""How soon the sampling thread gets the GIL."""
-_SILENCE = 0.1
-_HANDLERS: Any = import_module("_signal")
-"""`signal.signal` calls this module, however it was imported. Python has no other way to hear of a new handler."""
-_SET_HANDLER = _HANDLERS.signal
+"""Python's switch interval while the sampling thread runs, so that it gets the GIL soon."""
+_OVERDUE_SECONDS = 0.1
+"""A signal that is this late will not come any more."""
+_SIGNAL_C_MODULE: Any = import_module("_signal")
+"""`signal.signal` calls this module, however it was imported. Only by patching it can we notice a new handler."""
+_ORIGINAL_SET_HANDLER = _SIGNAL_C_MODULE.signal
 
 
 @dataclass(eq=False)
-class Watch:
-    """A wish for samples."""
+class Subscription:
+    """The request of one profile for samples."""
 
     threads: Collection[int]
-    hear: Callable[[int, FrameType, int, float], None]
-    """Is given a thread, its innermost frame, the `f_lasti` that this had, and the seconds of the sample."""
+    """The idents of the threads to sample."""
+    on_sample: Callable[[int, FrameType, int, float], None]
+    """Gets a thread, its innermost frame, the `f_lasti` that this had, and the seconds that the sample stands for."""
     until: float
     """When sampling ends even if the event loop is blocked or gone."""
 
@@ -46,84 +55,100 @@ class Watch:
 class Sampler:
     """Serves all profiles of a process, which has only one timer. Its methods are called on their event loops.
 
-    A sample stands for the mean pause and for the time by which it came late, as it does after a long call in C. With
-    exponential pauses that favours neither long nor short calls.
+    A sample stands for the mean pause and for the time by which it came late, as it does after a long call in C. The
+    pauses are exponentially distributed, so this favours neither long nor short calls.
     """
 
     def __init__(self) -> None:
-        self._watches: tuple[Watch, ...] = ()
+        self._subscriptions: tuple[Subscription, ...] = ()
         self._lock = threading.Lock()
-        self._dice = Random()  # noqa: S311 - for pauses
-        self._has_thread = False
-        self._signalled: int | None = None
-        """The main thread, while the timer samples it."""
+        self._random = Random()  # noqa: S311 - for pauses
+        self._has_sampling_thread = False
+        self._thread_with_timer: int | None = None
+        """The ident of the main thread while we have the timer; else None."""
         self._expects_signal = False
-        self._due = self._pause = self._tended = 0.0
+        self._signal_due_at = 0.0
+        self._timer_mean_pause = 0.0
+        """The mean of the distribution from which the timer's present pause was drawn, in seconds."""
+        self._kept_alive_at = 0.0
+        """When the main thread's event loop last showed that it is not blocked."""
         atexit.register(self._give_timer_back)  # Python then drops our handler, and the next signal would kill it
 
-    def add(self, watch: Watch) -> None:
-        """Begin to sample for a watch."""
+    def add(self, subscription: Subscription) -> None:
+        """Begin to take samples for a subscription."""
         with self._lock:
-            self._watches += (watch,)
-        if _is_main() and self._signalled is None and _is_timer_free():
-            signal.signal(signal.SIGALRM, self._on_signal)
-            signal.siginterrupt(signal.SIGALRM, False)
-            self._signalled, self._tended = threading.get_ident(), SYSTEM_CLOCK.now()
-            _HANDLERS.signal = self._before_handler_changes
-            self._set_timer()
-        self.tend()
+            self._subscriptions += (subscription,)
+        if _is_main_thread() and self._thread_with_timer is None and _is_timer_free():
+            self._borrow_timer()
+        self.keep_alive()
 
-    def remove(self, watch: Watch) -> None:
-        """End a watch. The last one leaves the process as it was."""
+    def remove(self, subscription: Subscription) -> None:
+        """End a subscription. The last one leaves the process as it was."""
         with self._lock:
-            self._watches = tuple(each for each in self._watches if each is not watch)
-        if _is_main() and not any(self._signalled in each.threads for each in self._watches):
+            self._subscriptions = tuple(each for each in self._subscriptions if each is not subscription)
+        if _is_main_thread() and not any(self._thread_with_timer in each.threads for each in self._subscriptions):
             self._give_timer_back()
 
-    def tend(self) -> None:
-        """Call this often: it starts the thread when that is needed, also if the user's code has taken the timer."""
-        if _is_main():
-            self._tended = SYSTEM_CLOCK.now()
-            if self._tended > self._due + _SILENCE:
+    def keep_alive(self) -> None:
+        """Call this often. It starts the sampling thread when needed, also if the user's code has taken the timer."""
+        if _is_main_thread():
+            self._kept_alive_at = SYSTEM_CLOCK.now()
+            if self._kept_alive_at > self._signal_due_at + _OVERDUE_SECONDS:
                 self._give_timer_back()
         with self._lock:
-            if not self._has_thread and self._wanted_of_thread():
+            if not self._has_sampling_thread and self._targets_of_sampling_thread():
                 threading.Thread(target=self._sample_threads, name="streamweave-profile", daemon=True).start()
-                self._has_thread = True
+                self._has_sampling_thread = True
+
+    # --- Sampling by the timer's signal ---
+
+    def _borrow_timer(self) -> None:
+        signal.signal(signal.SIGALRM, self._on_signal)
+        signal.siginterrupt(signal.SIGALRM, False)
+        self._thread_with_timer = threading.get_ident()
+        self._kept_alive_at = SYSTEM_CLOCK.now()
+        _SIGNAL_C_MODULE.signal = self._before_handler_changes
+        self._set_timer()
 
     def _set_timer(self) -> None:
         now = SYSTEM_CLOCK.now()
-        # Each signal leaves a byte in the loop's socket. If a blocked loop let that fill up, SIGTERM would be lost.
-        self._pause = max(_PAUSE, (now - self._tended) / 20)
-        pause = _SHORTEST + self._dice.expovariate(1 / self._pause)
-        self._due, self._expects_signal = now + pause, True
+        # Each signal leaves a byte in the loop's wake-up socket. If a blocked loop let that fill up, SIGTERM would be
+        # lost. So the longer the loop has been blocked, the rarer the signals.
+        self._timer_mean_pause = max(_MEAN_PAUSE_SECONDS, (now - self._kept_alive_at) / 20)
+        pause = _MIN_PAUSE_SECONDS + self._random.expovariate(1 / self._timer_mean_pause)
+        self._signal_due_at = now + pause
+        self._expects_signal = True
         signal.setitimer(signal.ITIMER_REAL, pause)
 
     def _on_signal(self, _number: int, frame: FrameType | None) -> None:
         self._expects_signal = False
-        thread, now = self._signalled, SYSTEM_CLOCK.now()
-        watches = [each for each in self._watches if thread in each.threads and self._due < each.until]
-        if thread is None or frame is None or not watches:
+        thread = self._thread_with_timer
+        due_at = self._signal_due_at
+        now = SYSTEM_CLOCK.now()
+        subscriptions = [each for each in self._subscriptions if thread in each.threads and due_at < each.until]
+        if thread is None or frame is None or not subscriptions:
             return
         try:
-            for watch in watches:
-                watch.hear(thread, frame, frame.f_lasti, self._pause + max(0.0, now - self._due))
+            for subscription in subscriptions:
+                subscription.on_sample(thread, frame, frame.f_lasti, self._timer_mean_pause + max(0.0, now - due_at))
             self._set_timer()
-        except RecursionError:  # it would be raised in the user's function; the thread takes over
+        except RecursionError:  # it would be raised in the user's function; the sampling thread takes over
             return
 
     def _before_handler_changes(self, number: int, handler: Any) -> Any:
         """Stand in for `signal.signal`, so that our timer never rings in the handler of a user's own timeout."""
-        if number == signal.SIGALRM and _is_main():
+        if number == signal.SIGALRM and _is_main_thread():
             self._give_timer_back()
-        return _SET_HANDLER(number, handler)
+        return _ORIGINAL_SET_HANDLER(number, handler)
 
     def _give_timer_back(self) -> None:
-        had, self._signalled = self._signalled, None
-        if _HANDLERS.signal == self._before_handler_changes:
-            _HANDLERS.signal = _SET_HANDLER
-        if had is not None and signal.getsignal(signal.SIGALRM) == self._on_signal:
-            if not signal.setitimer(signal.ITIMER_REAL, 0)[0]:
+        had_timer = self._thread_with_timer is not None
+        self._thread_with_timer = None
+        if _SIGNAL_C_MODULE.signal == self._before_handler_changes:
+            _SIGNAL_C_MODULE.signal = _ORIGINAL_SET_HANDLER
+        if had_timer and signal.getsignal(signal.SIGALRM) == self._on_signal:
+            seconds_left, _ = signal.setitimer(signal.ITIMER_REAL, 0)
+            if not seconds_left:  # it has rung already
                 self._wait_for_last_signal()
             signal.signal(signal.SIGALRM, signal.SIG_IGN)  # drops a blocked signal, which would kill the process later
             signal.signal(signal.SIGALRM, signal.SIG_DFL)
@@ -133,47 +158,54 @@ class Sampler:
 
         Without our handler, Python would print an error for it, or call the next handler.
         """
-        never = threading.Event()
-        for _ in range(round(_SILENCE / _PAUSE)):
+        never_set = threading.Event()
+        for _ in range(round(_OVERDUE_SECONDS / _MEAN_PAUSE_SECONDS)):
             if not self._expects_signal:
                 return
-            never.wait(_PAUSE)
+            never_set.wait(_MEAN_PAUSE_SECONDS)
 
-    def _wanted_of_thread(self) -> list[tuple[Watch, int]]:
+    # --- Sampling from a thread ---
+
+    def _targets_of_sampling_thread(self) -> list[tuple[Subscription, int]]:
+        """Return each subscription that has not expired, with each of its threads that the timer does not sample."""
         now = SYSTEM_CLOCK.now()
-        watches = [watch for watch in self._watches if now < watch.until]
-        return [(watch, thread) for watch in watches for thread in watch.threads if thread != self._signalled]
+        active = [each for each in self._subscriptions if now < each.until]
+        return [(each, thread) for each in active for thread in each.threads if thread != self._thread_with_timer]
 
     def _sample_threads(self) -> None:
-        before, never = sys.getswitchinterval(), threading.Event()
+        """Take samples until nobody wants any. This is the body of the sampling thread."""
+        never_set = threading.Event()
+        old_interval = sys.getswitchinterval()
         sys.setswitchinterval(_SWITCH_SECONDS)
-        ours = sys.getswitchinterval()
+        our_interval = sys.getswitchinterval()  # as Python has rounded it
         while True:
             with self._lock:
-                if not (wanted := self._wanted_of_thread()):
-                    if sys.getswitchinterval() == ours:  # else the last run has ended, and has set it back
-                        sys.setswitchinterval(before)
-                    self._has_thread = False
+                targets = self._targets_of_sampling_thread()
+                if not targets:
+                    if sys.getswitchinterval() == our_interval:  # else the last run has ended, and has set it back
+                        sys.setswitchinterval(old_interval)
+                    self._has_sampling_thread = False
                     return
-            pause = self._dice.expovariate(1 / _PAUSE)
-            due = SYSTEM_CLOCK.now() + pause
-            never.wait(pause)
+            pause = self._random.expovariate(1 / _MEAN_PAUSE_SECONDS)
+            due_at = SYSTEM_CLOCK.now() + pause
+            never_set.wait(pause)
             frames = {thread: (frame, frame.f_lasti) for thread, frame in sys._current_frames().items()}
-            seconds = _PAUSE + max(0.0, SYSTEM_CLOCK.now() - due)
-            for watch, thread in wanted:
+            seconds = _MEAN_PAUSE_SECONDS + max(0.0, SYSTEM_CLOCK.now() - due_at)
+            for subscription, thread in targets:
                 if thread in frames:
-                    watch.hear(thread, *frames[thread], seconds)
+                    subscription.on_sample(thread, *frames[thread], seconds)
             del frames  # they keep the user's items alive
 
 
-def _is_main() -> bool:
+def _is_main_thread() -> bool:
     return threading.current_thread() is threading.main_thread()
 
 
 def _is_timer_free() -> bool:
-    if not hasattr(signal, "setitimer"):
+    if not hasattr(signal, "setitimer"):  # Windows
         return False
-    return signal.getsignal(signal.SIGALRM) is signal.SIG_DFL and not signal.getitimer(signal.ITIMER_REAL)[0]
+    seconds_left, _ = signal.getitimer(signal.ITIMER_REAL)
+    return signal.getsignal(signal.SIGALRM) is signal.SIG_DFL and not seconds_left
 
 
 SAMPLER = Sampler()

@@ -1,4 +1,13 @@
-"""One profile of one node: sample wherever its code runs, trace it for a moment, and leave everything as it was."""
+"""Take one profile of one node: find the lines of the user's code in which it spends its time.
+
+`measure` is awaited on the run's event loop, and has two phases:
+
+1. Sampling, for most of the time. `sampler.py` delivers stacks of the loop's thread and of the node's own threads, and
+   those count in which this node was at work. Meanwhile `waits.py` notes where the node's async calls wait.
+2. Tracing, for at most half a second. `tracer.py` follows the code line by line, to correct where samples have landed.
+
+The sampled times are then scaled up to the length of both phases. Afterwards the process is as it was.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +28,9 @@ from streamweave_lab.engine.core.runners.destination_sink import DestinationRunn
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.pool import WorkerQueue
 from streamweave_lab.engine.core.runners.pool_map import WorkersRunner
-from streamweave_lab.engine.profiling.sampler import SAMPLER, THREAD_BLUR, Watch
-from streamweave_lab.engine.profiling.sources import places_for
-from streamweave_lab.engine.profiling.stacks import Owners, Spot, stack_of
+from streamweave_lab.engine.profiling.sampler import SAMPLER, THREAD_BLUR_SECONDS, Subscription
+from streamweave_lab.engine.profiling.sources import owner_rules_for
+from streamweave_lab.engine.profiling.stacks import Owners, Spot, SpotTime, stack_of
 from streamweave_lab.engine.profiling.tracer import Tracer, is_traced, trace_this_thread
 from streamweave_lab.engine.profiling.waits import Waits
 from streamweave_lab.operators.map_process import call_each
@@ -30,24 +39,29 @@ from streamweave_lab.threads import outcome_of
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
 
-_LOOK_SECONDS = (0.002, 0.02)
-"""The pause between two looks at waiting tasks. It varies, so that it cannot keep step with them."""
-_TRACED_SHARE, _LONGEST_TRACE = 0.2, 0.5
-_LEAST_SAMPLES = 10
+_MIN_POLL_SECONDS = 0.002
+_MAX_POLL_SECONDS = 0.02
+"""The pause between two polls of the waiting tasks varies between these, so that it cannot keep step with them."""
+_TRACED_SHARE = 0.2
+"""The share of a profile's time that is for tracing."""
+_MAX_TRACE_SECONDS = 0.5
+_MIN_SAMPLES = 10
 """Fewer say nothing about shares, unless they stand for long calls."""
-_CALLS_IN_THREADS = (call_each.__code__, outcome_of.__code__)
+_THREAD_ENTRY_POINTS = (call_each.__code__, outcome_of.__code__)
+"""A thread of the node is at work if one of these is on its stack; else it waits for the next call."""
 
 
-class Found(NamedTuple):
-    """What a profile has measured, in seconds."""
+class Measurement(NamedTuple):
+    """The result of a profile. All times are in seconds."""
 
     seconds: float
+    """The length of the profile."""
     busy: float
-    """With several slots, the mean of them."""
+    """For a node that works on several items at once, the mean over its slots."""
     on_loop: float
     """How long the node's async functions computed on the event loop."""
-    computing: list[tuple[Spot, float, bool]]
-    waiting: list[tuple[Spot, float, bool]]
+    computing: list[SpotTime]
+    waiting: list[SpotTime]
 
 
 def works_in_processes(runner: NodeRunner) -> bool:
@@ -55,9 +69,10 @@ def works_in_processes(runner: NodeRunner) -> bool:
     return isinstance(runner, WorkersRunner) and runner.map.on == "processes"
 
 
-async def measure(run: Execution, runner: NodeRunner, seconds: float) -> Found:
-    """Profile a node for `seconds`, or until it ends."""
-    run.core.observers += 1  # so that the node takes its own turns, and no other node's turn is within its task
+async def measure(run: Execution, runner: NodeRunner, seconds: float) -> Measurement:
+    """Profile the node that `runner` drives for `seconds`, or until it ends."""
+    # While the core has observers, it calls each node by itself: never fused with its neighbours, nor from their tasks.
+    run.core.observers += 1
     try:
         return await _Session(run, runner).measure(seconds)
     finally:
@@ -65,58 +80,80 @@ async def measure(run: Execution, runner: NodeRunner, seconds: float) -> Found:
 
 
 class _Session:
-    def __init__(self, run: Execution, runner: NodeRunner) -> None:
-        self._run, self._runner, self._clock = run, runner, run.core.clock
-        self._loop, self._loop_thread = asyncio.get_running_loop(), threading.get_ident()
-        self._owners = Owners(places_for(runner.node))
-        self._waits = Waits(self._owners)
-        self._samples: defaultdict[Spot, float] = defaultdict(float)
-        self._count, self._in_tasks, self._blur = 0, 0.0, 0.0
-        self._threads = {self._loop_thread}
-        self._dice = Random()  # noqa: S311 - for pauses
+    """The state of one profile while it is taken."""
 
-    async def measure(self, seconds: float) -> Found:
-        runner, began = self._runner, self._clock.now()
-        ran, to_trace = runner.seconds_run(began), min(_TRACED_SHARE * seconds, _LONGEST_TRACE)
-        await self._sample(seconds - to_trace)
-        sampled = (self._clock.now() - began) or 1.0
-        samples, waits = dict(self._samples), self._waits.seconds
-        if self._count < _LEAST_SAMPLES and sum(samples.values()) < sampled / 10:
+    def __init__(self, run: Execution, runner: NodeRunner) -> None:
+        self._run = run
+        self._runner = runner
+        self._clock = run.core.clock
+        self._loop = asyncio.get_running_loop()
+        self._loop_thread = threading.get_ident()
+        self._owners = Owners(owner_rules_for(runner.node))
+        self._waits = Waits(self._owners)
+        self._sampled_seconds: defaultdict[Spot, float] = defaultdict(float)
+        self._sample_count = 0
+        self._seconds_in_tasks = 0.0
+        """The part of the sampled seconds in which a task of the node computed on the loop."""
+        self._blur_seconds = 0.0
+        """By how much a sample may have come late; 0 while all were taken by the timer's signal."""
+        self._threads = {self._loop_thread}
+        """The idents of all threads in which the node's code may run."""
+        self._random = Random()  # noqa: S311 - for pauses
+
+    async def measure(self, seconds: float) -> Measurement:
+        runner = self._runner
+        began = self._clock.now()
+        run_seconds_before = runner.seconds_run(began)
+        trace_seconds = min(_TRACED_SHARE * seconds, _MAX_TRACE_SECONDS)
+
+        await self._sample(seconds - trace_seconds)
+        sampling_seconds = (self._clock.now() - began) or 1.0  # it is divided by, and is 0 if the node ended at once
+        samples, waits = dict(self._sampled_seconds), self._waits.seconds
+        if self._sample_count < _MIN_SAMPLES and sum(samples.values()) < sampling_seconds / 10:
             samples = {}
-        seen = (sum(samples.values()) + sum(waits.values())) / max(1, runner.slot_count)
-        busy = min(sampled, max(seen, runner.seconds_run(self._clock.now()) - ran))
-        computing = await self._trace(samples, to_trace)
-        whole = self._clock.now() - began
-        scale = whole / sampled
-        return Found(
-            whole,
-            scale * busy,
-            scale * self._in_tasks,
-            [(spot, scale * spent, is_exact) for spot, spent, is_exact in computing],
-            [(spot, scale * spent, True) for spot, spent in waits.items()],
+        busy_by_samples = (sum(samples.values()) + sum(waits.values())) / max(1, runner.slot_count)
+        busy_by_counter = runner.seconds_run(self._clock.now()) - run_seconds_before
+        busy = min(sampling_seconds, max(busy_by_samples, busy_by_counter))
+
+        computing = await self._trace(samples, trace_seconds)
+        total_seconds = self._clock.now() - began
+        scale = total_seconds / sampling_seconds
+        return Measurement(
+            seconds=total_seconds,
+            busy=scale * busy,
+            on_loop=scale * self._seconds_in_tasks,
+            computing=[each._replace(seconds=scale * each.seconds) for each in computing],
+            waiting=[SpotTime(spot, scale * waited, is_exact=True) for spot, waited in waits.items()],
         )
 
     async def _sample(self, seconds: float) -> None:
-        looked, computed = self._clock.now(), 0.0
-        watch, end = Watch(frozenset(self._threads), self._hear, SYSTEM_CLOCK.now() + 2 * seconds), looked + seconds
+        """Subscribe to samples for `seconds`, and meanwhile poll where the node's tasks wait."""
+        polled_at = self._clock.now()
+        end = polled_at + seconds
+        in_tasks_at_last_poll = 0.0
+        subscription = Subscription(frozenset(self._threads), self._on_sample, until=SYSTEM_CLOCK.now() + 2 * seconds)
         try:
-            SAMPLER.add(watch)
-            while looked < end and self._goes_on():
+            SAMPLER.add(subscription)
+            while polled_at < end and self._node_is_running():
                 self._threads |= {thread.ident for thread in _threads_of(self._runner) if thread.ident}
-                watch.threads = frozenset(self._threads)
-                SAMPLER.tend()
-                await asyncio.sleep(self._dice.uniform(*_LOOK_SECONDS))
+                subscription.threads = frozenset(self._threads)
+                SAMPLER.keep_alive()
+                await asyncio.sleep(self._random.uniform(_MIN_POLL_SECONDS, _MAX_POLL_SECONDS))
                 now = self._clock.now()
                 # While one call computes the others cannot go on, but that is not the fault of what they await.
-                held = self._in_tasks - computed if self._clock is SYSTEM_CLOCK else 0.0
+                # On a virtual clock, computing takes no time.
+                computed = self._seconds_in_tasks - in_tasks_at_last_poll if self._clock is SYSTEM_CLOCK else 0.0
                 if not self._run.core.paused:
-                    self._waits.look(self._tasks(), max(0.0, now - looked - held))
-                looked, computed = now, self._in_tasks
+                    self._waits.add(self._tasks(), max(0.0, now - polled_at - computed))
+                polled_at = now
+                in_tasks_at_last_poll = self._seconds_in_tasks
         finally:
-            SAMPLER.remove(watch)
+            SAMPLER.remove(subscription)
 
-    async def _trace(self, samples: dict[Spot, float], seconds: float) -> list[tuple[Spot, float, bool]]:
-        tracer, threads = Tracer(samples, self._owners, self._is_at_work), _threads_of(self._runner)
+    async def _trace(self, samples: dict[Spot, float], seconds: float) -> list[SpotTime]:
+        """Trace the node for `seconds`, and return the sampled times, moved to the lines that have caused them."""
+        tracer = Tracer(samples, self._owners, self._is_at_work)
+        threads = _threads_of(self._runner)
         try:
             if samples:
                 tracer.begin(seconds / _TRACED_SHARE)  # a long call, which holds the loop, is followed further
@@ -124,35 +161,35 @@ class _Session:
                 for thread in threads:
                     thread.before_call = trace_this_thread
             end = self._clock.now() + seconds
-            while self._clock.now() < end and self._goes_on():  # noqa: ASYNC110 - a node's end has no event
-                await asyncio.sleep(_LOOK_SECONDS[1])
+            while self._clock.now() < end and self._node_is_running():  # noqa: ASYNC110 - a node's end has no event
+                await asyncio.sleep(_MAX_POLL_SECONDS)
         finally:
             tracer.end()
             for thread in threads:
                 thread.before_call = None
-        return tracer.divided(self._blur)
+        return tracer.corrected_times(self._blur_seconds)
 
-    def _goes_on(self) -> bool:
+    def _node_is_running(self) -> bool:
         return not (self._runner.ended or self._run.lifecycle.over)
 
-    def _hear(self, thread: int, frame: FrameType, instruction: int, seconds: float) -> None:
+    def _on_sample(self, thread: int, frame: FrameType, instruction: int, seconds: float) -> None:
         """Count a sample if the node was at work. This is called in a signal handler or in another thread."""
         if thread != self._loop_thread:
-            if not any(each.f_code in _CALLS_IN_THREADS for each in stack_of(frame)):
+            if not any(each.f_code in _THREAD_ENTRY_POINTS for each in stack_of(frame)):
                 return
-        elif is_traced(thread):
+        elif is_traced(thread):  # by another profile
             return
-        elif self._run.core.current is not self._runner:
+        elif self._run.core.current is not self._runner:  # the core is not calling the node, but its task may run
             if not self._is_in_task():
                 return
-            self._in_tasks += seconds
+            self._seconds_in_tasks += seconds
         spot = self._owners.spot_of(stack_of(frame))
         if frame.f_lasti != instruction:  # its thread has got the GIL back, and has gone on
             return
-        self._samples[spot] += seconds
-        self._count += 1
+        self._sampled_seconds[spot] += seconds
+        self._sample_count += 1
         if thread != threading.get_ident():
-            self._blur = THREAD_BLUR
+            self._blur_seconds = THREAD_BLUR_SECONDS
 
     def _is_at_work(self) -> bool:
         """Return whether the thread that calls this works for the node."""
@@ -171,9 +208,11 @@ class _Session:
             owner = task.get_context().get(TASK_OF)
         else:  # Python 3.11 does not show a task's context to other threads
             return task in self._tasks()
+        # TASK_OF is a context variable, which names the run and the node that have started a task.
         return owner == (id(core.clean_ups), self._runner.node.name)
 
     def _tasks(self) -> list[asyncio.Task[Any]]:
+        """Return the tasks in which the run awaits the node's async code."""
         runner = self._runner
         if isinstance(runner, AsyncSourceRunner):
             return [runner.task] if runner.task else []
@@ -186,6 +225,7 @@ def _threads_of(runner: NodeRunner) -> list[OwnThread | WorkerQueue]:
         return [*runner.queues]
     if isinstance(runner, DestinationRunner) and runner.driver is not None:
         return [runner.driver._thread]
-    if isinstance(node := runner.node, SplitSource) and node._calls is not None and node._calls._thread is not None:
+    node = runner.node
+    if isinstance(node, SplitSource) and node._calls is not None and node._calls._thread is not None:
         return [node._calls._thread]
     return []

@@ -1,4 +1,8 @@
-"""Whose code a file is, what people call it, and the text of its lines."""
+"""Tell the user's source files from those of libraries, and find their names and lines.
+
+Profiles use this, and so do the messages that say at which line a run is blocked. A file counts as the user's unless it
+is part of Python, of an installed package, or of this package. A notebook's cell counts as a file.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +18,12 @@ from pathlib import Path
 from types import FunctionType, MethodType
 from typing import NamedTuple
 
-from streamweave_lab.engine.profiling.stacks import CALLER, LIBRARY, PACKAGE, USER, Owners, Places, stack_of
+from streamweave_lab.engine.profiling.stacks import LIBRARY, PACKAGE, SCHEDULER, USER, OwnerRules, Owners, stack_of
 from streamweave_lab.graph.node import Node
 
-_PACKAGE = Path(__file__).parents[2]
-_GENERATED = ("<string>", "<annotation>", "<attrs ", "<cattrs ", "<decorator-gen-", "<makefun-gen-")
-"""Code whose names would tell the user nothing."""
+_PACKAGE_FOLDER = Path(__file__).parents[2]
+_GENERATED_FILES = ("<string>", "<annotation>", "<attrs ", "<cattrs ", "<decorator-gen-", "<makefun-gen-")
+"""How the file names of generated code begin, as that of dataclasses. They would tell the user nothing."""
 
 
 class Source(NamedTuple):
@@ -37,61 +41,83 @@ def source_of(file: str) -> Source:
     """Return the source that has this file name in code. It has no lines if they cannot be found."""
     if file in SENT:
         return SENT[file]
-    shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
-    cell = getattr(getattr(shell, "compile", None), "format_code_name", lambda _: None)(file)
-    name = f"cell {cell[1].removeprefix('In').strip()}" if cell else Path(file).name
-    return Source(name, linecache.getlines(file))
+    return Source(_cell_name(file) or Path(file).name, linecache.getlines(file))
+
+
+def _cell_name(file: str) -> str | None:
+    """Return a name such as "cell [3]" if IPython has compiled a cell under this file name; else None."""
+    get_ipython = getattr(sys.modules.get("IPython"), "get_ipython", None)
+    if get_ipython is None:
+        return None
+    compiler = getattr(get_ipython(), "compile", None)
+    format_code_name = getattr(compiler, "format_code_name", None)
+    if format_code_name is None:
+        return None
+    label = format_code_name(file)  # such as ("Cell", "In[3]")
+    return f"cell {label[1].removeprefix('In').strip()}" if label else None
 
 
 def own_line_of(thread: int, node: Node | None) -> str | None:
     """Return the user's line at which a thread stands, as "shop.py, line 12, in price"; None if it is at none."""
-    code, line, *_ = Owners(places_for(node)).spot_of(stack_of(sys._current_frames().get(thread)), is_running=False)
-    return None if code is None else f"{source_of(code.co_filename).name}, line {line}, in {code.co_name}"
+    owners = Owners(owner_rules_for(node))
+    spot = owners.spot_of(stack_of(sys._current_frames().get(thread)), is_running=False)
+    if spot.code is None:
+        return None
+    return f"{source_of(spot.code.co_filename).name}, line {spot.line}, in {spot.code.co_name}"
 
 
 def own_sources(files: Iterable[str]) -> dict[str, Source]:
     """Return the sources of those files that are the user's."""
-    owners = Owners(places_for(None))
+    owners = Owners(owner_rules_for(None))
     return {file: source_of(file) for file in files if owners[file] == USER}
 
 
 @lru_cache(maxsize=256)
 def is_library(file: str) -> bool:
     """Return whether a file is part of Python, or of an installed package other than this one."""
-    return Owners(places_for(None))[file] == LIBRARY
+    return Owners(owner_rules_for(None))[file] == LIBRARY
 
 
-def places_for(node: Node | None) -> Places:
+def owner_rules_for(node: Node | None) -> OwnerRules:
     """Return whose code is where. An installed package is the user's if the node's class or functions are from it."""
     installed = [*site.getsitepackages(), site.getusersitepackages()]
     installed += [folder for folder in sys.path if Path(folder).name in ("site-packages", "dist-packages")]
-    libraries = {sysconfig.get_path("stdlib"), str(Path(os.__file__).parent), *installed}
-    packages = {name.partition(".")[0] for name in _modules_in(node, 3)} - {_PACKAGE.name, *sys.stdlib_module_names}
+    library_folders = {sysconfig.get_path("stdlib"), str(Path(os.__file__).parent), *installed}
+    node_packages = {module.partition(".")[0] for module in _modules_used_by(node, depth=3)}
+    node_packages -= {_PACKAGE_FOLDER.name, *sys.stdlib_module_names}
+    # The first rule that fits counts, so inner folders come before the folders that contain them.
     return (
-        *((f"{_PACKAGE / folder}{os.sep}", USER) for folder in ("examples", "runbooks")),
-        (f"{_PACKAGE / 'engine' / 'core'}{os.sep}", CALLER),
-        *((str(module.__file__), CALLER) for module in (asyncio.events, asyncio.runners)),
-        *((start, PACKAGE) for start in (f"{_PACKAGE}{os.sep}", *_GENERATED)),
-        *((start, USER) for package in sorted(packages) for start in _files_of(package)),
-        *((f"{folder}{os.sep}", LIBRARY) for folder in sorted(libraries)),
+        *((f"{_PACKAGE_FOLDER / folder}{os.sep}", USER) for folder in ("examples", "runbooks")),
+        (f"{_PACKAGE_FOLDER / 'engine' / 'core'}{os.sep}", SCHEDULER),
+        *((str(module.__file__), SCHEDULER) for module in (asyncio.events, asyncio.runners)),
+        (f"{_PACKAGE_FOLDER}{os.sep}", PACKAGE),
+        *((prefix, PACKAGE) for prefix in _GENERATED_FILES),
+        *((prefix, USER) for package in sorted(node_packages) for prefix in _path_prefixes_of(package)),
+        *((f"{folder}{os.sep}", LIBRARY) for folder in sorted(library_folders)),
         ("<frozen ", LIBRARY),
     )
 
 
-def _modules_in(held: object, depth: int) -> Iterator[str]:
-    """Yield the modules of a node's class and of the functions that it has, also in its parts, such as a fold."""
-    if isinstance(held, partial):
-        yield from _modules_in(held.func, depth)
-    elif isinstance(held, FunctionType | MethodType):
-        yield held.__module__ or ""
-    elif depth and (isinstance(held, Node) or type(held).__module__.startswith(f"{_PACKAGE.name}.operators.")):
-        yield type(held).__module__
-        for part in tuple(getattr(held, "__dict__", {}).values()):
-            yield from _modules_in(part, depth - 1)
+def _modules_used_by(value: object, depth: int) -> Iterator[str]:
+    """Yield the modules of a node's class and of its functions, also of those in its parts, `depth` levels deep."""
+    if isinstance(value, partial):
+        yield from _modules_used_by(value.func, depth)
+    elif isinstance(value, FunctionType | MethodType):
+        yield value.__module__ or ""
+    elif depth and (isinstance(value, Node) or _is_part_of_operator(value)):
+        yield type(value).__module__
+        for attribute in tuple(getattr(value, "__dict__", {}).values()):
+            yield from _modules_used_by(attribute, depth - 1)
 
 
-def _files_of(package: str) -> list[str]:
-    found = getattr(sys.modules.get(package), "__dict__", {})
-    if "__path__" in found:
-        return [f"{folder}{os.sep}" for folder in found["__path__"]]
-    return [found["__file__"]] if found.get("__file__") else []
+def _is_part_of_operator(value: object) -> bool:
+    """Return whether this is an object of our operators that may hold the user's functions, as an aggregate does."""
+    return type(value).__module__.startswith(f"{_PACKAGE_FOLDER.name}.operators.")
+
+
+def _path_prefixes_of(package: str) -> list[str]:
+    """Return the folders of an imported package, or the file of a single module."""
+    attributes = getattr(sys.modules.get(package), "__dict__", {})
+    if "__path__" in attributes:
+        return [f"{folder}{os.sep}" for folder in attributes["__path__"]]
+    return [attributes["__file__"]] if attributes.get("__file__") else []

@@ -1,58 +1,81 @@
-"""Find the user's line in a stack of frames."""
+"""Find the line of the user's code in a stack of frames, so that a profile can count time for it.
+
+Each file has an *owner*: the user, this package, or a library. Time in a library counts for the innermost line of the
+user's that has called it. `sources.py` knows which folders have which owner.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dis import opmap
 from types import CodeType, FrameType
 from typing import NamedTuple
 
-Places = tuple[tuple[str, str], ...]
-"""How the names of files begin, and whose code these are. The first that fits counts; other files are the user's."""
-USER, PACKAGE, LIBRARY, CALLER = "user", "package", "library", "caller"
-"""CALLER is the code that gives a node its turn. The frames below it, such as the user's `main`, are not the node's."""
+USER = "user"
+PACKAGE = "package"
+LIBRARY = "library"
+SCHEDULER = "scheduler"
+"""The code that calls a node: our core, or asyncio. Frames further out, as the user's `main`, are not the node's."""
+
+OwnerRules = tuple[tuple[str, str], ...]
+"""Pairs of the start of a file's name and its owner. The first that fits counts; other files are the user's."""
+
 _RESUME = opmap["RESUME"]
+"""The instruction with which a function begins, or continues after `await` or `yield`."""
 
 
 class Spot(NamedTuple):
-    """A line of the user's code. Without `code` it is the time outside such code."""
+    """A line of the user's code. Without `code`, it stands for the time outside such code."""
 
     code: CodeType | None = None
     line: int = 0
     calls: str = ""
-    """The library's "module:function" that is at work for it."""
-    only_begins: bool = False
+    """The "module:function" of the library that the line has called; empty if it has called none."""
+    is_function_entry: bool = False
     """Whether its function was just called or resumed, so that the time is that of what ran before."""
 
 
-class Owners(dict[str, str]):
-    """Says whose code a file is."""
+class SpotTime(NamedTuple):
+    """The seconds that a profile has found for a line."""
 
-    def __init__(self, places: Places) -> None:
-        self._places = places
+    spot: Spot
+    seconds: float
+    is_exact: bool
+    """False if the time may belong to an earlier line."""
+
+
+class Owners(dict[str, str]):
+    """The owner of each file, by its name. It is found at the first look-up, and then cached."""
+
+    def __init__(self, rules: OwnerRules) -> None:
+        self._rules = rules
 
     def __missing__(self, file: str) -> str:
-        self[file] = owner = next((owner for start, owner in self._places if file.startswith(start)), USER)
+        self[file] = owner = next((owner for prefix, owner in self._rules if file.startswith(prefix)), USER)
         return owner
 
     def spot_of(self, frames: Iterable[FrameType], *, is_running: bool = True) -> Spot:
-        """Return the innermost line of the user's. The innermost frame comes first."""
-        library = None
-        for frame in (rest := iter(frames)):
+        """Return the innermost line of the user's code in `frames`, which are given from the innermost outwards.
+
+        `is_running` is False for a stack that is blocked or waits, and so is not at the entry of a function.
+        """
+        library_frame = None
+        outer_frames = iter(frames)
+        for frame in outer_frames:
             owner = self[frame.f_code.co_filename]
             if owner == USER:
-                code, only_begins = frame.f_code, is_running and _only_begins(frame)
-                if only_begins and self.spot_of(rest).code is None:
-                    return Spot()
-                return Spot(code, _line_of(frame), _name_of(library), only_begins)
-            if owner == CALLER:
+                is_entry = is_running and _is_at_entry(frame)
+                if is_entry and self.spot_of(outer_frames).code is None:
+                    return Spot()  # what ran before was not the user's code
+                return Spot(frame.f_code, _line_of(frame), _function_name(library_frame), is_entry)
+            if owner == SCHEDULER:
                 break
             if owner == LIBRARY:
-                library = frame
-        return Spot(None, 0, _name_of(library))
+                library_frame = frame
+        return Spot(calls=_function_name(library_frame))
 
 
-def stack_of(frame: FrameType | None) -> Iterable[FrameType]:
+def stack_of(frame: FrameType | None) -> Iterator[FrameType]:
     """Yield a frame and its callers."""
     while frame is not None:
         yield frame
@@ -61,13 +84,15 @@ def stack_of(frame: FrameType | None) -> Iterable[FrameType]:
 
 def _line_of(frame: FrameType) -> int:
     """Return a frame's line. An instruction that has none, as at the end of some loops, counts for the line before."""
-    earlier = (line for start, _, line in frame.f_code.co_lines() if start <= frame.f_lasti and line)
-    return frame.f_lineno or [frame.f_code.co_firstlineno, *earlier][-1]
+    if line := frame.f_lineno:
+        return line
+    earlier_lines = [line for offset, _, line in frame.f_code.co_lines() if offset <= frame.f_lasti and line]
+    return earlier_lines[-1] if earlier_lines else frame.f_code.co_firstlineno
 
 
-def _only_begins(frame: FrameType) -> bool:
+def _is_at_entry(frame: FrameType) -> bool:
     return frame.f_lasti < 0 or frame.f_code.co_code[frame.f_lasti] == _RESUME
 
 
-def _name_of(frame: FrameType | None) -> str:
+def _function_name(frame: FrameType | None) -> str:
     return "" if frame is None else f"{frame.f_globals.get('__name__')}:{frame.f_code.co_qualname}"

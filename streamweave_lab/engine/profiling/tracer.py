@@ -1,8 +1,15 @@
-"""Give the time of samples back to the lines that ran just before them.
+"""Correct a sampled profile, by moving the time of its samples to the lines that ran just before them.
 
-Python takes a sample only in certain lines, here called stops. The tracer notes which lines run between two stops with
-many samples, and how long they take. It only divides the time of each stop, so its own cost cannot make one loop or
-call look slower than another. Tracing single instructions would be more exact, but crashes Python 3.12 in threads.
+Python handles a signal or switches threads only at some instructions, such as calls and the ends of loops. So samples
+pile up at certain lines, here called *sample points*, whatever line before them was slow:
+
+    found = x in a_long_list   # slow, but never sampled
+    print(found)               # a sample point: it gets the samples of both lines
+
+After the sampling, `session.py` lets a `Tracer` follow the node's code for a moment with `sys.settrace`. It notes which
+*steps* (executed lines) lead to each frequent sample point, and how long they take. `corrected_times` then divides the
+time of each point among its steps. No time moves from one point to another, so the cost of tracing cannot make one loop
+or call look slower than another. Tracing single instructions would be more exact, but crashes Python 3.12 in threads.
 """
 
 from __future__ import annotations
@@ -16,150 +23,195 @@ from types import CodeType, FrameType
 from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.profiling.stacks import USER, Owners, Spot, stack_of
+from streamweave_lab.engine.profiling.stacks import USER, Owners, Spot, SpotTime, stack_of
 
 _Step = tuple[int, int, bool]
-"""The id of a code object, which is much quicker to hash; a line; and whether the function only begins there."""
-_OUTSIDE: _Step = (0, 0, False)
-"""The stop between two calls of the user's function."""
-_MANY = 0.02
-"""The share of the samples from which a stop is looked into."""
-_MOST_TIMES, _MOST_EVENTS = 200, 200_000
-_LONG_LOOP = 200
-"""After so many steps of a call without a new line, the rest of a loop is only counted."""
-_LONGEST_OUTSIDE = 5e-6
-"""Seconds. A longer time between two calls is probably that of other nodes."""
-_QUICK = 0.06
-"""A line that is too quick to time counts as this share of the time for tracing it."""
-_UNEXPLAINED = 5
-"""A stop with so many times more samples than the trace explains is slow for rare items, which the trace has missed."""
+"""A place in the code: the id of a code object, a line, and whether this is the entry of the function.
 
-_tracers: list[Tracer] = []
-"""Those at work. A thread has one trace function, so they share it."""
-_traced: set[int] = set()
+It is a plain tuple with an id, because one is made and hashed for each traced line.
+"""
+_OUTSIDE: _Step = (0, 0, False)
+"""The step, and sample point, that stands for all that runs between two calls of the user's function."""
+_FREQUENT_SHARE = 0.02
+"""Only sample points with at least this share of the samples are corrected."""
+_MAX_TIMINGS_PER_STEP = 200
+_MAX_EVENTS = 200_000
+"""Tracing ends after so many lines and returns, which take about half a second if the lines are quick."""
+_LONG_LOOP_STEPS = 200
+"""After so many steps of a call without a new line, the rest of a loop is only counted, and not timed."""
+_MAX_OUTSIDE_SECONDS = 5e-6
+"""A longer time between two calls is probably that of other nodes."""
+_QUICK_LINE_SHARE = 0.06
+"""A line that is too quick to time counts as this share of the time for tracing it."""
+_UNEXPLAINED_FACTOR = 5
+"""A point with so many times more samples than the trace explains is slow for rare items, which the trace missed."""
+
+_active_tracers: list[Tracer] = []
+"""A thread has only one trace function, so all tracers share `_on_call`."""
+_traced_threads: set[int] = set()
 
 
 def trace_this_thread() -> None:
     """Let the tracers see this thread until the last has ended, unless a debugger or a coverage tool traces it."""
-    if _tracers and sys.gettrace() in (None, _on_call):
-        _traced.add(threading.get_ident())
+    if _active_tracers and sys.gettrace() in (None, _on_call):
+        _traced_threads.add(threading.get_ident())
         sys.settrace(_on_call)
 
 
 def is_traced(thread: int) -> bool:
     """Return whether a tracer slows a thread now, so that samples of it would mislead."""
-    return bool(_tracers) and thread in _traced
+    return bool(_active_tracers) and thread in _traced_threads
 
 
 def _on_call(frame: FrameType, _event: str, _: object) -> Any:
-    for tracer in _tracers:
-        if (follow := tracer.entered(frame)) is not None:
-            return follow
-    if not _tracers:
+    """Return the trace function for a new frame, if a tracer wants it. This is what `sys.settrace` gets."""
+    for tracer in _active_tracers:
+        if (trace_function := tracer.trace_function_for(frame)) is not None:
+            return trace_function
+    if not _active_tracers:
         sys.settrace(None)
     return None
 
 
 class Tracer:
-    """Follows a node's code in the threads that call `trace_this_thread`, while `is_at_work()` holds there."""
+    """Follows a node's code in the threads that call `trace_this_thread`, while `is_at_work()` holds there.
+
+    `samples` has the seconds that the sampling has found for each line. The attributes without an underscore are shared
+    with `_ThreadTrace`.
+    """
 
     def __init__(self, samples: Mapping[Spot, float], owners: Owners, is_at_work: Callable[[], bool]) -> None:
-        self._samples, self._owners, self._is_at_work = samples, owners, is_at_work
-        self._codes: dict[int, CodeType] = {}
-        self._seconds: defaultdict[_Step, float] = defaultdict(float)
+        self._samples = samples
+        self._owners = owners
+        self._is_at_work = is_at_work
+        self._code_by_id: dict[int, CodeType] = {}
+        self._seconds_by_point: defaultdict[_Step, float] = defaultdict(float)
         for spot, seconds in samples.items():
-            self._seconds[_stop_of(spot)] += seconds
-        least = _MANY * sum(samples.values())
-        self.before: dict[_Step, Counter[_Step]] = {stop: Counter() for stop, s in self._seconds.items() if s >= least}
-        """For each stop with many samples: how often each line ran on the way to it."""
-        self.times: defaultdict[_Step, list[float]] = defaultdict(list)
-        self._ways: dict[int, _Way] = {}
-        self.until, self.events_left = 0.0, _MOST_EVENTS
+            self._seconds_by_point[_point_of(spot)] += seconds
+        min_seconds = _FREQUENT_SHARE * sum(samples.values())
+        self.steps_before: dict[_Step, Counter[_Step]] = {
+            point: Counter() for point, seconds in self._seconds_by_point.items() if seconds >= min_seconds
+        }
+        """For each frequent sample point: how often each step ran on the way to it, the point itself included."""
+        self.timings: defaultdict[_Step, list[float]] = defaultdict(list)
+        """For each step: the seconds of its first executions, with the cost of tracing."""
+        self._trace_by_thread: dict[int, _ThreadTrace] = {}
+        self.until = 0.0
+        """When tracing must end; 0 before `begin` and after `end`."""
+        self.events_left = _MAX_EVENTS
 
     def begin(self, seconds: float) -> None:
-        """Trace until `end`, but at most for `seconds`, and for about half a second of quick lines."""
+        """Trace until `end`, but at most for `seconds` and for `_MAX_EVENTS`."""
         self.until = SYSTEM_CLOCK.now() + seconds
-        _tracers.append(self)
+        _active_tracers.append(self)
 
     def end(self) -> None:
         """Trace no more. Each thread stops at its next call."""
         self.until = 0.0
-        _tracers[:] = [each for each in _tracers if each is not self]
-        if not _tracers:
-            _traced.clear()
+        _active_tracers[:] = [each for each in _active_tracers if each is not self]
+        if not _active_tracers:
+            _traced_threads.clear()
 
-    def entered(self, frame: FrameType) -> Any:
-        """Return the trace function for a frame that begins or goes on, if it is this node's."""
-        if (now := SYSTEM_CLOCK.now()) > self.until:
+    def trace_function_for(self, frame: FrameType) -> Any:
+        """Return the trace function for a frame that begins or resumes; None unless it is the node's user code."""
+        now, code = SYSTEM_CLOCK.now(), frame.f_code
+        if now > self.until:
             self.end()
-        elif self._owners[(code := frame.f_code).co_filename] == USER and self._is_at_work():
-            self._codes[id(code)] = code
-            if (way := self._ways.get(thread := threading.get_ident())) is None:
-                way = self._ways[thread] = _Way(self)
-            return way.enter(frame, now)
-        return None
+            return None
+        if self._owners[code.co_filename] != USER or not self._is_at_work():
+            return None
+        self._code_by_id[id(code)] = code
+        thread = threading.get_ident()
+        trace = self._trace_by_thread.get(thread)
+        if trace is None:
+            trace = self._trace_by_thread[thread] = _ThreadTrace(self)
+        return trace.enter(frame, now)
 
-    def divided(self, blur: float) -> list[tuple[Spot, float, bool]]:
-        """Return the spots with their seconds, and whether these are known not to belong to an earlier line.
+    def corrected_times(self, blur_seconds: float) -> list[SpotTime]:
+        """Divide the time of each sample point among the steps that lead to it, in proportion to their traced times.
 
-        A line that is shorter than `blur` may have drawn the samples of earlier stops.
+        Samples may have come late by `blur_seconds`, so a shorter line may have drawn the samples of earlier points.
         """
-        costs = self._costs()
-        weights = {
-            stop: {step: times * costs.get(step, 0.0) for step, times in dict(before).items()}
-            for stop, before in self.before.items()
+        costs = self._untraced_costs()
+        # The dicts are copied, because another thread may still add to them.
+        traced_seconds_by_point = {
+            point: {step: count * costs.get(step, 0.0) for step, count in dict(steps).items()}
+            for point, steps in self.steps_before.items()
         }
-        traced = sum(sum(each.values()) for each in weights.values())
-        sampled = sum(self._seconds[stop] for stop in weights)
-        found = []
+        all_traced = sum(sum(by_step.values()) for by_step in traced_seconds_by_point.values())
+        all_sampled = sum(self._seconds_by_point[point] for point in traced_seconds_by_point)
+        times = []
         for spot, seconds in self._samples.items():
-            whole = sum(weights.get(stop := _stop_of(spot), {}).values())
-            if not whole or _UNEXPLAINED * whole / traced < self._seconds[stop] / sampled:
-                is_little = self._seconds[stop] <= sampled / _UNEXPLAINED
-                found.append((spot, seconds, spot.code is None and (is_little or not self._has_own_code())))
+            point = _point_of(spot)
+            traced_by_step = traced_seconds_by_point.get(point, {})
+            traced, sampled = sum(traced_by_step.values()), self._seconds_by_point[point]
+            if not traced or _UNEXPLAINED_FACTOR * traced / all_traced < sampled / all_sampled:
+                # The trace does not explain these samples, so they stay where they are.
+                is_minor = sampled <= all_sampled / _UNEXPLAINED_FACTOR
+                is_exact = spot.code is None and (is_minor or not self._has_seen_user_code())
+                times.append(SpotTime(spot, seconds, is_exact))
                 continue
-            for step, weight in weights[stop].items():
-                if step == stop:
-                    found.append((spot, seconds * weight / whole, spot.code is None or costs.get(step, 0.0) >= blur))
+            for step, step_seconds in traced_by_step.items():
+                its_part = seconds * step_seconds / traced
+                if step == point:
+                    is_exact = spot.code is None or costs.get(step, 0.0) >= blur_seconds
+                    times.append(SpotTime(spot, its_part, is_exact))
                 else:
-                    found.append((Spot(self._codes.get(step[0]), step[1]), seconds * weight / whole, True))
-        return found
+                    code_id, line, _ = step
+                    times.append(SpotTime(Spot(self._code_by_id.get(code_id), line), its_part, is_exact=True))
+        return times
 
-    def _has_own_code(self) -> bool:
-        return bool(self._codes) or any(spot.code for spot in self._samples)
+    def _has_seen_user_code(self) -> bool:
+        return bool(self._code_by_id) or any(spot.code for spot in self._samples)
 
-    def _costs(self) -> dict[_Step, float]:
-        """Return the seconds that each line takes when it is not traced."""
-        means = {step: _usual(times) for step, times in dict(self.times).items() if times and step != _OUTSIDE}
-        tracing = min(means.values(), default=0.0)
-        costs = {step: mean - tracing if mean > 2 * tracing else _QUICK * tracing for step, mean in means.items()}
-        # Tracing a return and a call costs more, and the ends of batches must not count: they are small while traced.
-        costs[_OUTSIDE] = max(tracing, median(self.times[_OUTSIDE] or [0.0]) - 4 * tracing)
+    def _untraced_costs(self) -> dict[_Step, float]:
+        """Return the seconds that each step takes when it is not traced."""
+        timings = dict(self.timings)
+        means = {step: _trimmed_mean(seconds) for step, seconds in timings.items() if seconds and step != _OUTSIDE}
+        overhead = min(means.values(), default=0.0)  # the time of the quickest line is nearly all that of tracing
+        costs = {
+            step: mean - overhead if mean > 2 * overhead else _QUICK_LINE_SHARE * overhead
+            for step, mean in means.items()
+        }
+        # Between two calls, a return and a call are traced, which costs about as much as four lines. The median leaves
+        # out the longer gaps at the ends of batches, which are too frequent now, because traced batches are small.
+        outside_timings = self.timings[_OUTSIDE]
+        outside_seconds = median(outside_timings) if outside_timings else 0.0
+        costs[_OUTSIDE] = max(overhead, outside_seconds - 4 * overhead)
         return costs
 
 
-class _Way:
-    """What one thread has run since its last stop."""
+class _ThreadTrace:
+    """Records the steps of one thread for a Tracer.
+
+    Normally `_on_event` times and counts each step. In a long loop `_on_loop_event` takes over, which only counts
+    lines; else the trace would be over before it came to what follows the loop.
+    """
 
     def __init__(self, tracer: Tracer) -> None:
         self._tracer = tracer
-        self._steps: Counter[_Step] = Counter()
-        self._step, self._since = _OUTSIDE, SYSTEM_CLOCK.now()
-        self._callers: list[_Step] = []
-        self._seen: set[_Step] = set()
-        self._repeated: deque[_Step] = deque()
-        """The steps of this call since the last that was new."""
-        self._loop: set[int] = set()
-        """The lines of the loop that is only counted now."""
-        self._skipped = 0
+        self._steps_since_point: Counter[_Step] = Counter()
+        """The steps that have run since the last frequent sample point."""
+        self._current_step = _OUTSIDE
+        self._step_began_at = SYSTEM_CLOCK.now()
+        self._calling_steps: list[_Step] = []
+        """The stack of steps to which the traced functions will return."""
+        self._seen_in_call: set[_Step] = set()
+        """The steps of the present outermost call."""
+        self._repeated_steps: deque[_Step] = deque()
+        """The steps of this call since the last one that was new."""
+        self._loop_lines: set[int] = set()
+        """The lines of the long loop that is only counted now; empty outside such a loop."""
+        self._lines_run_in_loop = 0
 
     def enter(self, frame: FrameType, now: float) -> Any:
-        if self._loop:
+        """Note a call, and return the trace function for its frame; None for a call from a long loop."""
+        if self._loop_lines:
             return None
-        if not self._callers:
-            self._seen.clear()
-        self._callers.append(self._step)
-        self._go_to((id(frame.f_code), frame.f_lineno or 0, True), now)
+        if not self._calling_steps:
+            self._seen_in_call.clear()
+        self._calling_steps.append(self._current_step)
+        self._begin_step((id(frame.f_code), frame.f_lineno or 0, True), now)
         return self._on_event
 
     def _on_event(self, frame: FrameType, event: str, _: object) -> None:
@@ -171,51 +223,64 @@ class _Way:
                 if each.f_trace == self._on_event:
                     each.f_trace = None
         elif event == "line":
-            self._go_to((code := id(frame.f_code), frame.f_lineno or 0, False), now)
-            if len(self._repeated) >= _LONG_LOOP:  # hurry, or the trace would never come to what follows the loop
-                self._loop, self._skipped = {step[1] for step in self._repeated if step[0] == code}, 0
-                frame.f_trace = self._on_loop
+            code_id = id(frame.f_code)
+            self._begin_step((code_id, frame.f_lineno or 0, False), now)
+            if len(self._repeated_steps) >= _LONG_LOOP_STEPS:
+                self._loop_lines = {line for its_code_id, line, _ in self._repeated_steps if its_code_id == code_id}
+                self._lines_run_in_loop = 0
+                frame.f_trace = self._on_loop_event
         elif event == "return":
             frame.f_trace = None
-            self._go_to(self._callers.pop() if self._callers else _OUTSIDE, now)
+            self._begin_step(self._calling_steps.pop() if self._calling_steps else _OUTSIDE, now)
 
-    def _on_loop(self, frame: FrameType, event: str, _: object) -> None:
-        if event == "line" and frame.f_lineno in self._loop and self._tracer.until:
-            self._skipped += 1
+    def _on_loop_event(self, frame: FrameType, event: str, _: object) -> None:
+        if event == "line" and frame.f_lineno in self._loop_lines and self._tracer.until:
+            self._lines_run_in_loop += 1
             return
-        again = self._skipped // max(1, sum(step[0] == id(frame.f_code) for step in self._repeated))
-        for step in self._repeated:
-            self._count(step, again)
-        self._repeated.clear()
-        self._loop, self._since, frame.f_trace = set(), SYSTEM_CLOCK.now(), self._on_event
+        # The loop is over. Count its untimed part as repetitions of the steps that were timed.
+        timed_lines = [line for code_id, line, _ in self._repeated_steps if code_id == id(frame.f_code)]
+        repetitions = self._lines_run_in_loop // max(1, len(timed_lines))
+        for step in self._repeated_steps:
+            self._count(step, repetitions)
+        self._repeated_steps.clear()
+        self._loop_lines = set()
+        self._step_began_at = SYSTEM_CLOCK.now()
+        frame.f_trace = self._on_event
         self._on_event(frame, event, None)
 
-    def _go_to(self, step: _Step, now: float) -> None:
-        ended = self._step
-        if len(times := self._tracer.times[ended]) < _MOST_TIMES:
-            times.append(min(now - self._since, _LONGEST_OUTSIDE) if ended is _OUTSIDE else now - self._since)
-        if ended is not _OUTSIDE:
-            self._count(ended, 1)
-        if step is _OUTSIDE:  # at once, because no other call may follow
+    def _begin_step(self, step: _Step, now: float) -> None:
+        """Time and count the step that ends now, and make `step` the current one."""
+        ended_step = self._current_step
+        timings = self._tracer.timings[ended_step]
+        if len(timings) < _MAX_TIMINGS_PER_STEP:
+            seconds = now - self._step_began_at
+            timings.append(min(seconds, _MAX_OUTSIDE_SECONDS) if ended_step is _OUTSIDE else seconds)
+        if ended_step is not _OUTSIDE:
+            self._count(ended_step, 1)
+        if step is _OUTSIDE:  # it is counted when it begins, because no other call may follow
             self._count(step, 1)
-        if step in self._seen:
-            self._repeated.append(step)
+        if step in self._seen_in_call:
+            self._repeated_steps.append(step)
         else:
-            self._seen.add(step)
-            self._repeated.clear()
-        self._step, self._since = step, SYSTEM_CLOCK.now()
+            self._seen_in_call.add(step)
+            self._repeated_steps.clear()
+        self._current_step = step
+        self._step_began_at = SYSTEM_CLOCK.now()
 
-    def _count(self, step: _Step, times: int) -> None:
-        self._steps[step] += times
-        if (before := self._tracer.before.get(step)) is not None:
-            before.update(self._steps)
-            self._steps.clear()
+    def _count(self, step: _Step, executions: int) -> None:
+        """Count a step. If it is a frequent sample point, credit it with all steps since the last such point."""
+        self._steps_since_point[step] += executions
+        steps_before = self._tracer.steps_before.get(step)
+        if steps_before is not None:
+            steps_before.update(self._steps_since_point)
+            self._steps_since_point.clear()
 
 
-def _stop_of(spot: Spot) -> _Step:
-    return _OUTSIDE if spot.code is None else (id(spot.code), spot.line, spot.only_begins)
+def _point_of(spot: Spot) -> _Step:
+    return _OUTSIDE if spot.code is None else (id(spot.code), spot.line, spot.is_function_entry)
 
 
-def _usual(times: list[float]) -> float:
+def _trimmed_mean(timings: list[float]) -> float:
     """Return the mean without the longest times, in which another thread or process has probably run."""
-    return fmean(sorted(times)[: len(times) - (len(times) + 17) // 20])
+    left_out = (len(timings) + 17) // 20  # one in twenty, and the first as soon as there are three
+    return fmean(sorted(timings)[: len(timings) - left_out])

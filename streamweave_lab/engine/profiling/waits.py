@@ -1,4 +1,9 @@
-"""Find the lines at which the async functions of a node wait."""
+"""Find the lines at which the async functions of a node wait, for a profile.
+
+A task that waits is on no thread's stack, so sampling cannot see it. Instead, the profile calls `Waits.add` every few
+milliseconds. That follows the chain of `await`s of each task to its innermost line of the user's code, also into the
+tasks that it waits for, and counts the time since the last call for that line.
+"""
 
 from __future__ import annotations
 
@@ -12,60 +17,93 @@ from typing import Any
 
 from streamweave_lab.engine.profiling.stacks import Owners, Spot
 
-_MOST_TASKS = 20
-"""So many of a node's tasks are looked at each time, and so many of the tasks that one of them waits for."""
-_DEEPEST = 8
+_MAX_TASKS = 20
+"""Of more tasks than this, only a random sample is examined."""
+_MAX_DEPTH = 8
+"""How far a chain of tasks that wait for each other is followed."""
+_GENERATOR_WRAPPERS = ("async_generator_asend", "async_generator_athrow", "anext_awaitable")
+"""The classes of what is awaited for a step of an async generator."""
+_FRAME_AND_AWAITED = (("cr_frame", "cr_await"), ("ag_frame", "ag_await"), ("gi_frame", "gi_yieldfrom"))
+"""The attributes of a coroutine, an async generator and a generator: for its frame, and for what it awaits."""
 
 
 class Waits:
-    """Adds up where tasks wait. It looks from the event loop, where they all stand still."""
+    """Adds up where tasks wait. Use it on their event loop, so that they all stand still meanwhile."""
 
     def __init__(self, owners: Owners) -> None:
         self._owners = owners
-        self._dice = Random()  # noqa: S311 - to choose samples
+        self._random = Random()  # noqa: S311 - to choose samples
         self.seconds: defaultdict[Spot, float] = defaultdict(float)
+        """The result: for each line, the seconds that all tasks together have waited there."""
 
-    def look(self, tasks: Sequence[asyncio.Task[Any]], seconds: float) -> None:
+    def add(self, tasks: Sequence[asyncio.Task[Any]], seconds: float) -> None:
         """Count `seconds` for each of a node's tasks that has work, at the line where it waits now."""
-        for task, part in self._some(tasks, seconds * len(tasks)):
-            frames = _awaiting(task)
-            if frames and not frames[-1].f_globals.get("__name__", "").startswith("streamweave_lab.engine."):
-                self._count(task, frames, Spot(), part, _DEEPEST)
+        for task, its_seconds in self._divide_among(tasks, seconds * len(tasks)):
+            frames = _frames_of(task)
+            # A task without work waits inside the engine for its next item.
+            if frames and not _module_of(frames[-1]).startswith("streamweave_lab.engine."):
+                self._count(task, frames, Spot(), its_seconds, _MAX_DEPTH)
 
-    def _count(self, task: asyncio.Task[Any], frames: list[FrameType], spot: Spot, seconds: float, depth: int) -> None:
-        """Count the time at the innermost line of the user's, also if that is in a task which this one waits for."""
-        inner = self._owners.spot_of(reversed(frames), is_running=False)
-        spot = inner if inner.code or not spot.code else spot
-        others = [each for each in _awaited_by(task, frames) if isinstance(each, asyncio.Task) and not each.done()]
-        if not others or not depth:
+    def _count(
+        self, task: asyncio.Task[Any], frames: list[FrameType], outer_spot: Spot, seconds: float, depth_left: int
+    ) -> None:
+        """Count the time at the innermost line of the user's, also if that is in a task which this one waits for.
+
+        `outer_spot` is the line that was found in the tasks that wait for this one.
+        """
+        spot = self._owners.spot_of(reversed(frames), is_running=False)
+        if spot.code is None and outer_spot.code is not None:
+            spot = outer_spot
+        awaited = [each for each in _awaited_by(task, frames) if isinstance(each, asyncio.Task) and not each.done()]
+        if not awaited or not depth_left:
             self.seconds[spot] += seconds
             return
-        for other, part in self._some(others, seconds):
-            self._count(other, _awaiting(other), spot, part, depth - 1)
+        for inner_task, its_seconds in self._divide_among(awaited, seconds):
+            self._count(inner_task, _frames_of(inner_task), spot, its_seconds, depth_left - 1)
 
-    def _some(self, tasks: Sequence[asyncio.Task[Any]], seconds: float) -> list[tuple[asyncio.Task[Any], float]]:
-        """Divide `seconds` among the tasks, or among a sample of many."""
-        chosen = tasks if len(tasks) <= _MOST_TASKS else self._dice.sample(tasks, _MOST_TASKS)
+    def _divide_among(
+        self, tasks: Sequence[asyncio.Task[Any]], seconds: float
+    ) -> list[tuple[asyncio.Task[Any], float]]:
+        """Divide `seconds` evenly among the tasks, or among a sample of many."""
+        chosen = tasks if len(tasks) <= _MAX_TASKS else self._random.sample(tasks, _MAX_TASKS)
         return [(task, seconds / len(chosen)) for task in chosen]
 
 
-def _awaiting(task: asyncio.Task[Any]) -> list[FrameType]:
+def _module_of(frame: FrameType) -> str:
+    name: str = frame.f_globals.get("__name__", "")
+    return name
+
+
+def _frames_of(task: asyncio.Task[Any]) -> list[FrameType]:
     """Return the frames of a task that wait for each other, the outermost first."""
     frames: list[FrameType] = []
-    link: Any = task.get_coro()
-    while link is not None:
-        if type(link).__name__ in ("async_generator_asend", "async_generator_athrow", "anext_awaitable"):
-            inner = gc.get_referents(link)  # they have no attribute for what they wrap
-            link = next((each for each in inner if isinstance(each, AsyncGeneratorType)), inner[0] if inner else None)
+    awaitable: Any = task.get_coro()
+    while awaitable is not None:
+        if type(awaitable).__name__ in _GENERATOR_WRAPPERS:
+            awaitable = _unwrap(awaitable)
             continue
-        for frame, further in (("cr_frame", "cr_await"), ("ag_frame", "ag_await"), ("gi_frame", "gi_yieldfrom")):
-            if (found := getattr(link, frame, None)) is not None:
-                frames.append(found)
-                link = getattr(link, further)
-                break
-        else:
-            break
+        frame, awaitable = _frame_and_awaited(awaitable)
+        if frame is not None:
+            frames.append(frame)
     return frames
+
+
+def _frame_and_awaited(awaitable: object) -> tuple[FrameType | None, object]:
+    """Return the frame of a coroutine or generator, and what it awaits; twice None for others, such as a future."""
+    for frame_attribute, awaited_attribute in _FRAME_AND_AWAITED:
+        frame = getattr(awaitable, frame_attribute, None)
+        if frame is not None:
+            return frame, getattr(awaitable, awaited_attribute)
+    return None, None
+
+
+def _unwrap(wrapper: object) -> object:
+    """Return the async generator in a wrapper, or else the next wrapper. No attribute leads there, so ask `gc`."""
+    referents = gc.get_referents(wrapper)
+    for referent in referents:
+        if isinstance(referent, AsyncGeneratorType):
+            return referent
+    return referents[0] if referents else None
 
 
 def _awaited_by(task: asyncio.Task[Any], frames: list[FrameType]) -> Iterator[object]:
@@ -75,10 +113,10 @@ def _awaited_by(task: asyncio.Task[Any], frames: list[FrameType]) -> Iterator[ob
     """
     waiter = getattr(task, "_fut_waiter", None)
     yield waiter
-    yield from getattr(waiter, "_children", ())
-    if frames and frames[-1].f_globals.get("__name__") in ("asyncio.tasks", "asyncio.taskgroups"):
-        names = frames[-1].f_locals
-        if names.get("fut") is not waiter:
-            yield names.get("fut")
-        yield from names.get("fs", ())
-        yield from getattr(names.get("self"), "_tasks", ())
+    yield from getattr(waiter, "_children", ())  # of `gather`
+    if frames and _module_of(frames[-1]) in ("asyncio.tasks", "asyncio.taskgroups"):
+        variables = frames[-1].f_locals
+        if variables.get("fut") is not waiter:
+            yield variables.get("fut")  # of `wait_for`
+        yield from variables.get("fs", ())  # of `wait`
+        yield from getattr(variables.get("self"), "_tasks", ())  # of a `TaskGroup`

@@ -1,4 +1,8 @@
-"""The methods with which users ask any run about a node."""
+"""The methods `state_of`, `lateness` and `profile`, which every kind of run inherits from `Asking`.
+
+`lateness` only reads the run's Status. The other two make a question object, and `routing.py` carries it to the node:
+in this process, on workers, or in another process.
+"""
 
 from __future__ import annotations
 
@@ -37,17 +41,35 @@ class Asking:
             await run.state_of("means", key="kitchen")
 
         The run goes on meanwhile. The answer is text, as far as the graph's `redact` allows; `run[node].to_pandas()`
-        has the values themselves.
+        has the values themselves. Nothing is counted or kept while nobody asks.
+
+        What a key shows depends on the node:
+
+        - `Window`: each open window or session, with the result so far; with a function of a `Pane`, the items.
+        - `Reduce`, `TopK`, `Latest`, `Enrich`, `CombineLatest`: its value, and when it expires.
+        - `IntervalJoin`, `WindowJoin`: the items of both sides that wait for a partner.
+        - `Deduplicate`, `Throttle`, `Debounce`, `Batches`: what the node has seen or keeps back, and until when.
+        - A `KeyedStep`: its `PerKey` values and timers.
+        - Any other class of your own shows the attributes that it has set, other than its arguments. The keys of those
+          that are dicts can be looked up.
+
+        A look-up takes the same time at any number of keys, except in a `WindowJoin` and for keys that are objects,
+        such as dataclasses or enums. These are searched in steps of 2 ms.
+
+        Sizes are estimates. The keys are measured in steps of 2 ms, for at most two seconds. If that is not enough, or
+        if more than 20,000 keys keep changing in number, only the oldest are measured, and the answer says so. A count
+        that may be too low says "at least". A shard that has ended cannot be asked, and the answer names it.
 
         Raises: KeyError for an unknown node; ValueError if `redact` hides the key, if the node has no keys to look up,
         or if the run has ended in another process.
         """
         if isinstance(key, Enum) and isinstance(key, str | int):  # it equals its value, which the node may have instead
             key = key.value
-        found = await self._answer(StateQuestion(node, None if key is ... else key_text(key)))
-        if found.has_ended:
-            raise ValueError(found.summary)
-        return found
+        typed_key = None if key is ... else key_text(key)  # the default is `...`, because None can be a key
+        contents = await self._answer(StateQuestion(node, typed_key))
+        if contents.has_ended:
+            raise ValueError(contents.summary)
+        return contents
 
     def lateness(self, node: str | None = None) -> Lateness:
         """Return how late items come, a few of them, and which `lag` would keep them. Also after the run's end.
@@ -60,8 +82,23 @@ class Asking:
     async def profile(self, node: str, seconds: Duration = 3) -> Profile:
         """Watch a node for `seconds`, at most 60, and return the lines of your code with their share of its time.
 
-        For the last half second the node is much slower. An idle, paused or ended run gives a profile without lines,
-        whose `summary` says why.
+        The profile should span several calls of the node. For its last half second the node is several times slower;
+        at other times it costs nothing. An idle, paused or ended run gives a profile without lines, whose `summary`
+        says why. Read the others like this:
+
+        - A line of yours has its own time and that of the libraries it calls. Your helper functions have their own
+          lines. Work that you hand to a thread or process of your own shows as the line that waits for it.
+        - "awaits" means that an async function waits there. This counts for each of the node's slots.
+        - "line 7 or just before" means that an earlier line may be the slow one. This happens under a debugger or a
+          coverage tool, for rare slow items, and for very short calls in threads.
+        - "outside your code" is the node's own work, such as parsing or keeping windows, and that of the engine.
+
+        Shares are estimates from samples, and calls of a few microseconds are the least exact. A profile cannot see
+        into the processes of `Map(workers=…)`, so try the function with `on="threads"`. While it runs, it borrows the
+        signal SIGALRM, until your code sets a handler for that.
+
+        Lines are shown without the run's secrets, without passwords in URLs, and without quoted texts if they have a
+        word such as `token`. A secret that is written into the code in another way is shown.
 
         Raises: KeyError for an unknown node; ValueError for a wrong number of seconds.
         """
@@ -72,6 +109,6 @@ class Asking:
         return None
 
     async def _answer(self, question: NodeQuestion[A]) -> A:
-        """Raises: KeyError for an unknown node; ValueError if the run cannot answer."""
-        self.status().node(question.node)
+        """Ask the node, and await its answer. Raises: KeyError for an unknown node; ValueError if it cannot answer."""
+        self.status().node(question.node)  # only for its KeyError, which lists the nodes
         return await asyncio.wrap_future(ask_run(self, question))

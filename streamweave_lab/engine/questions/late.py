@@ -1,4 +1,8 @@
-"""The question which lag a node needs."""
+"""The question behind GET /lateness and the console's advice on late items.
+
+An item is *late* if it arrives after its window has closed. A source's `lag=` says how long windows wait for older
+items. The Status of a run has the figures already, so this question only picks out those of one node.
+"""
 
 from __future__ import annotations
 
@@ -23,11 +27,12 @@ class LateQuestion(NodeQuestion[Lateness]):
     is_in_status = True
 
     async def answer(self, run: Execution) -> Lateness:
-        """Answer from the Status."""
-        from streamweave_lab.engine.readings.build_status import build_status  # which imports the runs that ask
+        """Answer from the present Status of a run in this process."""
+        # Imported here, because that module imports Execution, which imports this package.
+        from streamweave_lab.engine.readings.build_status import build_status
 
         return self.without_nodes(build_status(run))
 
     def without_nodes(self, status: Status) -> Lateness:
-        """Answer from a Status."""
+        """Answer from a Status, also that of a run on workers or of an ended run."""
         return lateness_in(status, self.node)

@@ -1,4 +1,9 @@
-"""Find the state of a node whose class a user wrote. Its `snapshot` is not called, because that may do anything."""
+"""Guess the state of a node whose class a user wrote, so that `run.state_of` can show it.
+
+The node's `snapshot` method would tell, but it may do anything, so it is not called. Instead, the running node is
+compared with the node in the graph, of which the run has made it as a copy. An attribute is state if the user's code
+assigns it, and if it is new or replaced in the copy, or is a collection that may have been changed in place.
+"""
 
 from __future__ import annotations
 
@@ -11,16 +16,28 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import as_defined
 
 
-def own_attributes(node: Node, drawing: Node) -> dict[str, Any]:
-    """Return the attributes that the user's code has set in this run, and its collections that are not arguments."""
-    theirs = [as_defined(kind) for kind in type(node).__mro__ if not kind.__module__.startswith("streamweave_lab.")]
-    uses, drawn = NameUses(member for members in theirs for member in members.values()), vars(drawing)
-    makers = [maker for members in theirs if isinstance(maker := members.get("__init__"), FunctionType)]
-    arguments = {name for maker in makers for name in maker.__code__.co_varnames}
+def own_attributes(running: Node, original: Node) -> dict[str, Any]:
+    """Return the attributes of the `running` node that are its state. `original` is that node in the graph."""
+    user_classes = [kind for kind in type(running).__mro__ if not kind.__module__.startswith("streamweave_lab.")]
+    class_bodies = [as_defined(kind) for kind in user_classes]  # each maps names to methods, as the user wrote them
+    name_uses = NameUses(member for body in class_bodies for member in body.values())
+    constructors = [body.get("__init__") for body in class_bodies]
+    constructor_variables = {
+        name for init in constructors if isinstance(init, FunctionType) for name in init.__code__.co_varnames
+    }
+    original_attributes = vars(original)
 
-    def is_state(name: str, value: Any) -> bool:
-        if name not in drawn or drawn[name] is not value:
+    def may_have_changed(name: str, value: Any) -> bool:
+        if name not in original_attributes or original_attributes[name] is not value:
             return True
-        return isinstance(value, dict | list | set | deque) and name.lstrip("_") not in arguments
+        is_argument = name.lstrip("_") in constructor_variables
+        return isinstance(value, dict | list | set | deque) and not is_argument
 
-    return {name: value for name, value in vars(node).items() if is_state(name, value) and "sets" in uses.of(name)}
+    def is_assigned_by_user(name: str) -> bool:
+        return "sets" in name_uses.of(name)
+
+    return {
+        name: value
+        for name, value in vars(running).items()
+        if may_have_changed(name, value) and is_assigned_by_user(name)
+    }

@@ -1,4 +1,8 @@
-"""The question which line is slow."""
+"""The question behind `run.profile(node)` and GET /profile, for the lines in which a node spends its time.
+
+`engine/profiling/` does the measuring. This module decides whether the node can be profiled now, and turns the result
+into a `Profile` of plain texts, from which secrets and passwords are removed.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +19,14 @@ from streamweave_lab.status.profile import Profile, ProfileLine, joined_profile,
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
-    from streamweave_lab.engine.profiling.stacks import Spot
+    from streamweave_lab.engine.profiling.stacks import SpotTime
     from streamweave_lab.status.document import Status
 
-MOST_SECONDS = 60
-_LONGEST = 200
+MAX_SECONDS = 60
+_MAX_CHARACTERS = 200
+"""Of each text in a profile."""
 _COMPREHENSIONS = re.compile(r"(\.<locals>)?\.<(listcomp|setcomp|dictcomp|genexpr)>")
+"""The part of a qualified name that a comprehension adds. Its time is shown under the function around it."""
 
 
 @dataclass(frozen=True)
@@ -33,9 +39,9 @@ class ProfileQuestion(NodeQuestion[Profile]):
     seconds: float = 3.0
 
     def __post_init__(self) -> None:
-        if not 0 < self.seconds <= MOST_SECONDS:
+        if not 0 < self.seconds <= MAX_SECONDS:
             raise ValueError(
-                f"a profile cannot take {self.seconds:g} seconds; give more than 0 and at most {MOST_SECONDS}"
+                f"a profile cannot take {self.seconds:g} seconds; give more than 0 and at most {MAX_SECONDS}"
             )
 
     def duration(self) -> float:
@@ -44,59 +50,76 @@ class ProfileQuestion(NodeQuestion[Profile]):
 
     async def answer(self, run: Execution) -> Profile:
         """Profile the node. One that cannot work now is answered at once."""
-        from streamweave_lab.engine.profiling.session import measure, works_in_processes  # few runs need it
+        # Few runs need the profiler, so it is imported only now.
+        from streamweave_lab.engine.profiling.session import measure, works_in_processes
 
         if run.lifecycle.over:
-            return self._nothing("the run has ended; profile it while it runs")
+            return self._empty_profile("the run has ended; profile it while it runs")
         runner = run.core.by_name[self.node]
         if runner.ended:
-            return self._nothing("it has ended; profile it while it runs")
+            return self._empty_profile("it has ended; profile it while it runs")
         if run.core.paused:
-            return self._nothing("the run is paused; resume it first")
+            return self._empty_profile("the run is paused; resume it first")
         if works_in_processes(runner):
-            return self._nothing(
+            return self._empty_profile(
                 'its function runs in other processes, which cannot be seen; profile it with on="threads"'
             )
-        found = await measure(run, runner, self.seconds)
-        lines = [*_lines(run, found.computing, waits=False), *_lines(run, found.waiting, waits=True)]
-        whole = found.seconds or 1.0
-        if_empty = (
-            f"{self.node} did too little in {found.seconds:.1f} s to be measured: "
+        measured = await measure(run, runner, self.seconds)
+        lines = [
+            *_profile_lines(run, measured.computing, waits=False),
+            *_profile_lines(run, measured.waiting, waits=True),
+        ]
+        divisor = measured.seconds or 1.0
+        busy_share = measured.busy / divisor
+        loop_share = min(1, measured.on_loop / divisor)
+        summary_if_empty = (
+            f"{self.node} did too little in {measured.seconds:.1f} s to be measured: "
             "it had few items or none, or no room for its results."
         )
-        return profile_of(self.node, found.seconds, found.busy / whole, min(1, found.on_loop / whole), lines, if_empty)
+        return profile_of(self.node, measured.seconds, busy_share, loop_share, lines, summary_if_empty)
 
     def combined(self, parts: Mapping[int, Profile]) -> Profile:
-        """Add up the shards' times for each line."""
+        """Add up each line's times over the shards, the copies of the graph that run on workers."""
         return joined_profile(list(parts.values()))
 
     def without_nodes(self, status: Status) -> Profile:
         """Say that the run has ended."""
-        return self._nothing("the run has ended; profile it while it runs")
+        return self._empty_profile("the run has ended; profile it while it runs")
 
-    def _nothing(self, why: str) -> Profile:
+    def _empty_profile(self, why: str) -> Profile:
         return Profile(self.node, 0.0, 0.0, 0.0, (), f"{self.node} was not profiled: {why}.")
 
 
-def _lines(run: Execution, spots: Iterable[tuple[Spot, float, bool]], *, waits: bool) -> Iterator[ProfileLine]:
+def _profile_lines(run: Execution, times: Iterable[SpotTime], *, waits: bool) -> Iterator[ProfileLine]:
+    """Yield each measured line with its file, function and source text, as far as these may be shown."""
     from streamweave_lab.engine.profiling.sources import source_of
 
     @cache
-    def shown(text: str) -> str:
-        hidden = show_text(run.secrets.hide(text))  # first, because a part of a secret would not be found
-        return hidden if len(hidden) <= _LONGEST else f"{hidden[:_LONGEST]}…"
+    def safe_text(text: str) -> str:
+        masked = show_text(run.secrets.hide(text))  # before cutting, because a part of a secret would not be found
+        return masked if len(masked) <= _MAX_CHARACTERS else f"{masked[:_MAX_CHARACTERS]}…"
 
-    for (code, number, calls, _), seconds, is_exact in spots:
-        name, lines = source_of(code.co_filename) if code else ("", [])
-        function = code.co_qualname if code else ""
-        text = code_without_passwords(run.secrets.hide(lines[number - 1].strip())) if 0 < number <= len(lines) else ""
-        function = _COMPREHENSIONS.sub("", function).rpartition("<locals>.")[2]
-        where = shown(name), number, shown(function)
-        yield ProfileLine(*where, shown(text), shown(_public(calls)), waits, seconds, is_exact)
+    for spot, seconds, is_exact in times:
+        file_name = function = source_line = ""  # they stay empty for the time outside the user's code
+        if spot.code is not None:
+            file_name, source_lines = source_of(spot.code.co_filename)
+            function = _COMPREHENSIONS.sub("", spot.code.co_qualname).rpartition("<locals>.")[2]
+            if 0 < spot.line <= len(source_lines):
+                source_line = code_without_passwords(run.secrets.hide(source_lines[spot.line - 1].strip()))
+        yield ProfileLine(
+            file=safe_text(file_name),
+            line=spot.line,
+            function=safe_text(function),
+            text=safe_text(source_line),
+            calls=safe_text(_public_name(spot.calls)),
+            waits=waits,
+            seconds=seconds,
+            is_exact=is_exact,
+        )
 
 
-def _public(function: str) -> str:
-    """Return the name of a library's function without its inner modules: "asyncio.sleep", not "asyncio.tasks.sleep"."""
+def _public_name(function: str) -> str:
+    """Return the name of a library's function without inner modules: "asyncio.sleep" for "asyncio.tasks:sleep"."""
     module, _, name = function.partition(":")
     package = module.partition(".")[0]
     return f"{package}.{name.rpartition('<locals>.')[2]}" if name else ""

@@ -13,7 +13,6 @@ from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from streamweave_lab.engine.questions.base import Question
-from streamweave_lab.engine.questions.settings import NodeSettings, SettingsQuestion
 from streamweave_lab.threads import outcome_of
 
 if TYPE_CHECKING:
@@ -39,8 +38,6 @@ def ask_run(run: Any, question: Question[T]) -> Future[T]:
 
 def insight_into(run: object) -> Insight | None:
     """Return the Insight of a run; None if it has no nodes to ask, as a run that has released them."""
-    if (execution := getattr(run, "execution", None)) is not None:  # a server has only a link to its LocalRun
-        return LocalInsight(execution)
     # `Run` is a public protocol, so a console or a server may be given an object of a class that lacks the method.
     make_insight: Callable[[], Insight | None] | None = getattr(run, "_insight", None)
     return None if make_insight is None else make_insight()
@@ -66,10 +63,6 @@ class LocalInsight:
         except RuntimeError:
             return outcome_of(lambda: asyncio.run(question.answer(run)))
         return on_loop(callers_loop, question.answer(run))
-
-    def settings(self, node: str) -> Future[NodeSettings]:
-        """Ask what a node was made with."""
-        return self.ask(SettingsQuestion(node))
 
 
 def on_loop(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) -> Future[T]:

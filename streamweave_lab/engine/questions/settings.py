@@ -1,4 +1,12 @@
-"""Describe what a node was made with, for people: without secrets, passwords, or the data of a source."""
+"""Describe the arguments of a node as short texts, for the console's settings of a node and for GET /arguments.
+
+The texts leave the process, so they must show no secret, no password and none of a source's data. Therefore only values
+of known types are written out; of any other object only the class is named. Other modules use `setting_text` and
+`code_without_passwords` for the same purpose.
+
+The answer also lists the fields of the run's configuration that the node seems to use. That is a guess from the names
+that appear in its code.
+"""
 
 from __future__ import annotations
 
@@ -37,15 +45,20 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
     from streamweave_lab.graph.graph import Graph
 
-_ASSIGNED = re.compile(rf"((?:{TELLING_WORDS})\w*[\"']?\s*[=:]).+", re.IGNORECASE | re.DOTALL)
-_USER = re.compile(r"(?<=://).*@", re.DOTALL)
-_QUERY = re.compile(r"(://[^?#]*[?#]).+", re.DOTALL)
-_AMBIGUOUS = re.compile(r"://[^?#]*[?#].*@", re.DOTALL)
+_ASSIGNED_SECRET = re.compile(rf"((?:{TELLING_WORDS})\w*[\"']?\s*[=:]).+", re.IGNORECASE | re.DOTALL)
+"""A word such as "password" or "token" with "=" or ":" (group 1), and all that follows."""
+_URL_USER = re.compile(r"(?<=://).*@", re.DOTALL)
+_URL_QUERY = re.compile(r"(://[^?#]*[?#]).+", re.DOTALL)
+_AMBIGUOUS_URL = re.compile(r"://[^?#]*[?#].*@", re.DOTALL)
 """A URL with a "?" in its password, or an "@" in its query."""
-_IN_CODE = re.compile(r"""(\"{3}|'{3}|["'])(?:\\.|(?!\1).)*(?:\1|$)|#.*""")
-"""A text in quotes, which may go on in the next line, or a comment."""
-_MOST_ELEMENTS = 12
-_LONGEST_TEXT = 2000
+_STRING_OR_COMMENT = re.compile(r"""(\"{3}|'{3}|["'])(?:\\.|(?!\1).)*(?:\1|$)|#.*""")
+"""In a line of code: a text in quotes, which may go on in the next line, or a comment."""
+_MAX_ELEMENTS = 12
+"""Of a larger collection, only the size is shown."""
+_MAX_TEXT_LENGTH = 2000
+"""A longer text is probably data, and only its type is shown."""
+_DATA_ARGUMENT = "items"
+"""The argument in which a source such as Replay has its data."""
 
 
 @dataclass(frozen=True)
@@ -81,122 +94,160 @@ class SettingsQuestion(NodeQuestion[NodeSettings]):
 
 
 def settings_of(node: Node, config_fields: Iterable[str], secrets: Secrets, *, redacts: bool) -> NodeSettings:
-    """Return the settings of a node as it was drawn. If the graph `redacts`, collections show only their size."""
-    given = _arguments(node)
-    shown = {}
-    for name, value in given.items():
+    """Return the settings of a node of a graph.
+
+    `redacts` says that the graph has a `redact` function of its own. Collections then show only their size.
+    """
+    arguments = _arguments_of(node)
+    texts = {}
+    for name, value in arguments.items():
+        depth = 0 if redacts or name == _DATA_ARGUMENT else 2
         try:
-            text = setting_text(name, value, secrets, 0 if redacts or name == "items" else 2)
+            text = setting_text(name, value, secrets, depth)
         except user_failure():
             text = type(value).__name__
-        shown[name] = text if len(text) <= LONGEST else f"{text[: LONGEST - 1]}…"
-    names = {name for function in _configured(node, given) for name in _names(function)}
-    return NodeSettings(shown, tuple(field for field in config_fields if names.issuperset(field.split("."))))
+        texts[name] = text if len(text) <= LONGEST else f"{text[: LONGEST - 1]}…"
+    names_in_code = {name for each in _possible_config_readers(node, arguments) for name in _names_used_by(each)}
+    used_fields = tuple(field for field in config_fields if names_in_code.issuperset(field.split(".")))
+    return NodeSettings(texts, used_fields)
 
 
-def _arguments(node: Node) -> dict[str, Any]:
-    found: dict[str, Any] = {}
-    kind: type = type(node)
-    for name in _parameters(kind):
-        for attribute in ("config_type",) if name == "config" else (f"_{name}", name):
-            is_slot = isinstance(getattr(kind, attribute, None), MemberDescriptorType)
+# --- The arguments of a node ---
+
+
+def _arguments_of(node: Node) -> dict[str, Any]:
+    """Find the values of the constructor's parameters in the attributes of the same names. No property is called."""
+    arguments: dict[str, Any] = {}
+    node_class: type = type(node)
+    for name in _parameter_names(node_class):
+        attributes = ("config_type",) if name == "config" else (f"_{name}", name)
+        for attribute in attributes:
+            is_slot = isinstance(getattr(node_class, attribute, None), MemberDescriptorType)
             value = getattr(node, attribute, None) if is_slot else vars(node).get(attribute)
             if value is not None:
-                found[name] = value
-    if callable(made_with := getattr(node, "made_with", None)):
+                arguments[name] = value
+    made_with = getattr(node, "made_with", None)  # by this method a node may name arguments itself
+    if callable(made_with):
         with suppress(Exception):  # a user's method may need what `opened` sets up
-            found = {name: value for name, value in made_with().items() if value is not None} | found
-    return found
+            declared = {name: value for name, value in made_with().items() if value is not None}
+            arguments = declared | arguments
+    return arguments
 
 
 @lru_cache(maxsize=128)
-def _parameters(kind: type) -> tuple[str, ...]:
-    """Return the names of the arguments of a class, and of its bases, to which it may pass some on."""
-    makers = [maker for base in kind.__mro__ if isinstance(maker := vars(base).get("__init__"), FunctionType)]
-    names = dict.fromkeys(name for maker in makers for name in signature_of(maker).parameters)
-    return tuple(name for name in names if name not in ("self", "name"))
+def _parameter_names(node_class: type) -> tuple[str, ...]:
+    """Return the names of the parameters of a class, and of its bases, to which it may pass some on."""
+    inits = [vars(base).get("__init__") for base in node_class.__mro__]
+    names = [name for init in inits if isinstance(init, FunctionType) for name in signature_of(init).parameters]
+    return tuple(name for name in dict.fromkeys(names) if name not in ("self", "name"))
+
+
+# --- Values as text ---
 
 
 def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
-    """Write a value. Of an unknown object only the class is shown, because its `repr` may have a password."""
-    kind = type(value).__name__
+    """Write the value of the argument or attribute `name`, with `depth` levels of its collections.
+
+    Of an unknown object only the class is shown, because its `repr` may have a password.
+    """
+    class_name = type(value).__name__
     if isinstance(value, SecretStr | SecretBytes) or is_secret_name(name):
         return MASK
-    if isinstance(value, str | PurePath) and name != "items" and len(str(value)) <= _LONGEST_TEXT:
+    if isinstance(value, str | PurePath) and name != _DATA_ARGUMENT and len(str(value)) <= _MAX_TEXT_LENGTH:
         return show(_without_passwords(secrets.hide(str(value))))
     if value is None or isinstance(value, Number | range | date | timedelta | Enum):
         return secrets.hide(show(value))
-    if isinstance(value, Fold):
+    if isinstance(value, Fold):  # an aggregate such as sw.mean("temp"), or several of them
         return setting_text(name, value.parts, secrets, depth) if value.parts else f"sw.{value.name or 'Fold'}"
-    if (expression := expression_of(value)) is not None:  # its constants may be secrets, or values of items
-        whole = _without_passwords(secrets.hide(repr(expression)))
-        shows_constants = depth and not any(map(is_secret_name, expression.fields))
-        return whole if shows_constants or names_of(value) else f"an expression of {', '.join(expression.fields)}"
+    if (expression := expression_of(value)) is not None:  # such as sw.col("temp") > 30
+        # Its constants may be secrets, or values of items. One that only names fields has no constants.
+        may_show_constants = depth > 0 and not any(map(is_secret_name, expression.fields))
+        if may_show_constants or names_of(value):
+            return _without_passwords(secrets.hide(repr(expression)))
+        return f"an expression of {', '.join(expression.fields)}"
     if callable(value):
-        return str(getattr(value.func if isinstance(value, partial) else value, "__name__", kind)).strip("<>")
+        function = value.func if isinstance(value, partial) else value
+        return str(getattr(function, "__name__", class_name)).strip("<>")
     if is_dataclass(value) and (depth or type(value).__module__.startswith("streamweave_lab.")):
-        named = {each.name: getattr(value, each.name) for each in fields(value) if each.repr}
-        return f"{kind}({_named(named, secrets, depth)})"
+        field_values = {field.name: getattr(value, field.name) for field in fields(value) if field.repr}
+        return f"{class_name}({_pairs_text(field_values, secrets, depth)})"
     if isinstance(value, dict | list | tuple | set | frozenset | deque):
-        return _collection(value, secrets, depth)
-    return kind
+        return _collection_text(value, secrets, depth)
+    return class_name
 
 
-def _collection(value: Any, secrets: Secrets, depth: int) -> str:
-    if not depth or len(value) > _MOST_ELEMENTS:
-        return f"{type(value).__name__} of {len(value):,}"
-    if isinstance(value, dict):
-        return f"{{{_named(value, secrets, depth)}}}"
-    if hasattr(value, "_asdict"):
-        return f"{type(value).__name__}({_named(value._asdict(), secrets, depth)})"
+def _collection_text(collection: Any, secrets: Secrets, depth: int) -> str:
+    class_name = type(collection).__name__
+    if not depth or len(collection) > _MAX_ELEMENTS:
+        return f"{class_name} of {len(collection):,}"
+    if isinstance(collection, dict):
+        return f"{{{_pairs_text(collection, secrets, depth)}}}"
+    if hasattr(collection, "_asdict"):  # a named tuple
+        return f"{class_name}({_pairs_text(collection._asdict(), secrets, depth)})"
     # An element may be named by the one before it, as in ("Authorization", …) or ["--password", …].
-    names = ["", *(each if isinstance(each, str) else "" for each in value)]
-    return (
-        f"[{', '.join(setting_text(name, each, secrets, depth - 1) for name, each in zip(names, value, strict=False))}]"
-    )
+    texts = []
+    name = ""
+    for element in collection:
+        texts.append(setting_text(name, element, secrets, depth - 1))
+        name = element if isinstance(element, str) else ""
+    return f"[{', '.join(texts)}]"
 
 
-def _named(values: Mapping[Any, Any], secrets: Secrets, depth: int) -> str:
-    named = (
-        (setting_text("", key, secrets, 0).strip("'"), each) for key, each in islice(values.items(), _MOST_ELEMENTS)
-    )
-    return ", ".join(f"{name}={setting_text(name, each, secrets, max(0, depth - 1))}" for name, each in named)
+def _pairs_text(values: Mapping[Any, Any], secrets: Secrets, depth: int) -> str:
+    """Return a text such as "a=1, b=2"."""
+    pairs = []
+    for key, value in islice(values.items(), _MAX_ELEMENTS):
+        name = setting_text("", key, secrets, depth=0).strip("'")
+        pairs.append(f"{name}={setting_text(name, value, secrets, max(0, depth - 1))}")
+    return ", ".join(pairs)
 
 
 def _without_passwords(text: str) -> str:
     """Mask the user and the query of a URL, and whatever follows a word such as `password=`."""
-    if _AMBIGUOUS.search(text):
-        return f"{text.partition('://')[0].rpartition(' ')[2]}://{MASK}"
-    return _ASSIGNED.sub(rf"\1{MASK}", _QUERY.sub(rf"\1{MASK}", _USER.sub(f"{MASK}@", text)))
+    if _AMBIGUOUS_URL.search(text):
+        scheme = text.partition("://")[0].rpartition(" ")[2]
+        return f"{scheme}://{MASK}"
+    text = _URL_USER.sub(f"{MASK}@", text)
+    text = _URL_QUERY.sub(rf"\1{MASK}", text)
+    return _ASSIGNED_SECRET.sub(rf"\1{MASK}", text)
 
 
 def code_without_passwords(line: str) -> str:
-    """Mask the texts in a line of code if it has a word such as `token`, and else the passwords in them."""
+    """Mask all strings and comments in a line of code that has a word such as `token`; else the passwords in them."""
     names_a_secret = is_secret_name(line) or "bearer" in line.lower()
-    return _IN_CODE.sub(lambda found: f'"{MASK}"' if names_a_secret else _without_passwords(found[0]), line)
+    return _STRING_OR_COMMENT.sub(lambda match: f'"{MASK}"' if names_a_secret else _without_passwords(match[0]), line)
 
 
-def _configured(node: Node, arguments: Mapping[str, Any]) -> list[Any]:
-    """Return the functions that may be given the configuration."""
-    kind = type(node)
-    if kind.configure in (Node.configure, FunctionNode.configure) and getattr(node, "config_type", None) is None:
+# --- The fields of the configuration that a node uses ---
+
+
+def _possible_config_readers(node: Node, arguments: Mapping[str, Any]) -> list[Any]:
+    """Return the arguments and the user's methods of a node that gets the configuration; nothing for other nodes."""
+    node_class = type(node)
+    overrides_configure = node_class.configure not in (Node.configure, FunctionNode.configure)
+    if not overrides_configure and getattr(node, "config_type", None) is None:
         return []
-    classes = [base for base in kind.__mro__ if not base.__module__.startswith(("streamweave_lab.", "typing"))]
-    return [*arguments.values(), *(method for base in classes for method in vars(base).values())]
+    user_classes = [
+        base for base in node_class.__mro__ if not base.__module__.startswith(("streamweave_lab.", "typing"))
+    ]
+    return [*arguments.values(), *(member for base in user_classes for member in vars(base).values())]
 
 
-def _names(function: Any, depth: int = 2) -> Iterator[str]:
-    """Yield the names in the code of a function, and in that of the functions of its module that it calls."""
-    function = function.func if isinstance(function, partial) else function
-    function = function.__func__ if isinstance(function, MethodType) else function
+def _names_used_by(function: Any, depth: int = 2) -> Iterator[str]:
+    """Yield the names in the code of a function, and in that of the global functions that it calls, `depth` deep."""
+    if isinstance(function, partial):
+        function = function.func
+    if isinstance(function, MethodType):
+        function = function.__func__
     if isinstance(function, FunctionType):
         for name in set(_names_in(function.__code__)):
             yield name
             if depth:
-                yield from _names(function.__globals__.get(name), depth - 1)
+                yield from _names_used_by(function.__globals__.get(name), depth - 1)
 
 
 def _names_in(code: CodeType) -> Iterator[str]:
+    """Yield the global and attribute names in a code object, and in the functions that are nested in it."""
     yield from code.co_names
     for constant in code.co_consts:
         if isinstance(constant, CodeType):

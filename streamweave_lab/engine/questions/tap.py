@@ -1,4 +1,9 @@
-"""Look at the items that pass some ports. Without a tap this costs nothing."""
+"""Implement `run.tap(pattern)`: take a sample of the next items that pass some ports of a running graph.
+
+The pattern, such as "parse.*", selects ports. Each gets a listener that keeps every `every`th item until it has `n`.
+With `seconds`, the tap ends when all ports have their items, or the time is up. Without, it ends as soon as one port
+has them. It also ends with the run. The items flow on undisturbed, and are kept as the graph's `redact` shows them.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,7 @@ from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.showing import show_text
 
-_SEARCHED = 100_000
+_SEARCHED_CHARACTERS = 100_000
 """How many characters of an item are searched for secrets. A longer item is cut there."""
 
 
@@ -48,55 +53,65 @@ class Tapped:
         return self.ports[port]
 
 
-class _Listening:
-    """One tap: the ports that still want items, and a future that is done when the tap is."""
+class _Tap:
+    """What the listeners of one tap share: its arguments, and which ports still want items."""
 
-    def __init__(self, run: Execution, n: int, every: int, ports: list[str], *, all_of_them: bool) -> None:
-        self.n, self.every = n, every
-        self._graph, self._texts = run.graph, ItemTexts(run.graph.redact, run.secrets)
-        self.enough: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self.missing = set(ports)
-        self._all = all_of_them
+    def __init__(self, run: Execution, n: int, every: int, ports: list[str], *, waits_for_all: bool) -> None:
+        self.n = n
+        self.every = every
+        self.unfilled_ports = set(ports)
+        self.has_enough: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        """Done when one port has `n` items; with `waits_for_all`, when all have."""
+        self._waits_for_all = waits_for_all
+        self._graph = run.graph
+        self._texts = ItemTexts(run.graph.redact, run.secrets)
 
-    def shown(self, port: str, item: Any) -> Any:
+    def redacted(self, port: str, item: Any) -> Any:
         """Return an item as the graph shows it. One that contains a secret becomes text with the secret masked."""
-        if self._graph.redact is show_item:
+        if self._graph.redact is show_item:  # the default, which shows each item as text
             return self._texts.item(port, item)
         shown, secrets = self._graph.shown(port, item), self._texts.secrets
         if not secrets.any:
             return shown
-        text = show_text(shown, _SEARCHED)
-        hidden = secrets.hide(text)
-        return shown if hidden == text and len(text) < _SEARCHED else hidden
+        text = show_text(shown, _SEARCHED_CHARACTERS)
+        masked_text = secrets.hide(text)
+        is_free_of_secrets = masked_text == text and len(text) < _SEARCHED_CHARACTERS
+        return shown if is_free_of_secrets else masked_text
 
-    def has_all(self, port: str) -> None:
+    def note_filled(self, port: str) -> None:
         """Note that a port has all its items."""
-        self.missing.discard(port)
-        if not (self._all and self.missing) and not self.enough.done():
-            self.enough.set_result(None)
+        self.unfilled_ports.discard(port)
+        if self._waits_for_all and self.unfilled_ports:
+            return
+        if not self.has_enough.done():
+            self.has_enough.set_result(None)
 
 
 class _PortSampler(PortListener):
     """Collects the items of one port for a tap."""
 
-    def __init__(self, tap: _Listening, port: str) -> None:
-        self._tap, self._port = tap, port
+    def __init__(self, tap: _Tap, port: str) -> None:
+        self._tap = tap
+        self._port = port
         self._items: list[Any] = []
         self._times: list[float | None] = []
         self._passed = 0
+        """The items that have passed, kept or not, up to the last one that was wanted."""
 
     def put(self, batch: Batch) -> None:
         """Keep every `every`th item, as the graph shows it."""
         tap = self._tap
-        if len(self._items) == tap.n:
+        still_wanted = tap.n - len(self._items)
+        if not still_wanted:
             return
-        places = range(-self._passed % tap.every, len(batch), tap.every)[: tap.n - len(self._items)]
-        for place, item in zip(places, batch.items[places.start : places.stop : tap.every], strict=False):
-            self._items.append(tap.shown(self._port, item))
-            self._times.append(batch.times[place] if batch.times else None)
+        first_index = -self._passed % tap.every  # the count goes on from the last batch
+        indexes = range(first_index, len(batch), tap.every)[:still_wanted]
+        for index, item in zip(indexes, batch.items[indexes.start : indexes.stop : tap.every], strict=False):
+            self._items.append(tap.redacted(self._port, item))
+            self._times.append(batch.times[index] if batch.times else None)
             if len(self._items) == tap.n:
-                self._passed += place + 1
-                tap.has_all(self._port)
+                self._passed += index + 1
+                tap.note_filled(self._port)
                 return
         self._passed += len(batch)
 
@@ -105,30 +120,30 @@ class _PortSampler(PortListener):
 
 
 async def tap(run: Execution, pattern: str, n: int, seconds: float | None, every: int) -> Tapped:
-    """Take a tap. Called on the run's own event loop."""
+    """Tap the ports that match `pattern`. Call it on the run's own event loop."""
     return await tap_ports(run, pattern, ports_to_tap(run.graph, pattern, n, seconds, every), n, seconds, every)
 
 
 async def tap_ports(
     run: Execution, pattern: str, ports: list[str], n: int, seconds: float | None, every: int
 ) -> Tapped:
-    """Tap those of the ports that the run has."""
+    """Tap those of the ports that the run has. A shard of a run on workers may have only some of them."""
     outputs = outputs_by_port(run.graph)
     ports = [port for port in ports if port in outputs]
     if run.lifecycle.over or not ports:
-        return Tapped(pattern, dict.fromkeys(ports, TappedPort((), (), 0)), 0.0, False)
+        return Tapped(pattern, dict.fromkeys(ports, TappedPort((), (), 0)), seconds=0.0, complete=False)
     began = run.core.clock.now()
-    listening = _Listening(run, n, every, ports, all_of_them=seconds is not None)
-    samplers = {port: _PortSampler(listening, port) for port in ports}
+    shared = _Tap(run, n, every, ports, waits_for_all=seconds is not None)
+    samplers = {port: _PortSampler(shared, port) for port in ports}
     run_ended = asyncio.ensure_future(run.over())
     detach = attach_listeners(run.core, [(output, samplers[port]) for port in samplers for output in outputs[port]])
     try:
-        await asyncio.wait({listening.enough, run_ended}, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait({shared.has_enough, run_ended}, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
     finally:
         run_ended.cancel()
         detach()
     reports = {port: sampler.report() for port, sampler in samplers.items()}
-    return Tapped(pattern, reports, run.core.clock.now() - began, not listening.missing)
+    return Tapped(pattern, reports, run.core.clock.now() - began, complete=not shared.unfilled_ports)
 
 
 def ports_to_tap(graph: Graph, pattern: str, n: int, seconds: float | None, every: int) -> list[str]:
@@ -136,9 +151,9 @@ def ports_to_tap(graph: Graph, pattern: str, n: int, seconds: float | None, ever
     if n < 1 or every < 1 or (seconds is not None and seconds < 0):
         raise ValueError(f"a tap needs n >= 1, every >= 1 and seconds >= 0, not n={n}, every={every}, {seconds=}")
     ports = list(outputs_by_port(graph))
-    found = [port for port in ports if fnmatchcase(port, pattern)]
-    if not found:
-        close = get_close_matches(pattern, ports, n=1)
-        hint = f"did you mean {close[0]!r}?" if close else f"there is {', '.join(ports)}"
+    matching = [port for port in ports if fnmatchcase(port, pattern)]
+    if not matching:
+        similar = get_close_matches(pattern, ports, n=1)
+        hint = f"did you mean {similar[0]!r}?" if similar else f"there is {', '.join(ports)}"
         raise ValueError(f"no drawn port of run {graph.name!r} fits {pattern!r}; {hint}")
-    return found
+    return matching

@@ -4,7 +4,8 @@ It takes two steps. The first reads the facts about the run as a whole, as a Sta
 adds those, and takes most of the time in a large graph. `build_status` takes both steps. `read_summary` takes only the
 first, for the console, which reads a run four times a second.
 
-Both may be called from any thread, and neither disturbs the run.
+Both may be called from any thread, and neither disturbs the run. `Execution` is the object that holds all parts of the
+run, and its `core` has the scheduler, with a *runner* for each node. `document` makes a model without validating it.
 """
 
 from __future__ import annotations
@@ -206,16 +207,17 @@ def _checkpoint_status(run: Execution) -> CheckpointStatus | None:
 
 def _awaited_status(run: Execution, diagnosis: Diagnosis, now: float) -> AwaitedStatus | None:
     """Describe the barrier under way, if any: the marker that carries a checkpoint or a change through the graph."""
-    if run.ending is None or (awaited := run.awaited) is None:
+    barrier = run.pending_barrier
+    if barrier is None:
         return None
     core = run.core
-    if run.suspending:
+    if run.is_suspend_requested:  # that barrier ends each node that it passes
         not_reached = {runner.index for runner in core.runners if not runner.finished}
     else:
         not_reached = core.missing.copy()
     ahead = None if diagnosis.recent is None else work_ahead(workloads(core, diagnosis.recent, not_reached))
-    seconds = max(0.0, now - awaited.since)
-    return document(AwaitedStatus, purpose=awaited.purpose, seconds=seconds, nodes=awaited.nodes, ahead=ahead)
+    seconds = max(0.0, now - barrier.since)
+    return document(AwaitedStatus, purpose=barrier.purpose, seconds=seconds, nodes=barrier.nodes, ahead=ahead)
 
 
 def _drain_status(drain: Draining | None, now: float) -> DrainStatus | None:

@@ -1,4 +1,13 @@
-"""Diagnose a run from its last seconds: the bottleneck, a standstill of event time, and the work before barriers."""
+"""Diagnose a run in this process from its last two seconds, for its Status.
+
+`diagnose` answers three questions. Which node is the bottleneck? How much work would a drain have to wait for? Does a
+source keep event time from advancing (a *standstill*), so that no window closes? This module gathers the figures from
+the *runners*, the engine's objects that drive the nodes. The sentences are written in `status/diagnosis/`.
+
+Three event times of a source's runner matter here, each -inf until it is known: `latest` is that of the last item,
+`newest` is the greatest so far, and `promised` is the watermark, before which no more items should come. A source may
+read several *splits*, such as files or partitions; the slowest of them is the *holder* of its event time.
+"""
 
 from __future__ import annotations
 
@@ -36,25 +45,30 @@ from streamweave_lab.status.document import HoldingSplit, ProgressStatus, Splits
 from streamweave_lab.status.outside import ServerStatus
 from streamweave_lab.status.shards.splits import has_items, holding_split
 
-_SHORTEST_LOOK = 0.2
-"""Seconds. In the first moments of a run, any node may seem to be the busiest."""
-_DAY = 86_400
-_USUAL_GAPS = 3
+_MIN_OBSERVED_SECONDS = 0.2
+"""In the first moments of a run, any node may seem to be the busiest."""
+_DAY_SECONDS = 86_400
+_GAPS_UNTIL_SILENT = 3
 """A source is silent after so many of its usual gaps between items."""
-_STUCK_SECONDS, _STUCK_ITEMS = 1.5, 3
-"""Event time stands still if it has not advanced for so long, although so many items came."""
+_STUCK_SECONDS = 1.5
+_STUCK_ITEMS = 3
+"""Event time is stuck if it has not advanced for `_STUCK_SECONDS`, although so many items came."""
 
 
 class Diagnosis(NamedTuple):
-    """The state of a run in its last seconds. The lists are in the order of the core's."""
+    """How a run has done in its last seconds. It is empty before the run has begun, and after its end."""
 
     nodes: list[NodeUse]
+    """In the order of `core.runners`."""
     edges: list[EdgeUse]
+    """In the order of `core.channels`."""
     recent: Reading | None = None
+    """By how much the counters of the nodes and edges have grown in these seconds."""
     bottleneck: Bottleneck | None = None
     standstill: Standstill | None = None
     to_drain: WorkAhead | None = None
     split: HoldingSplit | None = None
+    """The split that holds the event time of the whole run back."""
 
 
 class Estimates(NamedTuple):
@@ -70,144 +84,194 @@ class Estimates(NamedTuple):
 def diagnose(
     core: Core, state: str, splits: Mapping[str, SplitsStatus], servers: Mapping[str, ServerStatus]
 ) -> Diagnosis:
-    """Return the diagnosis of a run that is in `state`, with these splits and servers. From any thread."""
+    """Return the diagnosis of a run that is in `state`. `splits` and `servers` are by node. Call it from any thread."""
     if not core.begun or core.halted:
         return Diagnosis([], [])
     recent = core.recent.growth()
-    # Without time to look back on, only the edges that are blocked now can tell.
-    per_second = 1 / recent.seconds if recent.seconds >= _SHORTEST_LOOK and state != "paused" else 0.0
-    nodes = [
-        NodeUse(
-            each.node.name,
-            each.slot_count or None,
-            0.0 if each.ended else min(1.0, worked * per_second),
-            0.0 if each.ended else min(1.0, occupied * per_second),
-            bool(per_second) and _is_late_source(each),
-        )
-        for each, worked, occupied in zip(core.runners, recent.worked, recent.occupied, strict=True)
-    ]
-    edges = [
-        EdgeUse(
-            each.name,
-            nodes[each.sender].name,
-            nodes[each.receiver].name,
-            min(1.0, waited * per_second) if per_second else float(each.blocked_since is not None),
-            each.queued,
-            each.capacity,
-        )
-        for each, waited in zip(core.channels, recent.waited, strict=True)
-    ]
-    if waiting := waiting_for_a_source(core):
-        edges = [
-            edge._replace(waited=0.0) if each in waiting else edge
-            for each, edge in zip(core.channels, edges, strict=True)
-        ]
-    away = {name for name, server in servers.items() if server.is_reachable is False}
-    hanging = {each.node.name for each in core.runners if isinstance(each, AsyncRunner) and each.calls.hang}
-    bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes if node.slots is None), away, hanging)
-    standstill = _standstill(core, splits) if state == "running" else None
-    to_drain = work_ahead(workloads(core, recent, None))
-    return Diagnosis(nodes, edges, recent, bottleneck, standstill, to_drain, _holding_split(core, splits))
+    has_rates = recent.seconds >= _MIN_OBSERVED_SECONDS and state != "paused"
+    nodes = _node_uses(core, recent, has_rates=has_rates)
+    edges = _edge_uses(core, recent, has_rates=has_rates)
+    loop_load = sum(node.load for node in nodes if node.slots is None)  # nodes without slots work on the event loop
+    unreachable = {name for name, server in servers.items() if server.is_reachable is False}
+    hanging = {runner.node.name for runner in core.runners if isinstance(runner, AsyncRunner) and runner.calls.hang}
+    return Diagnosis(
+        nodes,
+        edges,
+        recent,
+        bottleneck=find_bottleneck(nodes, edges, loop_load, unreachable, hanging),
+        standstill=_standstill(core, splits) if state == "running" else None,
+        to_drain=work_ahead(workloads(core, recent, not_reached=None)),
+        split=_holding_split(core, splits),
+    )
+
+
+# --- The bottleneck ---
+
+
+def _share_of_time(seconds: float, recent: Reading) -> float:
+    return min(1.0, seconds / recent.seconds)
+
+
+def _node_uses(core: Core, recent: Reading, *, has_rates: bool) -> list[NodeUse]:
+    """Return for each node in which share of the recent time it worked, and in which it was not idle."""
+    uses = []
+    for runner, worked_seconds, occupied_seconds in zip(core.runners, recent.worked, recent.occupied, strict=True):
+        load = occupied = 0.0
+        if has_rates and not runner.ended:
+            load, occupied = _share_of_time(worked_seconds, recent), _share_of_time(occupied_seconds, recent)
+        is_late_source = has_rates and _awaits_known_items(runner)
+        uses.append(NodeUse(runner.node.name, runner.slot_count or None, load, occupied, is_late_source))
+    return uses
+
+
+def _edge_uses(core: Core, recent: Reading, *, has_rates: bool) -> list[EdgeUse]:
+    """Return for each edge in which share of the recent time its sender waited for its receiver."""
+    not_the_receivers_fault = waiting_for_a_source(core)
+    uses = []
+    for channel, blocked_seconds in zip(core.channels, recent.waited, strict=True):
+        if channel in not_the_receivers_fault:
+            waited = 0.0
+        elif has_rates:
+            waited = _share_of_time(blocked_seconds, recent)
+        else:  # without time to look back on, only the present can tell
+            waited = 0.0 if channel.blocked_since is None else 1.0
+        sender, receiver = core.runners[channel.sender].node, core.runners[channel.receiver].node
+        uses.append(EdgeUse(channel.name, sender.name, receiver.name, waited, channel.queued, channel.capacity))
+    return uses
 
 
 def waiting_for_a_source(core: Core) -> set[Channel]:
-    """Return the full edges that wait, directly or not, for another input to which a live source may send any time."""
+    """Return the edges that are full only because a source has nothing to send at present.
+
+    A node such as Zip takes from one input only when another has an item too. While it waits for that, its other inputs
+    fill up, and then the edges before these. That is neither a bottleneck nor a deadlock.
+    """
     if all(channel.queued < channel.capacity or channel.blocked_since is None for channel in core.channels):
         return set()
-    fed = {source.index for source in core.sources if not source.finished and source.activity is not BLOCKED}
-    for state in core.runners:
-        if state.activity is not BLOCKED and any(channel.sender in fed for channel in state.ins):
-            fed.add(state.index)
+    # Downstream from the sources: the nodes that a new item could reach at any time.
+    reachable = {source.index for source in core.sources if not source.finished and source.activity is not BLOCKED}
+    for runner in core.runners:
+        if runner.activity is not BLOCKED and any(channel.sender in reachable for channel in runner.ins):
+            reachable.add(runner.index)
+    # Upstream from the sinks: the full edges before such a waiting node, and before the nodes that it blocks.
     waiting: set[Channel] = set()
-    for state in reversed(core.runners):
-        is_starved = isinstance(state, SelectiveRunner) and len(state.ins) > 1 and state.index in fed
-        if is_starved or (state.activity is BLOCKED and not waiting.isdisjoint(state.out_channels)):
-            waiting.update(channel for channel in state.ins if channel.queued >= channel.capacity)
+    for runner in reversed(core.runners):
+        awaits_input = isinstance(runner, SelectiveRunner) and len(runner.ins) > 1 and runner.index in reachable
+        is_blocked_by_them = runner.activity is BLOCKED and not waiting.isdisjoint(runner.out_channels)
+        if awaits_input or is_blocked_by_them:
+            waiting.update(channel for channel in runner.ins if channel.queued >= channel.capacity)
     return waiting
 
 
-def _is_late_source(state: NodeRunner) -> bool:
-    """Return whether this source awaits items that exist already. Others may just have none."""
-    if not isinstance(state, AsyncSourceRunner) or state.finished or state.source.pauses:
+def _awaits_known_items(runner: NodeRunner) -> bool:
+    """Return whether this is an async source whose `backlog` or `total` shows that more items exist already.
+
+    Only then can it be called slow. Another source may just have no items.
+    """
+    if not isinstance(runner, AsyncSourceRunner) or runner.finished:
         return False
-    total, position = reading(state.source, "total"), reading(state.source, "position")
-    return bool(reading(state.source, "backlog")) or (total is not None and total > (position or 0))
+    if runner.source.pauses:  # it keeps a pace by the run's clock, as a replay does, so it waits on purpose
+        return False
+    total, position = reading(runner.source, "total"), reading(runner.source, "position")
+    return bool(reading(runner.source, "backlog")) or (total is not None and total > (position or 0))
+
+
+# --- A standstill of event time ---
 
 
 def _timed_sources(core: Core) -> list[SourceRunner]:
-    """Return the sources that count for the frontier."""
+    """Return the sources whose watermarks count for the event time of the run."""
     return [each for each in core.sources if each.source.time is not None and not each.finished and not each.idle]
 
 
 def _holding_split(core: Core, splits: Mapping[str, SplitsStatus]) -> HoldingSplit | None:
-    lowest = min(_timed_sources(core), key=lambda each: each.promised, default=None)
-    return None if lowest is None else holding_split(lowest.node.name, splits.get(lowest.node.name))
+    slowest = min(_timed_sources(core), key=lambda source: source.promised, default=None)
+    return None if slowest is None else holding_split(slowest.node.name, splits.get(slowest.node.name))
 
 
 def _standstill(core: Core, splits: Mapping[str, SplitsStatus]) -> Standstill | None:
-    """Return the source that keeps event time from advancing."""
-    timed = _timed_sources(core)
-    lowest = min((each.promised for each in timed), default=inf)
-    found = (
-        _standstill_of(core, each, splits.get(each.node.name), is_lowest=each.promised <= lowest) for each in timed
-    )
-    return first_of(each for each in found if each is not None)
+    """Return the source that keeps event time from advancing, and why."""
+    sources = _timed_sources(core)
+    earliest_watermark = min((source.promised for source in sources), default=inf)
+    standstills = []
+    for source in sources:
+        standstill = _wrong_event_times(source)
+        if standstill is None and source.promised <= earliest_watermark:  # only the slowest source holds the run back
+            standstill = _lack_of_newer_items(core, source, splits.get(source.node.name))
+        if standstill is not None:
+            standstills.append(standstill)
+    return first_of(standstills)
 
 
-def _standstill_of(
-    core: Core, source: SourceRunner, splits: SplitsStatus | None, *, is_lowest: bool
-) -> Standstill | None:
-    name, newest = source.node.name, None if source.newest == -inf else source.newest
-    since = source.items_out["out"] - source.sent_when_advanced
-    is_stuck = since >= _STUCK_ITEMS and source.quiet_since - source.advanced_at >= _STUCK_SECONDS
-    # With splits, `newest` is that of the slowest; and it may come from other shards, if this one has sent nothing.
-    behind = source.newest - source.source.lag - source.latest if source.deliveries else 0.0
-    # Such items may keep coming, each a little later than the one before.
-    is_far_ahead = behind > _DAY and source.newest > SYSTEM_CLOCK.wall() + _DAY
-    advances, is_behind = source.watermarker.advances, is_stuck and behind > 0
-    if newest is not None and (is_far_ahead or (is_behind and advances.was_stray(source.latest))):
-        return future_time(name, newest)
-    if newest is not None and advances.has_overtaken_clock(newest):
-        return future_time(name, newest) if is_stuck else clock_ahead(name, newest)
-    if newest is not None and is_behind:
-        return old_items(name, newest, source.latest)
-    if not is_lowest:
+def _is_stuck(source: SourceRunner) -> bool:
+    """Return whether a source keeps sending items, but none with a newer event time."""
+    items_since_advance = source.items_out["out"] - source.sent_when_advanced
+    last_sent_at = source.quiet_since
+    return items_since_advance >= _STUCK_ITEMS and last_sent_at - source.advanced_at >= _STUCK_SECONDS
+
+
+def _wrong_event_times(source: SourceRunner) -> Standstill | None:
+    """Return a standstill if items from the future have made the others late, or if old items come again."""
+    name, newest = source.node.name, source.newest
+    if newest == -inf:
         return None
-    if splits is not None and splits.is_away:
+    # How late the last item was. Without any item of its own, a source on a worker has `newest` from other workers.
+    seconds_late = newest - source.source.lag - source.latest if source.deliveries else 0.0
+    is_stuck = _is_stuck(source)
+    sends_only_late_items = is_stuck and seconds_late > 0
+    # This needs no stuck event time: items from the far future may keep coming, each a little later than the last.
+    is_far_ahead = seconds_late > _DAY_SECONDS and newest > SYSTEM_CLOCK.wall() + _DAY_SECONDS
+    advances = source.watermarker.advances  # the history of how `newest` has risen
+    if is_far_ahead or (sends_only_late_items and advances.was_stray(source.latest)):
+        return future_time(name, newest)
+    if advances.has_overtaken_clock(newest):
+        return future_time(name, newest) if is_stuck else clock_ahead(name, newest)
+    if sends_only_late_items:
+        return old_items(name, newest, source.latest)
+    return None
+
+
+def _lack_of_newer_items(core: Core, source: SourceRunner, splits: SplitsStatus | None) -> Standstill | None:
+    """Return a standstill if the source or its slowest split is silent, or if all its items have the same time."""
+    name = source.node.name
+    if splits is not None and splits.is_away:  # their server cannot be reached
         return source_away(name) if core.recent.seconds_without_progress(source) >= SILENT_SECONDS else None
-    if _is_silent(source, core.clock.now()) and (splits is None or not has_items(splits)):
-        return silent_source(name, newest) if splits is None else silent_splits(name)
-    if splits is not None and _is_held_by_quiet(splits):
-        held = holding_split(name, splits)
-        return quiet_split(held) if held is not None and _has_waited_long(core, source, splits) else None
-    return same_time(name, source.newest) if is_stuck and source.latest == source.newest else None
+    if _is_silent(source, core.clock.now()):
+        if splits is None:
+            return silent_source(name, None if source.newest == -inf else source.newest)
+        if not has_items(splits):
+            return silent_splits(name)
+    if splits is not None and splits.holder is not None and splits.holder.state == "quiet":
+        holder = holding_split(name, splits)
+        if holder is not None and _holder_is_overdue(core, source, holder_items=splits.holder.items):
+            return quiet_split(holder)
+        return None
+    if _is_stuck(source) and source.latest == source.newest:
+        return same_time(name, source.newest)
+    return None
 
 
 def _is_silent(source: SourceRunner, now: float) -> bool:
-    if source.silence is not None and source.newest > -inf:  # its event time advances with the clock
+    if source.silence is not None and source.newest > -inf:  # in silence, its event time advances with the clock
         return False
-    if source.activity is not IDLE and source.is_flowing:
+    if source.activity is not IDLE and source.is_flowing:  # it has items, and only waits for room or for its turn
         return False
-    return now - source.quiet_since >= _patience(source, source.quiet_since, source.deliveries)
+    return now - source.quiet_since >= _unusual_gap_seconds(source, source.quiet_since, source.deliveries)
 
 
-def _is_held_by_quiet(splits: SplitsStatus) -> bool:
-    return splits.holder is not None and splits.holder.state == "quiet"
-
-
-def _has_waited_long(core: Core, source: SourceRunner, splits: SplitsStatus) -> bool:
-    """Return whether the holder has kept event time where it is for longer than is usual between its items."""
-    if source.activity is BLOCKED or splits.holder is None:  # a source without room does not look for new items
+def _holder_is_overdue(core: Core, source: SourceRunner, holder_items: int) -> bool:
+    """Return whether the slowest split has kept event time still for longer than is usual between its items."""
+    if source.activity is BLOCKED:  # a source without room does not look for new items
         return False
-    seconds = core.recent.seconds_without_progress(source)
-    return seconds >= max(
-        _patience(source, source.quiet_since, source.deliveries),
-        _patience(source, core.clock.now() - seconds, splits.holder.items) if splits.holder.items > 1 else 0.0,
-    )
+    seconds_still = core.recent.seconds_without_progress(source)
+    limit = _unusual_gap_seconds(source, source.quiet_since, source.deliveries)
+    if holder_items > 1:  # the split has a usual gap of its own
+        limit = max(limit, _unusual_gap_seconds(source, core.clock.now() - seconds_still, holder_items))
+    return seconds_still >= limit
 
 
-def _patience(source: SourceRunner, until: float, arrivals: int) -> float:
-    """Return after how many seconds a gap is unusual, if there were so many arrivals from the source's first item."""
-    first = source.first_sent_at
-    gap = 0.0 if first is None else (until - first) / max(1, arrivals - 1)
-    return max(SILENT_SECONDS, _USUAL_GAPS * gap)
+def _unusual_gap_seconds(source: SourceRunner, last_arrival_at: float, arrivals: int) -> float:
+    """Return from how many seconds a gap is unusual, if items arrived so many times since the source's first item."""
+    first_arrival_at = source.first_sent_at
+    usual_gap = 0.0 if first_arrival_at is None else (last_arrival_at - first_arrival_at) / max(1, arrivals - 1)
+    return max(SILENT_SECONDS, _GAPS_UNTIL_SILENT * usual_gap)

@@ -1,4 +1,10 @@
-"""Read what the nodes of a run have to do before a barrier: one that is under way, or that of a drain."""
+"""Read how much work lies before a barrier, so that the Status can say where it will wait, and for how long.
+
+A *barrier* is the marker that carries a checkpoint, a new configuration or a drain through the graph. It cannot
+overtake items, so each node must first process those that are in it or on the edges to it. This module counts these
+from the *runners* that drive the nodes, and estimates the time for each item. `status/diagnosis/in_flight.py` adds it
+all up. The functions may be called from any thread.
+"""
 
 from __future__ import annotations
 
@@ -22,70 +28,95 @@ from streamweave_lab.operators.combining.merge import Merge
 from streamweave_lab.operators.windows.window import Window
 from streamweave_lab.status.diagnosis.in_flight import Workload, gain_of
 
+_SEND_ALL_AT_THE_END = (CombineLatest, Enrich, Merge, PostponingStep, Queue)
+"""When their input ends, these nodes send all items that they hold."""
 
-def workloads(core: Core, recent: Reading, missing: Container[int] | None) -> Iterator[Workload]:
-    """Yield the work of the nodes in `missing`, which have not met the barrier; with None, the work of a drain."""
-    now, states, reached = core.clock.now(), core.runners, set[int]()
-    for state in states:
-        if state.finished or (missing is not None and state.index not in missing):
+
+def workloads(core: Core, recent: Reading, not_reached: Container[int] | None) -> Iterator[Workload]:
+    """Yield, from the sources downstream, the work of each node that has or will get items before a barrier.
+
+    `not_reached` has the indexes of the nodes that the barrier has not reached yet. With None, the barrier is that of a
+    drain, which ends the input of all nodes. `recent` says how the counters have grown in the last seconds.
+    """
+    is_drain = not_reached is None
+    now = core.clock.now()
+    will_get_items: set[int] = set()
+    for runner in core.runners:
+        if runner.finished or (not_reached is not None and runner.index not in not_reached):
             continue
-        items = state.unfinished + sum([_before_barrier(channel, missing) for channel in state.ins])
-        owed = items_owed(state, ends=missing is None)
-        if not items and not owed and state.index not in reached:
+        items = runner.unfinished + sum([_items_before_barrier(channel, not_reached) for channel in runner.ins])
+        owed = items_owed(runner, input_ends=is_drain)
+        if not items and not owed and runner.index not in will_get_items:
             continue
-        reached.update(channel.receiver for channel in state.out_channels)
-        done = sum(state.items_in.values()) - state.unfinished
+        will_get_items.update(channel.receiver for channel in runner.out_channels)
+        processed = sum(runner.items_in.values()) - runner.unfinished
+        # The gain is how many items a port has sent for each one that the node has processed.
         receivers = [
-            (port, states[channel.receiver].node.name, gain_of(port, state.items_out[port], done))
-            for port, channels in state.outs.items()
+            (port, core.runners[channel.receiver].node.name, gain_of(port, runner.items_out[port], processed))
+            for port, channels in runner.outs.items()
             for channel in tuple(channels)
-            if isinstance(channel, Channel)  # the others are taps
+            if isinstance(channel, Channel)  # the others are listeners, as of a tap
         ]
-        delay = state.node._seconds_left() if missing is None and isinstance(state.node, Delay) else 0.0
-        yield Workload(state.node.name, items, seconds_each(state, recent, now), owed, receivers, delay)
+        # A drain also waits until a Delay has released its last item.
+        delay = runner.node._seconds_left() if is_drain and isinstance(runner.node, Delay) else 0.0
+        yield Workload(runner.node.name, items, seconds_each(runner, recent, now), owed, receivers, delay)
 
 
-def seconds_each(state: NodeRunner, recent: Reading, now: float) -> float:
-    """Return the seconds that a node has lately needed for an item, with all its slots in use and in full batches."""
-    return min(_seconds_measured(state, recent, now), _seconds_in_full_batches(state))
+def seconds_each(runner: NodeRunner, recent: Reading, now: float) -> float:
+    """Return the seconds that a node needs for an item when it has plenty: at full concurrency, in full batches."""
+    return min(_measured_seconds_each(runner, recent, now), _seconds_each_in_full_batches(runner))
 
 
-def _seconds_in_full_batches(state: NodeRunner) -> float:
-    """Return at most what an item costs a node whose calls have a fixed cost; infinity for other nodes."""
-    if isinstance(state, DestinationRunner) and state.driver is not None and state.driver.writes_in_thread:
-        size = state.driver._size
-        return size.calls.most_each(size.rows) + state.run_seconds / max(1, state.done)
-    if state.cost.fixed > TURN_SECONDS and not state.slot_count:
-        return state.cost.calls.most_each(state.limit)
+def _measured_seconds_each(runner: NodeRunner, recent: Reading, now: float) -> float:
+    """Return the seconds of work for each item that a node has finished lately."""
+    worked_seconds, items_done = recent.worked[runner.index], recent.done[runner.index]
+    slots = runner.slot_count or 1  # how many items it works on at once
+    if items_done >= 2 * slots:
+        return worked_seconds / items_done
+    # So few have finished that much of the time belongs to items still in the slots. So use the whole run's mean too.
+    lately = worked_seconds / (items_done + slots)
+    since_start = runner.seconds_run(now) / max(runner.done, slots)
+    return max(lately, since_start)
+
+
+def _seconds_each_in_full_batches(runner: NodeRunner) -> float:
+    """Return at most what an item costs a node whose calls have a fixed cost, as a commit; infinity for other nodes.
+
+    Such a node seems slow while it gets few items, but catches up with larger batches. `most_each(n)` estimates from
+    its past calls the seconds for each item in a batch of n.
+    """
+    if isinstance(runner, DestinationRunner) and runner.driver is not None and runner.driver.writes_in_thread:
+        write_size = runner.driver._size  # of a sink that writes in a thread: its rows for each write, and past writes
+        seconds_in_thread = write_size.calls.most_each(write_size.rows)
+        seconds_on_loop = runner.run_seconds / max(1, runner.done)
+        return seconds_in_thread + seconds_on_loop
+    if runner.cost.fixed > TURN_SECONDS and not runner.slot_count:  # each call alone takes longer than a turn should
+        return runner.cost.calls.most_each(runner.limit)  # `limit` is the size of its full batch
     return inf
 
 
-def _seconds_measured(state: NodeRunner, recent: Reading, now: float) -> float:
-    worked, done, slots = recent.worked[state.index], recent.done[state.index], state.slot_count or 1
-    if done >= 2 * slots:
-        return worked / done
-    return max(worked / (done + slots), state.seconds_run(now) / max(state.done, slots))
-
-
-def items_owed(state: NodeRunner, *, ends: bool) -> int:
-    """Return how many items a node will send before a barrier without taking any. That barrier may end the input."""
-    node = state.node
+def items_owed(runner: NodeRunner, *, input_ends: bool) -> int:
+    """Return how many items a node will send before a barrier without taking any, such as the results of windows."""
+    node = runner.node
     if isinstance(node, Window):
-        return node._results_owed(ends=ends)
-    if isinstance(node, Batches):
-        return len(getattr(node, "_open", ())) if ends else 0
-    return (reading(node, "holds") or 0) if ends and isinstance(node, _SENT_AT_THE_END) else 0
+        return node._results_owed(ends=input_ends)
+    if not input_ends:
+        return 0
+    if isinstance(node, Batches):  # each open batch becomes one item; it has no `_open` before it has been opened
+        return len(getattr(node, "_open", ()))
+    if isinstance(node, _SEND_ALL_AT_THE_END):
+        return reading(node, "holds") or 0
+    return 0
 
 
-_SENT_AT_THE_END = (CombineLatest, Enrich, Merge, PostponingStep, Queue)
-
-
-def _before_barrier(channel: Channel, missing: Container[int] | None) -> int:
-    if missing is None or channel.sender in missing:
+def _items_before_barrier(channel: Channel, not_reached: Container[int] | None) -> int:
+    """Count the items of an edge that are ahead of the barrier. `channel.waiting` has those that found no room yet."""
+    if not_reached is None or channel.sender in not_reached:  # the barrier is further upstream, so all are ahead of it
         return channel.left if channel.waiting else channel.queued
     items = 0
-    for entry in (*tuple(channel.queue), *tuple(channel.waiting)):
+    for entry in (*tuple(channel.queue), *tuple(channel.waiting)):  # copied, because the run may change them
         if isinstance(entry, Barrier):
             return items
-        items += len(entry) if isinstance(entry, Batch) else 0
+        if isinstance(entry, Batch):
+            items += len(entry)
     return 0  # the receiver has taken the barrier, and these items came after it

@@ -1,4 +1,8 @@
-"""Read what a run has lost, and warn a program that would not learn of it otherwise."""
+"""Read which items a run has dropped, and warn a program that would not learn of that otherwise.
+
+In a notebook the console shows losses, and in a service the log does. A plain script has neither, so there the run
+gives Python warnings: `warn_if_unwatched` while it works, and `warn_of_losses` at its end.
+"""
 
 from __future__ import annotations
 
@@ -15,41 +19,50 @@ from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.losses import Loss, advice_of, losses_of_node, warns_of_data, with_advice
 
 RUNS_WITH_CONSOLES: WeakSet[object] = WeakSet()
+"""The runs that a console has shown. The console adds them."""
 
 
 def read_losses(core: Core) -> tuple[Loss, ...]:
     """Return `Status.losses` without making a Status. From any thread."""
     losses: list[Loss] = []
     for name in core.graph.nodes:
-        if (state := core.by_name[name]).dropped or state.dropped_by:
-            losses += losses_of_node(name, state.dropped, state.dropped_by)
-    if core.halted:
+        runner = core.by_name[name]
+        if runner.dropped or runner.dropped_by:  # the count, and the counts by cause
+            losses += losses_of_node(name, runner.dropped, runner.dropped_by)
+    if core.halted:  # an edge drops items only when the run ends
         losses += [Loss(channel.name, "end", channel.dropped) for channel in core.channels if channel.dropped]
     return tuple(losses)
 
 
-def is_unwatched() -> bool:
-    """Return whether this process has neither consoles nor a log that would show the events of its runs."""
+def _is_unwatched() -> bool:
+    """Return whether this process is no notebook, and has no log that would show the events of its runs."""
     return not in_kernel() and not is_process_observed()
 
 
 def has_no_viewer(run: object) -> bool:
     """Return whether no console or log has shown the losses of this run."""
-    return run not in RUNS_WITH_CONSOLES if in_kernel() else not is_process_observed()
+    if in_kernel():  # of a notebook
+        return run not in RUNS_WITH_CONSOLES
+    return not is_process_observed()
 
 
-def warn_if_unwatched(run: str, happened: EventStatus) -> None:
-    """Observe a run, and show its warnings about data at once, because it may never end.
+def warn_if_unwatched(run_name: str, event: EventStatus) -> None:
+    """Turn an event of a run into a warning, if it matters and nothing else shows it. This is an observer of the run.
 
-    Also say when a wait ends, and when a node could not close.
+    Warnings about data are given at once, because the run may never end. So are the events that a wait is over, and
+    that a node could not close.
     """
-    is_news = happened.event.endswith((".continued", ".close_failed"))
-    if (warns_of_data(happened.event, happened.level) or is_news) and is_unwatched():
-        warn(f"run {run!r}: {happened.message}")
+    is_wait_over_or_close_failed = event.event.endswith((".continued", ".close_failed"))
+    if (warns_of_data(event.event, event.level) or is_wait_over_or_close_failed) and _is_unwatched():
+        warn(f"run {run_name!r}: {event.message}")
 
 
-def warn_of_losses(run: str, losses: Sequence[Loss], *, own_frames: int = 1) -> None:
-    """Warn if a loss has a remedy. The warning names the user's line, which lies `own_frames` above the caller."""
+def warn_of_losses(run_name: str, losses: Sequence[Loss], *, own_frames: int = 1) -> None:
+    """Warn if there is advice for one of the losses, as for late items.
+
+    The warning names the user's line. `own_frames` is how many frames of this package lie between that line and here.
+    """
     if advice_of(losses):
         with suppress(RuntimeWarning):  # where warnings are errors, the program still gets its finished run
-            warnings.warn(printable(f"run {run!r}: {with_advice(losses)}"), RuntimeWarning, stacklevel=2 + own_frames)
+            text = printable(f"run {run_name!r}: {with_advice(losses)}")
+            warnings.warn(text, RuntimeWarning, stacklevel=2 + own_frames)

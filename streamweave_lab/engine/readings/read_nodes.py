@@ -3,6 +3,7 @@
 The counters of a node are in its *runner*, the engine's object that drives the node. Those of an edge are in its
 *channel*, the queue between two runners. Both may change while another thread reads them here.
 
+`reading(node, name)` returns a count that a user's node offers, such as `backlog`; None if it has none or that raises.
 A runner uses -inf for an event time that is not known yet; a Status uses None.
 """
 
@@ -83,7 +84,8 @@ class NodeReader:
         node = runner.node
         seconds = self._seconds_by_activity(runner)
         splits = summary.splits.get(node.name)
-        restart_at = run.core.restarts.due.get(runner.index)
+        restart_at = run.core.restarts.due.get(runner.index)  # only for a node that waits to restart after a failure
+        # An ended or not yet begun run has no diagnosis.
         usage = self._diagnosis.nodes[runner.index] if self._diagnosis.nodes else None
 
         # These apply only to sources.
@@ -99,7 +101,7 @@ class NodeReader:
         seconds_per_item, owed = None, 0
         recent = self._diagnosis.recent
         if recent is not None and not isinstance(runner, SourceRunner):
-            owed = items_owed(runner, ends=True)
+            owed = items_owed(runner, input_ends=True)
             if runner.done or runner.unfinished:
                 seconds_per_item = seconds_each(runner, recent, now)
 
@@ -112,6 +114,7 @@ class NodeReader:
             if oldest_call_seconds is not None:
                 hangs_after = runner.calls.patience(now)
 
+        # `NodeStatus` explains each field. `document` makes one without validation.
         return document(
             NodeStatus,
             name=node.name,

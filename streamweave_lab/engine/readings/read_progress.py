@@ -1,9 +1,16 @@
-"""Read from a run's counters how much of its work is done, without making a Status."""
+"""Read how much of a run's work is done, as in "150 of 5,000 items, 8:05 left", without making a whole Status.
+
+An item counts as done when the whole graph has finished with it, not when its source has read it. So this module
+collects two things from the *runners* that drive the nodes: an `Input` for each source, which says how far it has read,
+and a `Stage` for each other node, which says how many items are still before it or in it. The `ProgressMeter` of
+`status/progress.py` calculates the result from them.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import cached_property
+from typing import NamedTuple
 
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE
@@ -18,90 +25,119 @@ from streamweave_lab.status.document import ProgressStatus
 from streamweave_lab.status.progress import ProgressMeter
 from streamweave_lab.status.work import Input, Stage, input_of
 
-_Edge = tuple[str, dict[str, int], str, Channel]
-"""The name of the sender, its counters, its port, and the channel."""
-_POSTPONING = (Merge, Zip, WaitingStep)
+_POSTPONING_NODES = (Merge, Zip, WaitingStep)
 """These hold items on which the work is still to come. The items in a window or a join have been processed."""
 
 
+class _Edge(NamedTuple):
+    sender: str
+    sent_by_port: dict[str, int]
+    """The live counters of the sender."""
+    port: str
+    channel: Channel
+
+
+class _Receiver(NamedTuple):
+    """A node with inputs, and the facts about it that never change."""
+
+    runner: NodeRunner
+    edges: list[_Edge]
+    may_hold_unfinished: bool
+    """Whether it can have unfinished items while the scheduler is not calling it."""
+    caught_up_stage: Stage | None
+    """The Stage that stands for it when nothing is before it or in it; None if it has several edges."""
+
+
 class ProgressReader:
-    """Measures the progress of one run. From any thread."""
+    """Measures the progress of one run. It may be read from any thread."""
 
     def __init__(self, core: Core) -> None:
-        self._core, self._meter = core, ProgressMeter()
-        self._began: float | None = None
-        self._ended: float | None = None
+        self._core = core
+        self._meter = ProgressMeter()
+        self._began_at: float | None = None
+        """By `core.held_clock`, which stands still during pauses. None until `begin`."""
+        self._ended_at: float | None = None
         self.exhausted: set[str | None] = set()
-        """The sources that have said that they have no more items."""
+        """The names of the sources that have said that they have no more items. The run adds them."""
 
     def begin(self) -> None:
         """Note that the nodes are open, and restored if the run resumes."""
-        self.exhausted |= {each.node.name for each in self._core.sources if each.is_complete}  # on an earlier worker
-        self._began = self._core.held_clock.now()
+        # A source that was moved here from another worker may have ended there already.
+        self.exhausted |= {source.node.name for source in self._core.sources if source.is_complete}
+        self._began_at = self._core.held_clock.now()
 
     def end(self) -> None:
         """Note that the run has ended."""
-        self._ended = self._core.held_clock.now()
+        self._ended_at = self._core.held_clock.now()
 
-    def read(self, state: str, version: int) -> ProgressStatus:
-        """Return the progress of the run, which is in `state` and has this configuration version."""
-        core, began = self._core, self._began
-        inputs = {each.node.name: self._input(each) for each in core.sources}
-        if began is None:
-            return ProgressMeter().measure(inputs, (), 0.0, state, version)
-        now = core.held_clock.now() if self._ended is None else self._ended
-        return self._meter.measure(inputs, self._stages(), now - began, state, version)
+    def read(self, run_state: str, config_version: int) -> ProgressStatus:
+        """Return the progress of the run now."""
+        core, began_at = self._core, self._began_at
+        inputs = {source.node.name: self._input(source) for source in core.sources}
+        if began_at is None:  # a meter of its own, so that this reading does not go into the run's rate
+            return ProgressMeter().measure(inputs, (), 0.0, run_state, config_version)
+        now = core.held_clock.now() if self._ended_at is None else self._ended_at
+        return self._meter.measure(inputs, self._stages(), now - began_at, run_state, config_version)
 
-    def expected(self, state: SourceRunner) -> int | None:
-        """Return `NodeStatus.expected`."""
-        source = state.source
-        if source.name in self.exhausted or not state._is_needed:
-            return max(reading(source, "position") or 0, state.items_out["out"])
+    def expected(self, runner: SourceRunner) -> int | None:
+        """Return how many items a source will have read in the end, exactly or about; None if that is unknown."""
+        source = runner.source
+        if source.name in self.exhausted or not runner._is_needed:  # it has no more, or no node after it wants more
+            return max(reading(source, "position") or 0, runner.items_out["out"])
         total = reading(source, "total")
-        if total is None and self._began is not None and hasattr(type(source), "_engine_expected"):
+        # Our sources of files have this private estimate, which they can make once they are open.
+        if total is None and self._began_at is not None and hasattr(type(source), "_engine_expected"):
             return reading(source, "_engine_expected")
         return total
 
-    def unfinished(self, state: NodeRunner) -> int:
-        """Return `NodeStatus.unfinished`."""
+    def unfinished(self, runner: NodeRunner) -> int:
+        """Return how many items a node has received and not finished with; after the end, those dropped then."""
         if self._core.halted:
-            return state.dropped_by.get("end", 0)
-        if isinstance(state, AsyncRunner):
-            return state.in_slots()
-        return state.node.holds if isinstance(state.node, _POSTPONING) else state.taken
+            return runner.dropped_by.get("end", 0)
+        if isinstance(runner, AsyncRunner):
+            return runner.in_slots()  # the items of its calls that are under way
+        if isinstance(runner.node, _POSTPONING_NODES):
+            return runner.node.holds
+        return runner.taken  # the batch that it is processing at this moment
 
-    def _input(self, state: SourceRunner) -> Input:
-        position, total = reading(state.source, "position"), reading(state.source, "total")
-        return input_of(position, state.items_out["out"], state.errors, total, self.expected(state))
+    def _input(self, runner: SourceRunner) -> Input:
+        position, total = reading(runner.source, "position"), reading(runner.source, "total")
+        return input_of(position, runner.items_out["out"], runner.errors, total, self.expected(runner))
 
     def _stages(self) -> Iterator[Stage]:
         core = self._core
-        now, is_flowing = core.clock.now(), not core.paused and not core.halted
-        for state, edges, may_hold, settled in self._wiring:
-            if settled and not (may_hold or state.taken or core.halted):
-                _, sent, port, channel = edges[0]
-                if sent[port] == channel.received:  # as for most nodes; the console asks four times a second
-                    yield settled
+        now = core.clock.now()
+        is_flowing = not core.paused and not core.halted
+        for runner, edges, may_hold_unfinished, caught_up_stage in self._receivers:
+            # A shortcut for most nodes of a large graph, because the console reads this often.
+            if caught_up_stage and not (may_hold_unfinished or runner.taken or core.halted):
+                _, sent_by_port, port, channel = edges[0]
+                if sent_by_port[port] == channel.received:
+                    yield caught_up_stage
                     continue
-            occupied = state.seconds[BUSY] + state.seconds[BLOCKED]
-            if is_flowing and state.activity is not IDLE:
-                occupied += now - state.since
-            counts = [(sender, sent[port], channel.received) for sender, sent, port, channel in edges]
-            yield Stage(state.node.name, counts, self.unfinished(state), occupied)
+            occupied_seconds = runner.seconds[BUSY] + runner.seconds[BLOCKED]
+            if is_flowing and runner.activity is not IDLE:
+                occupied_seconds += now - runner.since  # its present activity, which is not counted yet
+            counts = [(sender, sent_by_port[port], channel.received) for sender, sent_by_port, port, channel in edges]
+            yield Stage(runner.node.name, counts, self.unfinished(runner), occupied_seconds)
 
     @cached_property
-    def _wiring(self) -> list[tuple[NodeRunner, list[_Edge], bool, Stage | None]]:
-        """Each node with its edges, whether it may hold unfinished items, and its Stage when its one edge is empty."""
-        edges = {
-            channel: (state.node.name, state.items_out, port, channel)
-            for state in self._core.runners
-            for port, channels in state.outs.items()
+    def _receivers(self) -> list[_Receiver]:
+        """The nodes that have inputs, from the sources downstream."""
+        edge_by_channel = {
+            channel: _Edge(runner.node.name, runner.items_out, port, channel)
+            for runner in self._core.runners
+            for port, channels in runner.outs.items()
             for channel in channels
         }
-        wiring = []
-        for state in self._core.runners:
-            if own := [edges[channel] for channel in state.ins]:
-                may_hold = isinstance(state, AsyncRunner) or isinstance(state.node, _POSTPONING)
-                settled = None if own[1:] else Stage(state.node.name, [(own[0][0], 0, 0)], 0, 0.0)
-                wiring.append((state, own, may_hold, settled))
-        return wiring
+        receivers = []
+        for runner in self._core.runners:
+            edges = [edge_by_channel[channel] for channel in runner.ins]
+            if not edges:
+                continue
+            may_hold_unfinished = isinstance(runner, AsyncRunner) or isinstance(runner.node, _POSTPONING_NODES)
+            caught_up_stage = None
+            if len(edges) == 1:  # for the meter it only matters that as many items have arrived as were sent
+                caught_up_stage = Stage(runner.node.name, [(edges[0].sender, 0, 0)], unfinished=0, occupied=0.0)
+            receivers.append(_Receiver(runner, edges, may_hold_unfinished, caught_up_stage))
+        return receivers

@@ -1,4 +1,9 @@
-"""Read the splits of a run's sources for its Status."""
+"""Read the splits of a run's sources for its Status.
+
+A *split* is one timeline of a source, such as a file of a folder or a partition of a topic. Each has its own watermark,
+the event time before which it expects no more items. The slowest split is the *holder*: it keeps the event time of the
+whole source back. The source's runner has these facts; here they become documents, with secrets masked in the names.
+"""
 
 from __future__ import annotations
 
@@ -19,41 +24,47 @@ if TYPE_CHECKING:
 
 
 def read_splits(run: Execution) -> dict[str, SplitsStatus]:
-    """Return the splits of each source that has some, by its name. From any thread."""
-    found = {}
-    for state in run.core.sources:
-        if not isinstance(state, SplitsRunner) or (seen := state.splits_seen()) is None:
+    """Return the splits of each source that has some, by the source's name. May be called from any thread."""
+    splits_by_source = {}
+    for runner in run.core.sources:
+        if not isinstance(runner, SplitsRunner):
             continue
-        source = state.source
-        listed = {each.name: _split(each, run.secrets) for each in seen.listed}
-        holds = seen.holder is not None and source.time is not None and not state.finished and not state.idle
-        found[source.name] = SplitsStatus(
-            counts={kind: count for kind, count in seen.counts.items() if count},
+        facts = runner.splits_seen()
+        if facts is None:
+            continue
+        source = runner.source
+        listed = {split.name: _split_status(split, run.secrets) for split in facts.listed}  # of many, only some
+        counts_for_event_time = source.time is not None and not runner.finished and not runner.idle
+        holder = listed.get(facts.holder) if facts.holder is not None and counts_for_event_time else None
+        idle_after = source._quiet_seconds  # after which a silent split stops holding event time back; inf for never
+        lags = (SplitLag(_shown_name(name, run.secrets), items, seconds) for name, items, seconds in facts.lags)
+        splits_by_source[source.name] = SplitsStatus(
+            counts={state: count for state, count in facts.counts.items() if count},
             listed=tuple(listed.values()),
-            holder=listed.get(seen.holder or "") if holds else None,
-            idle_after=source._quiet_seconds if isfinite(source._quiet_seconds) else None,
-            is_away=source._is_away,
-            lags=limited(SplitLag(_name(name, run.secrets), items, seconds) for name, items, seconds in seen.lags),
+            holder=holder,
+            idle_after=idle_after if isfinite(idle_after) else None,
+            is_away=source._is_away,  # whether the system that has the splits cannot be reached
+            lags=limited(lags),  # how much waits unread in each split; `limited` bounds their number
         )
-    return found
+    return splits_by_source
 
 
-def newest_of(state: NodeRunner) -> float:
-    """Return the newest event time that a node has seen, in any of its splits. From any thread."""
-    return state.newest_sent if isinstance(state, SplitsRunner) else state.newest
+def newest_of(runner: NodeRunner) -> float:
+    """Return the newest event time that a node has seen. For a source with splits, `newest` is that of the slowest."""
+    return runner.newest_sent if isinstance(runner, SplitsRunner) else runner.newest
 
 
-def _split(facts: SplitFacts, secrets: Secrets) -> SplitStatus:
-    time = facts.watermark
+def _split_status(facts: SplitFacts, secrets: Secrets) -> SplitStatus:
+    watermark = facts.watermark
     return SplitStatus(
-        name=_name(facts.name, secrets),
+        name=_shown_name(facts.name, secrets),
         state=facts.state,
         items=facts.items,
-        watermark=time if time is not None and isfinite(time) else None,  # JSON has no infinity
+        watermark=watermark if watermark is not None and isfinite(watermark) else None,  # JSON has no infinity
         backlog=facts.backlog,
         backlog_seconds=facts.backlog_seconds,
     )
 
 
-def _name(name: str, secrets: Secrets) -> str:
+def _shown_name(name: str, secrets: Secrets) -> str:
     return show_text(secrets.hide(name))  # the name of a file need not be valid Unicode

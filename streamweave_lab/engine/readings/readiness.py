@@ -1,7 +1,8 @@
 """Find the reasons why a run in this process is not ready, that is, why it does not do its work now.
 
 A run is ready exactly if there is no reason. The reasons become `Status.reasons` and `Status.causes`, which the console
-and GET /ready show. They are derived each time from the state of the run, and never stored.
+and GET /ready show. They are derived each time from the state of the run, and never stored. `Execution` holds all parts
+of the run; its `core` has a *runner* for each node, and a *channel*, a bounded queue, for each edge.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ def why_not_ready(run: Execution, loop: LoopStatus, state: State) -> Iterator[Re
     for hanging_call in run.hangs():
         yield Reason("hanging_item", str(hanging_call))
     if run.checkpointer is not None and state is not State.STARTING and not run.lifecycle.over:
-        for outage in run.checkpointer.waits():
+        for outage in run.checkpointer.waits():  # a sentence for each database that keeps the run waiting
             yield Reason("outage", outage)
     if run.checkpoints is not None and run.checkpoints.lost and not run.lifecycle.over:
         remedy = "stop it, and start it again if it should continue"

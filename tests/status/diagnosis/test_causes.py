@@ -124,7 +124,7 @@ async def in_an_outage(folder: Path) -> Status:
 async def stalled(_: Path) -> Any:
     run = waiting().start()
     await asyncio.sleep(0.1)
-    found = why_not_ready(run, LoopStatus(stalled_seconds=5.0), State.RUNNING)
+    found = why_not_ready(run.execution, LoopStatus(stalled_seconds=5.0), State.RUNNING)
     causes = [reason.cause for reason in found]
     await run.stop()
     return SimpleNamespace(causes=causes)

@@ -1,0 +1,225 @@
+"""Read the state of one running node in this process, and write it as redacted text, for `StateQuestion`.
+
+A node may have millions of keys, and lives on the event loop that also runs the graph. So the methods of `StateReader`
+are generators: each `yield` marks a moment at which the work may be interrupted, and the result is the generator's
+return value. `state.py` drives them, and lets the run go on in between.
+
+Built-in nodes with keys offer *state views*, through which their entries can be counted and looked up. For a class of
+the user's, the attributes that are dicts take their place.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterable, Iterator
+from dataclasses import replace
+from math import inf, isfinite
+from numbers import Number
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.questions.own_attributes import own_attributes
+from streamweave_lab.engine.questions.settings import setting_text
+from streamweave_lab.graph.items.redaction import is_secret_name
+from streamweave_lab.operators.contents.facts import Due, Held, Shown
+from streamweave_lab.operators.contents.key_texts import key_text
+from streamweave_lab.operators.contents.state_views import NamedView, WithStateViews, state_views_of
+from streamweave_lab.operators.contents.survey import Census, Found, keys_meant, look_up, search
+from streamweave_lab.operators.values.tabular import Tabular
+from streamweave_lab.showing import instant, show_briefly
+from streamweave_lab.status.node_contents import KeyContents, KeyValue, NodeContents
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.execution import Execution
+
+MAX_LISTED_KEYS = 30
+_MAX_VALUE_LENGTH = 400
+"""Characters of a value that are shown."""
+
+
+class LookupRefusedError(Exception):
+    """A key cannot be looked up. Unlike other errors, its text is ours and quotes no item, so it may be shown."""
+
+
+class StateReader:
+    """Reads one node for one question. It measures or searches the keys for at most `max_seconds`.
+
+    The `summary` of its answers is empty, unless the node has nothing to show. `StateQuestion` then writes it.
+    """
+
+    def __init__(self, run: Execution, name: str, max_seconds: float) -> None:
+        runner = run.core.by_name[name]
+        self._name = name
+        self._node = runner.node
+        self._max_seconds = max_seconds
+        self._secrets = run.secrets
+        self._redaction = Shown(name, run.graph.redact)
+        """Passes keys and values through the graph's `redact`. It returns the same object if that may be shown."""
+        self._attributes = own_attributes(runner.node, run.graph[name])
+        """Those that the user's own class has set."""
+        self._keyed_node = runner.node if isinstance(runner.node, WithStateViews) else None
+        own_dicts = {
+            attribute: value
+            for attribute, value in self._attributes.items()
+            if isinstance(value, dict) and not is_secret_name(attribute)
+        }
+        self._has_keys = self._keyed_node is not None or bool(own_dicts)
+        self._state_views = [NamedView(own_dicts)] if self._keyed_node is None else [*state_views_of(self._keyed_node)]
+        # A node that works in the order of event time keeps items that belong to no key's value yet.
+        waiting = self._keyed_node._waits_without_key() if self._keyed_node and run.started_at is not None else 0
+        frontier = runner.frontier if isfinite(runner.frontier) else None
+        self._empty_answer = NodeContents(name, summary="", waiting=waiting, frontier=frontier)
+
+    def overview(self) -> Generator[None, None, NodeContents]:
+        """Return the number and size of the node's keys, the largest of them, and its other attributes."""
+        attributes = tuple((name, self._attribute_text(name, value)) for name, value in self._attributes.items())
+        if not self._has_keys:
+            summary = "" if attributes else self._summary_without_state()
+            return replace(self._empty_answer, attributes=attributes, summary=summary)
+        census = Census(self._state_views)  # counts and sizes the keys; it can be read even if `take` is cut short
+        yield from self._within_time_limit(census.take())
+        # Reading the largest keys needs a limit too, because a slow node of the graph may run at each `yield`.
+        deadline = SYSTEM_CLOCK.now() + self._max_seconds / 2
+        keys = []
+        for key, size in census.largest(MAX_LISTED_KEYS):
+            contents = yield from self._read_key(key)
+            if contents is not None:
+                keys.append(replace(contents, bytes=size))
+            if SYSTEM_CLOCK.now() > deadline:
+                break
+        return replace(
+            self._empty_answer,
+            keys=largest_first(keys),
+            key_count=census.keys,
+            is_count_exact=census.has_counted_all,
+            bytes=census.bytes,
+            measured=census.share,
+            attributes=attributes,
+        )
+
+    def one_key(self, typed_key: str) -> Generator[None, None, NodeContents]:
+        """Return what the node holds for a key as somebody has typed it. `7` may mean two keys: 7 and "7".
+
+        Raises: LookupRefusedError.
+        """
+        name, possible_keys = self._name, keys_meant(typed_key)
+        if not self._has_keys:
+            raise LookupRefusedError(f"node {name!r} keeps nothing by key; ask without a key")
+        # Whether this is refused must not depend on which keys the node has, or the refusal would betray them.
+        allowed_keys = [key for key in possible_keys if self._redaction.reveals(key)]
+        if not allowed_keys:
+            raise LookupRefusedError(
+                f"the graph's redact hides this key of node {name!r}, so it cannot be looked up; to allow that, "
+                f"let redact return item.reveal() for the port {name + '.key'!r}"
+            )
+        keys = yield from self._read_keys(allowed_keys)
+        is_complete = True
+        if not keys:  # the node's keys may be objects, such as dataclasses, which can only be found by their text
+            object_keys: list[Any] = []  # `search` adds what it finds
+            is_complete = yield from self._within_time_limit(search(typed_key, self._state_views, object_keys))
+            keys = yield from self._read_keys(filter(self._redaction.reveals, object_keys))
+        return replace(self._empty_answer, keys=tuple(keys), measured=1.0 if is_complete else 0.0)
+
+    def _within_time_limit(self, work: Iterator[None]) -> Generator[None, None, Any]:
+        """Advance a generator, and return its result; None if it takes more than `max_seconds`."""
+        deadline = SYSTEM_CLOCK.now() + self._max_seconds
+        try:
+            while SYSTEM_CLOCK.now() < deadline:
+                yield next(work)
+        except StopIteration as end:
+            return end.value
+        return None
+
+    def _summary_without_state(self) -> str:
+        name = self._name
+        if isinstance(self._node, Tabular):
+            return f"{name} keeps nothing by key. run[{name!r}] shows what it has gathered."
+        return f"{name} keeps nothing by key. Windows, joins, Reduce and other nodes with a key do."
+
+    def _read_keys(self, keys: Iterable[Any]) -> Generator[None, None, list[KeyContents]]:
+        """Return the contents of those keys for which the node has something."""
+        all_contents = []
+        for key in keys:
+            contents = yield from self._read_key(key)
+            if contents is not None:
+                all_contents.append(contents)
+        return all_contents
+
+    def _read_key(self, key: Any) -> Generator[None, None, KeyContents | None]:
+        """Return what may be shown of a key; None if the node has nothing for it."""
+        found: Found = yield from look_up(key, self._state_views, self._timers_of)
+        if not found.values and not found.timers:
+            return None
+        values = []
+        for held in sorted(found.values, key=lambda held: held.window or (-inf, -inf)):  # first those without a window
+            values.append(self._key_value(key, held))
+            yield
+        timers = sorted(found.timers, key=lambda timer: (timer.by, timer.time))
+        shown_key = self._secrets.hide(key_text(self._redaction.key(key)))
+        return KeyContents(shown_key, tuple(values), tuple(map(_timer_text, timers)), found.has_more)
+
+    def _timers_of(self, key: Any) -> Iterable[Due]:
+        return self._keyed_node._timers_of(key) if self._keyed_node else ()
+
+    def _key_value(self, key: Any, held: Held) -> KeyValue:
+        """Write one value that the node holds for a key, such as the result so far of one open window."""
+        if self._keyed_node is None:
+            # `held.value` has the key's entry in each of the user's dicts. A key such as "password" masks its entries,
+            # unless these are only numbers, as when the word "cookies" is counted.
+            has_only_numbers = all(isinstance(entry, Number) for entry in held.value.values())
+            name = key if isinstance(key, str) and not has_only_numbers else ""
+            return KeyValue(self._cautious_text(name, held.value))
+        value = self._redaction.value(held.value)
+        is_unredacted = value is held.value
+        # Mask a longer text than is shown, because a secret that is cut would not be found.
+        text = self._secrets.hide(show_briefly(value, 5 * _MAX_VALUE_LENGTH))
+        return KeyValue(
+            value=text if len(text) <= _MAX_VALUE_LENGTH else f"{text[: _MAX_VALUE_LENGTH - 1]}…",
+            window=_window_text(*held.window) if held.window else "",
+            items=held.items,
+            basis=self._secrets.hide(held.basis) if is_unredacted else "",
+        )
+
+    def _attribute_text(self, name: str, value: Any) -> str:
+        graph_redacts = not self._redaction.is_open
+        if isinstance(value, dict) and graph_redacts:  # its keys are listed one by one, as far as redact allows
+            return f"dict of {len(value):,}"
+        return self._cautious_text(name, value)
+
+    def _cautious_text(self, name: str, value: Any) -> str:
+        """Write a value of the user's class as cautiously as an argument: it may be a connection or a password."""
+        redacted = self._redaction.value(value)
+        if redacted is value:
+            return setting_text(name, value, self._secrets, depth=3)
+        return self._secrets.hide(show_briefly(redacted))
+
+
+def largest_first(keys: list[KeyContents]) -> tuple[KeyContents, ...]:
+    """Sort keys by size, and those of about the same size by name, so that a live list stays still."""
+
+    def order(contents: KeyContents) -> tuple[float, int, str]:
+        rounded_bytes = float(f"{contents.bytes or 0:.2g}")  # to two significant digits
+        return -rounded_bytes, len(contents.key), contents.key
+
+    return tuple(sorted(keys, key=order))
+
+
+def _window_text(start: float, end: float) -> str:
+    """Return a text such as "2024-03-01 11:00:00 to 13:00:00 UTC", or "0 s to 60 s" for times that are no dates."""
+    start_text, end_text = instant(start), instant(end)
+    if start_text.endswith(" UTC"):
+        if end_text.endswith(" UTC") and (start % 1 or end % 1):
+            start_text, end_text = _with_milliseconds(start), _with_milliseconds(end)
+        start_date = start_text[: len("2024-03-01 ")]
+        end_text = end_text.removeprefix(start_date)
+        start_text = start_text.removesuffix(" UTC")
+    return f"{start_text} to {end_text}"
+
+
+def _with_milliseconds(time: float) -> str:
+    seconds, milliseconds = divmod(round(time * 1000), 1000)
+    return instant(seconds).replace(" UTC", f".{milliseconds:03} UTC")
+
+
+def _timer_text(timer: Due) -> str:
+    which_clock = " of event time" if timer.by == "event time" else ""
+    return f"{timer.what} at {instant(timer.time)}{which_clock}"
