@@ -1,4 +1,9 @@
-"""Warn if `sw.first` or `sw.last` gets the items of a pane out of time order."""
+"""Warn once if `sw.first` or `sw.last` gets the items of one key and window out of time order.
+
+Without `by=`, these aggregates go by arrival. If a price of 10:05 arrives before one of 10:02, `sw.first` gives the one
+of 10:05, which is probably not what the user wants. A tumbling or sliding Window with such an aggregate shows all its
+items to an `ArrivalOrder`; session windows notice the disorder themselves. Results are not affected.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,8 @@ def folds_by_arrival(how: object) -> list[str]:
     """Return the names of the folds in `how` whose result depends on the order of arrival."""
     if not isinstance(how, Fold):
         return []
-    names = {part.name for part in (how.parts or {"": how}).values()}
+    folds = how.parts.values() if how.parts else [how]  # a fold with parts stands for several aggregates
+    names = {fold.name for fold in folds}
     return sorted(names & {"first", "last"})
 
 
@@ -34,19 +40,28 @@ def warn_of_arrival_order(node: Node, how: object) -> None:
 
 
 class ArrivalOrder:
-    """Watches the items of tumbling or sliding windows, and is false once it has warned.
+    """Watches the items of tumbling or sliding windows. It is false once it has warned, so callers can skip it.
 
-    It has the newest event time of each key in each interval whose items share all their panes. Checkpoints do not.
+    It keeps the newest event time of each key in each interval. An interval is a stretch of time whose items all have
+    the same windows: a tumbling window, or a cell of sliding ones. None of this is saved in checkpoints.
     """
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
-        self._node, self._options, self.key = node, options, options.key
+        self._node = node
+        self._options = options
+        self.key = options.key
         self._size: Tumbling | Sliding = options.size
         self.interval = self._size.cell if isinstance(self._size, Sliding) else self._size.bounds
         """Returns the start and the end of the interval of a time."""
-        self._times: dict[float, dict[Any, float]] = {}
-        """By the start of the interval, and by key."""
-        self._start = self._end = self._newest = self.frontier = -inf
+        self._newest_by_interval: dict[float, dict[Any, float]] = {}
+        """The newest event time, by the start of the interval and by key."""
+        # The bounds of the interval of the item that was noted last.
+        self._start = -inf
+        self._end = -inf
+        self._newest = -inf
+        """The newest event time of all keys."""
+        self.frontier = -inf
+        """The event time before which the Window expects no more items."""
         self._has_warned = False
 
     def __bool__(self) -> bool:
@@ -56,13 +71,13 @@ class ArrivalOrder:
         """Note items in the order in which they arrived."""
         key, note = self.key, self.note
         for item, time in zip(items, times, strict=True):
-            try:  # `suppress` would take as long as the rest
+            try:  # `suppress` would double the time of this loop
                 note(key(item), time)
             except user_failure():  # the window has rejected this item
                 pass
 
     def note(self, key: Any, time: float) -> None:
-        """Note one item. A late one is in no pane, and does not count."""
+        """Note one item, and warn if it is out of order. A late item is in no window, and does not count."""
         if self._has_warned:
             return
         if not self._start <= time < self._end:
@@ -70,31 +85,38 @@ class ArrivalOrder:
         if time >= self._newest:
             self._newest = time
         elif self.closes(time) <= max(self.frontier, getattr(time, "watermark", -inf)):
-            return
+            return  # late; a time that was behind its source's watermark carries that watermark
         elif self._has_later(key, time):
-            self._has_warned, self._times = True, {}
+            self._has_warned = True
+            self._newest_by_interval = {}
             warn_of_arrival_order(self._node, self._options.how)
             return
-        self._times.setdefault(self._start, {})[key] = time
+        self._newest_by_interval.setdefault(self._start, {})[key] = time
 
     def closes(self, time: float) -> float:
         """Return the watermark from which on an item of this time is late."""
-        return self._size.bounds(time)[1] + self._options.allowed_lateness + self._options.wait
+        _, last_end = self._size.bounds(time)
+        return last_end + self._options.allowed_lateness + self._options.wait  # final=True puts the lateness in `wait`
 
     def advance(self, frontier: float) -> None:
         """Forget the intervals whose windows are closed."""
         self.frontier = frontier
-        while self._times:
-            start = next(iter(self._times))  # about the earliest
+        while self._newest_by_interval:
+            start = next(
+                iter(self._newest_by_interval)
+            )  # the interval that was opened first, which is usually the earliest
             if self.closes(start) > frontier:
                 return
-            del self._times[start]
+            del self._newest_by_interval[start]
 
     def _has_later(self, key: Any, time: float) -> bool:
-        """Return whether an item of a later time has arrived in a pane of this one."""
-        start, end, reach = self._start, self._end, self._size.bounds(time)[1]
-        while start < min(reach, end) and start <= self._newest:
-            if time < self._times.get(start, {}).get(key, -inf):
+        """Return whether an item of this key with a later time has already arrived in a window of `time`."""
+        start, end = self._start, self._end
+        _, last_end = self._size.bounds(time)
+        # Go through the intervals up to the end of the item's last window. `start < end` fails only for huge times.
+        while start < min(last_end, end) and start <= self._newest:
+            if time < self._newest_by_interval.get(start, {}).get(key, -inf):
                 return True
-            start, end = end, self.interval(end)[1]
+            start = end
+            _, end = self.interval(start)
         return False

@@ -1,4 +1,8 @@
-"""Calendar: tumbling windows that are days, weeks, months, quarters or years."""
+"""Calendar: the size of a Window whose windows are the days, weeks, months, quarters or years of a time zone.
+
+It is a `Tumbling` (windows without gap or overlap) that derives its `seconds` and `offset` from a unit. Tumbling asks
+`_local` for the start and the end of each window, so overriding that property gives months their true lengths.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +24,10 @@ Unit = Literal["day", "week", "month", "quarter", "year"]
 
 WEEK = 7 * DAY
 FIRST_MONDAY = 4 * DAY
-"""1970 began on a Thursday."""
+"""The offset in seconds that makes weeks begin on Monday: 1970 began on a Thursday."""
 
 _DAYS = {"day": 1, "week": 7, "month": 30, "quarter": 91, "year": 365}
+"""The usual length of each unit."""
 _MONTHS = {"month": 1, "quarter": 3, "year": 12}
 
 
@@ -49,7 +54,7 @@ class Calendar(Tumbling):
         def __init__(self, unit: Unit, *, zone: str | tzinfo | None = None) -> None: ...
 
     def __new__(cls, *_unnamed: Any, **_named: Any) -> Self:
-        """Leave it to `__post_init__` to refuse a number, because keywords would not help here."""
+        """Skip the check of Tumbling, which answers a bare number by advising keywords; these would not help here."""
         return object.__new__(cls)
 
     def __post_init__(self) -> None:
@@ -73,6 +78,7 @@ class Calendar(Tumbling):
 
     @cached_property
     def _local(self) -> LocalWindows | None:
+        """The object that calculates the bounds of windows by the local clock. Its import is slow, so it is here."""
         from streamweave_lab.operators.windows.local_time import LocalMonths, LocalWindows
 
         if self.unit in _MONTHS:
@@ -81,5 +87,5 @@ class Calendar(Tumbling):
 
 
 def tumbling_from(saved: Mapping[str, Any]) -> Tumbling:
-    """Return the Tumbling or Calendar of which `dataclasses.asdict` has made `saved`."""
+    """Rebuild a Tumbling or a Calendar from its `dataclasses.asdict`, as the checkpoint of a join has it."""
     return Calendar(saved["unit"], zone=saved["zone"]) if "unit" in saved else Tumbling(**saved)

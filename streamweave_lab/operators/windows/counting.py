@@ -1,8 +1,20 @@
-"""Windows by number of items."""
+"""CountingState: the windows of `Counting(n)`, which sends a result for every n items of a key.
+
+With `Counting(2)`, the items a1, b1, a2, a3 give a result for (a1, a2) at once, and for (b1) and (a3) when the input
+ends. Each key has at most one open pane: a tuple with the accumulator of its items so far.
+
+The frontier is the event time before which no more items are expected. A result has the time of its latest item, and
+must not be late for the nodes after this one. So the frontier that is passed on is held back at the first item of the
+oldest open pane; a heap finds that one.
+
+The base class makes and sends the results. To "touch" a key marks it as changed for the next checkpoint, and
+`node.holds` counts the items in open panes.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from heapq import heapify, heappop, heappush
 from itertools import repeat
 from math import inf, nan
@@ -19,8 +31,12 @@ from streamweave_lab.operators.windows import dealing
 from streamweave_lab.operators.windows.window_state import DuePane, WindowOptions, WindowState, free, loader, touching
 
 _OpenPane = tuple[int, int, Any, Any, Any, Any]
-"""Number, how many items it has, the event times of its first item and of the earliest and the latest one (None if they
-have none), accumulator."""
+"""A plain tuple, as checkpoints store it: the pane's serial number; how many items it has; the event times of the item
+that arrived first, of the earliest and of the latest one (None if items have no times); the accumulator."""
+_SERIAL, _COUNT, _FIRST, _EARLIEST, _LATEST, _ACCUMULATOR = range(6)
+
+_SPARE_HEAP_ENTRIES = 64
+"""The heap is rebuilt when it has this many entries more than twice the number of open panes."""
 
 
 class CountingState(WindowState):
@@ -30,41 +46,47 @@ class CountingState(WindowState):
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
         super().__init__(node, options)
-        self._items: int = options.size.items
-        self._begin_with({})
+        self._items_per_pane: int = options.size.items
+        self._set_panes({})
         self._initial = Accumulators(self.fold.initial)
-        """Stays empty, and gives each pane an initial value of its own."""
-        self._number = 0
+        """A dict that stays empty: looking up a key checks it, and gives a fresh initial accumulator."""
+        self._next_serial = 0
+        """The serial number of the next pane. It tells a key's open pane from its earlier ones."""
         self._frontier = -inf
         self._firsts: list[tuple[float, int, Any]] = []
-        """A heap of the event times of first items, as the earliest one holds the frontier. It may have sent panes."""
+        """A heap of `(time of the first item, serial number, key)`. Entries of sent panes are removed lazily."""
         self._changed: dict[Any, None] = {}
+        """The keys that have got items since the last early results, as an ordered set."""
 
-    def _begin_with(self, panes: dict[Any, _OpenPane]) -> None:
+    def _set_panes(self, panes: dict[Any, _OpenPane]) -> None:
         save = self.fold.save
         self._panes = panes
-        self._table = KeyedTable(panes, save=None if save is None else lambda pane: (*pane[:5], save(pane[5])))
+        self._table = KeyedTable(panes, save=None if save is None else partial(_converted, save))
 
     def take(self, batch: Batch) -> None:
         """Put each item into the pane of its key, and send the panes that are complete."""
         # This is one long loop because calls of our own for each item would take half of the time.
-        key_of, step, panes = touching(self._table, self.options.key), self.fold.step, self._panes
-        never, ever, early, complete = -inf, inf, self.options.early, self._items
+        key_of = touching(self._table, self.options.key)
+        step = self.fold.step
+        panes = self._panes
+        minus_inf, plus_inf = -inf, inf
+        early = self.options.early
+        items_per_pane = self._items_per_pane
         due: list[DuePane] = []
         rejected = sent = 0
         for item, time in zip(batch.items, batch.times or repeat(None), strict=False):
             try:
                 key = key_of(item)
-                if time is not None and not never < time < ever:
+                if time is not None and not minus_inf < time < plus_inf:
                     raise ValueError(f"{time} is not a valid event time")
-                number, n, first, earliest, latest, value = panes.get(key) or self._new(key, time)
-                value = step(value, item)
+                serial, count, first, earliest, latest, accumulator = panes.get(key) or self._new_pane(key, time)
+                accumulator = step(accumulator, item)
             except user_failure() as error:
                 rejected += 1
                 self.node.reject(item, error, time)
                 continue
-            if n == 0:
-                self._hold(first, number, key)
+            if count == 0:
+                self._register_pane(first, serial, key)
             if time is not None:
                 if earliest is None:
                     earliest = latest = time
@@ -72,16 +94,16 @@ class CountingState(WindowState):
                     earliest = time
                 elif time > latest:
                     latest = time
-            n += 1
-            if n < complete:
-                panes[key] = (number, n, first, earliest, latest, value)
+            count += 1
+            if count < items_per_pane:
+                panes[key] = (serial, count, first, earliest, latest, accumulator)
                 if early:
                     self._changed[key] = None
                 continue
             panes.pop(key, None)
             self._changed.pop(key, None)
-            due.append(self._due_pane(key, earliest, latest, value))
-            sent += n
+            due.append(self._due_pane(key, earliest, latest, accumulator))
+            sent += count
             if first is not None and first < self._frontier:
                 self._release_frontier(due)
         self.node.holds += len(batch.items) - rejected - sent
@@ -97,17 +119,20 @@ class CountingState(WindowState):
             self.send(due)
             due.clear()
 
+        # The engine calls `send_before` first if it does pass the frontier on, so that the results precede it.
         self.node._outbox_for("release_frontier").release_frontier(self.frontier_out(self._frontier), send_before)
 
-    def _new(self, key: Any, time: float | None) -> _OpenPane:
+    def _new_pane(self, key: Any, time: float | None) -> _OpenPane:
         """Return a pane without items. It is not stored yet, because its first item may be rejected."""
-        return self._number, 0, time, time, time, self._initial[key]
+        return self._next_serial, 0, time, time, time, self._initial[key]
 
     def finished(self) -> None:
         """Send the panes that are left, with fewer items."""
-        panes, firsts = self._panes, self._firsts
-        self._firsts, self._changed = [], {}
-        self._begin_with({})
+        panes = self._panes
+        firsts = self._firsts
+        self._firsts = []
+        self._changed = {}
+        self._set_panes({})
         self.send_in_turns(self._closing(panes, firsts), len(panes))
 
     def open_panes(self) -> int:
@@ -115,9 +140,10 @@ class CountingState(WindowState):
         return len(self._panes)
 
     def _closing(self, panes: dict[Any, _OpenPane], firsts: list[Any]) -> Iterator[DuePane | None]:
+        """Yield all these panes to be sent, and then free their memory in small steps, with None for each pause."""
         for key, pane in panes.items():
-            yield self._due_pane(key, *pane[3:])
-            self.node.holds -= pane[1]
+            yield self._due_pane(key, *pane[_EARLIEST:])
+            self.node.holds -= pane[_COUNT]
         yield from free(panes, firsts)
 
     def advanced(self, frontier: float) -> None:
@@ -128,13 +154,17 @@ class CountingState(WindowState):
         """Return the frontier, or the earliest event time of an open pane's first item if that is before it."""
         while self._firsts and not self._is_open(self._firsts[0]):
             heappop(self._firsts)
-        return min(frontier, self._firsts[0][0] if self._firsts else inf)
+        if not self._firsts:
+            return frontier
+        oldest_first, _, _ = self._firsts[0]
+        return min(frontier, oldest_first)
 
     def send_early(self) -> None:
         """Send the panes that have changed, as far as they have come."""
-        changed, self._changed = self._changed, {}
+        changed = self._changed
+        self._changed = {}
         self._table.touch(changed)  # a fold's `result` may change an accumulator
-        self.send_in_turns(self._due_pane(key, *self._panes[key][3:]) for key in changed)
+        self.send_in_turns(self._due_pane(key, *self._panes[key][_EARLIEST:]) for key in changed)
 
     def is_empty(self) -> bool:
         """Return whether no pane is open."""
@@ -149,43 +179,53 @@ class CountingState(WindowState):
         return [StateView(self._panes, self._describe_pane)]
 
     def _describe_pane(self, pane: _OpenPane) -> Held:
-        _, start, end, seen, _ = self._due_pane(None, *pane[3:])
-        return self.describe((start, end), seen)._replace(items=pane[1])
+        _, start, end, accumulator, _ = self._due_pane(None, *pane[_EARLIEST:])
+        return self.describe((start, end), accumulator)._replace(items=pane[_COUNT])
 
     def snapshot(self) -> Any:
         """Return the frontier and the panes."""
-        return self._number, self._frontier, self._table
+        return self._next_serial, self._frontier, self._table
 
     def restore(self, state: Any) -> None:
         """Continue with these panes."""
-        self._number, self._frontier, saved = state
+        self._next_serial, self._frontier, saved = state
         load = loader(self.fold)
-        self._begin_with({key: (*pane[:5], load(pane[5])) for key, pane in saved.items()})
-        self.node.holds = sum(pane[1] for pane in self._panes.values())
+        self._set_panes({key: _converted(load, pane) for key, pane in saved.items()})
+        self.node.holds = sum(pane[_COUNT] for pane in self._panes.values())
         self._rebuild_firsts()
         if self.options.early:
             self._changed = dict.fromkeys(self._panes)
 
-    def _due_pane(self, key: Any, earliest: Any, latest: Any, value: Any) -> DuePane:
+    def _due_pane(self, key: Any, earliest: Any, latest: Any, accumulator: Any) -> DuePane:
+        """Return a pane to send: key, start, end, accumulator, and the event time of the result."""
         if earliest is None:
-            return key, nan, nan, value, None
-        return key, earliest, latest, value, latest
+            return key, nan, nan, accumulator, None
+        return key, earliest, latest, accumulator, latest
 
-    def _hold(self, first: float | None, number: int, key: Any) -> None:
-        """Hold the frontier at the first item of a new pane, if the pane has to wait for others."""
-        self._number += 1
-        if first is None or self._items == 1:
+    def _register_pane(self, first: float | None, serial: int, key: Any) -> None:
+        """Use up a serial number for a new pane, and hold the frontier at its first item if it waits for others."""
+        self._next_serial += 1
+        if first is None or self._items_per_pane == 1:
             return
-        if len(self._firsts) > 2 * len(self._panes) + 64:
+        if len(self._firsts) > 2 * len(self._panes) + _SPARE_HEAP_ENTRIES:
             self._rebuild_firsts()
-        heappush(self._firsts, (first, number, key))
+        heappush(self._firsts, (first, serial, key))
 
     def _rebuild_firsts(self) -> None:
-        """Leave out the panes that were sent. Behind one that waits long, they would pile up without a limit."""
-        self._firsts = [(pane[2], pane[0], key) for key, pane in self._panes.items() if pane[2] is not None]
+        """Rebuild the heap without the sent panes. Behind one that waits long, they would pile up without a limit."""
+        self._firsts = [
+            (pane[_FIRST], pane[_SERIAL], key) for key, pane in self._panes.items() if pane[_FIRST] is not None
+        ]
         heapify(self._firsts)
 
-    def _is_open(self, held: tuple[float, int, Any]) -> bool:
-        _, number, key = held
+    def _is_open(self, entry: tuple[float, int, Any]) -> bool:
+        """Return whether an entry of the heap belongs to a pane that is still open."""
+        _, serial, key = entry
         pane = self._panes.get(key)
-        return pane is not None and pane[0] == number
+        return pane is not None and pane[_SERIAL] == serial
+
+
+def _converted(convert: Callable[[Any], Any], pane: _OpenPane) -> _OpenPane:
+    """Return a pane with its accumulator converted, to save or to load it."""
+    serial, count, first, earliest, latest, accumulator = pane
+    return serial, count, first, earliest, latest, convert(accumulator)

@@ -1,7 +1,12 @@
-"""Deal the saved windows of some shards out among others.
+"""Redistribute ("deal out") the saved windows of a Window node when a run resumes on another number of shards.
 
-The old shards may have had different frontiers, as when a Delay holds items back on one of them. All new ones get the
-earliest, so that no item becomes late. What the others have sent stays marked as sent.
+A shard is a copy of the graph that handles a part of the keys. There is a function for each kind of window. It takes
+`states`, one snapshot from each old shard, and returns one for each new shard, by its number. `deal.dicts` does the
+splitting: it turns dicts by key into one dict for each new shard. "Panes" are such a dict, of accumulators.
+
+The old shards may have had different frontiers (the event time up to which windows are complete), as when a Delay holds
+items back on one of them. All new ones get the earliest, so that no item becomes late. Windows that the others have
+sent stay marked as sent.
 """
 
 from __future__ import annotations
@@ -18,96 +23,127 @@ _Share = tuple[int, dict[Any, Any]]
 
 
 def fixed_windows(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-    """Deal out tumbling or sliding windows. A window that only some shards have sent is in the result twice."""
+    """Deal out tumbling or sliding windows. A state is `(frontier, [(start, end, sent, item count, panes), …])`.
+
+    A window that only some shards have sent is in the result twice: as sent, and as not sent.
+    """
     parts: defaultdict[tuple[float, float, bool], list[_Share]] = defaultdict(list)
     for _, windows in states:
-        for start, end, sent, held, panes in windows:
-            parts[start, end, sent].append((held, panes))
-    rows: dict[int, list[Any]] = {shard: [] for shard in deal.shards}
+        for start, end, sent, item_count, panes in windows:
+            parts[start, end, sent].append((item_count, panes))
+    windows_by_shard: dict[int, list[Any]] = {shard: [] for shard in deal.shards}
     for window in sorted(parts):
         for shard, share in _shares(parts[window], deal).items():
-            rows[shard].append((*window, *share))
-    frontier = min((state[0] for state in states), default=-inf)
-    return {shard: (frontier, own) for shard, own in rows.items()}
+            windows_by_shard[shard].append((*window, *share))
+    frontier = min((frontier for frontier, _ in states), default=-inf)
+    return {shard: (frontier, own) for shard, own in windows_by_shard.items()}
 
 
 def sliding_windows(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-    """Deal out sliding windows. A state has the frontier, the whole windows, and perhaps groups of slices.
+    """Deal out sliding windows. A state is that of `fixed_windows`, perhaps with a third member: groups of slices.
 
-    A group has the first window that is still to be merged from its slices, and for each slice its number, how many
-    items it has, and its panes. The slices of each old shard stay a group, because that window may differ.
+    A slice has the items of a short interval, and windows are merged from slices. A group is `(first window that is
+    still to be merged, [(slice number, item count, panes), …])`. The slices of each old shard stay a group, because
+    that first window may differ.
     """
+    old_groups = [group for state in states if len(state) > 2 for group in state[2]]
     groups: dict[int, list[Any]] = {shard: [] for shard in deal.shards}
-    for first_window, slices in (group for state in states if len(state) > 2 for group in state[2]):
-        own: defaultdict[int, list[Any]] = defaultdict(list)
-        for number, held, panes in slices:
-            for shard, share in _shares([(held, panes)], deal).items():
-                own[shard].append((number, *share))
-        for shard, dealt in own.items():
-            groups[shard].append((first_window, dealt))
-    whole = fixed_windows([state[:2] for state in states], deal)
-    return {shard: (*state, groups[shard]) if groups[shard] else state for shard, state in whole.items()}
+    for first_window, slices in old_groups:
+        slices_by_shard: defaultdict[int, list[Any]] = defaultdict(list)
+        for number, item_count, panes in slices:
+            for shard, share in _shares([(item_count, panes)], deal).items():
+                slices_by_shard[shard].append((number, *share))
+        for shard, own_slices in slices_by_shard.items():
+            groups[shard].append((first_window, own_slices))
+    fixed = fixed_windows([state[:2] for state in states], deal)
+    return {shard: (*state, groups[shard]) if groups[shard] else state for shard, state in fixed.items()}
 
 
 def sessions(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-    """Deal out sessions. The numbers of the items in them stay, because only those of one key are compared."""
-    numbers = renumbered((session[0] for mine in state[2].values() for session in mine) for state in states)
+    """Deal out sessions. A state is `(next serial number, frontier, {key: sessions})`.
+
+    A session is a tuple that begins with its serial number. Two old shards may have used the same one, so all are
+    renumbered. Items that a session keeps have numbers too; these stay, because only those of one key are compared.
+    """
+    tables = [by_key for _, _, by_key in states]
+    new_serials = renumbered((serial for of_key in by_key.values() for serial, *_ in of_key) for by_key in tables)
     parts = (
-        {key: tuple([(new[session[0]], *session[1:]) for session in mine]) for key, mine in state[2].items()}
-        for state, new in zip(states, numbers, strict=True)
+        {key: tuple([(new[serial], *fields) for serial, *fields in of_key]) for key, of_key in by_key.items()}
+        for by_key, new in zip(tables, new_serials, strict=True)
     )
-    number = max([sum(map(len, numbers)), *(state[0] for state in states)])
-    passed = min((state[1] for state in states), default=-inf)
-    return {shard: (number, passed, own) for shard, own in deal.dicts(parts).items()}
+    session_count = sum(map(len, new_serials))
+    next_serial = max([session_count, *(old_next for old_next, _, _ in states)])
+    frontier = min((frontier for _, frontier, _ in states), default=-inf)
+    return {shard: (next_serial, frontier, own) for shard, own in deal.dicts(parts).items()}
 
 
 def counted_panes(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-    """Deal out windows by number of items."""
-    numbers = renumbered((pane[0] for pane in state[2].values()) for state in states)
+    """Deal out windows by number of items. A state is `(next serial number, frontier, {key: pane})`.
+
+    A pane is a tuple that begins with its serial number, which is replaced as for sessions.
+    """
+    tables = [by_key for _, _, by_key in states]
+    new_serials = renumbered((serial for serial, *_ in by_key.values()) for by_key in tables)
     parts = (
-        {key: (new[pane[0]], *pane[1:]) for key, pane in state[2].items()}
-        for state, new in zip(states, numbers, strict=True)
+        {key: (new[serial], *fields) for key, (serial, *fields) in by_key.items()}
+        for by_key, new in zip(tables, new_serials, strict=True)
     )
-    frontier = min((state[1] for state in states), default=-inf)
-    return {shard: (sum(map(len, numbers)), frontier, own) for shard, own in deal.dicts(parts).items()}
+    next_serial = sum(map(len, new_serials))
+    frontier = min((frontier for _, frontier, _ in states), default=-inf)
+    return {shard: (next_serial, frontier, own) for shard, own in deal.dicts(parts).items()}
 
 
 def clock_windows(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-    """Deal out windows by the clock. If a shard gets several, the earlier ones follow the usual state as overdue."""
+    """Deal out windows by processing time.
+
+    A state is `(start, end, sent until, promised frontier, latest event time, item count, panes, *overdue)`. It has one
+    open window. If a shard gets several, the earlier ones are overdue: `(start, end, latest, item count, panes)`.
+    """
     parts: defaultdict[tuple[float, float], list[_Share]] = defaultdict(list)
     latest: defaultdict[tuple[float, float], float] = defaultdict(lambda: -inf)
-    for state in states:
-        for start, end, time, held, panes in ((*state[:2], *state[4:7]), *state[7:]):
-            parts[start, end].append((held, panes))
+    sent_until = -inf
+    promises: list[float] = []
+    for open_start, open_end, old_sent_until, old_promised, open_latest, open_count, open_panes, *overdue in states:
+        sent_until = max(sent_until, open_start, old_sent_until)
+        promises.append(old_promised)
+        open_window = open_start, open_end, open_latest, open_count, open_panes
+        for start, end, time, item_count, panes in (open_window, *overdue):
+            parts[start, end].append((item_count, panes))
             latest[start, end] = max(latest[start, end], time)
-    rows: dict[int, list[Any]] = {shard: [] for shard in deal.shards}
+    windows_by_shard: dict[int, list[Any]] = {shard: [] for shard in deal.shards}
     for window in sorted(parts):
         for shard, share in _shares(parts[window], deal).items():
-            rows[shard].append((*window, latest[window], *share))
-    sent_until = max((max(state[0], state[2]) for state in states), default=-inf)
-    promised = min((state[3] for state in states), default=-inf)
-    dealt = {}
-    for shard, own in rows.items():
-        last: tuple[Any, ...] = own.pop() if own else (-inf, -inf, -inf, 0, {})
-        dealt[shard] = (*last[:2], sent_until, promised, *last[2:], *own)
-    return dealt
+            windows_by_shard[shard].append((*window, latest[window], *share))
+    promised = min(promises, default=-inf)
+    new_states = {}
+    for shard, windows in windows_by_shard.items():
+        no_window: tuple[Any, ...] = (-inf, -inf, -inf, 0, {})
+        start, end, time, item_count, panes = windows.pop() if windows else no_window
+        new_states[shard] = (start, end, sent_until, promised, time, item_count, panes, *windows)
+    return new_states
 
 
 def renumbered(parts: Iterable[Iterable[int]]) -> list[dict[int, int]]:
-    """Return for each part a new number for each of its own: from 0, unique among all parts, and in the same order."""
+    """Return for each part a dict from its old numbers to new ones: from 0, unique among all parts, and in order.
+
+    For example, `[[0, 5], [0]]` gives `[{0: 0, 5: 2}, {0: 1}]`.
+    """
     numbers = [dict.fromkeys(part, 0) for part in parts]
-    for new, (old, index) in enumerate(sorted((old, index) for index, part in enumerate(numbers) for old in part)):
+    in_order = sorted((old, index) for index, part in enumerate(numbers) for old in part)
+    for new, (old, index) in enumerate(in_order):
         numbers[index][old] = new
     return numbers
 
 
 def _shares(parts: list[_Share], deal: Deal) -> dict[int, _Share]:
     """Divide a window among the shards that get panes of it. Items go in proportion, as no pane counts its own."""
-    held, left = sum(held for held, _ in parts), sum(len(panes) for _, panes in parts)
+    items_left = sum(item_count for item_count, _ in parts)
+    panes_left = sum(len(panes) for _, panes in parts)
     shares: dict[int, _Share] = {}
     for shard, panes in deal.dicts(panes for _, panes in parts).items():
         if panes:
-            own = held * len(panes) // left
-            shares[shard] = own, panes
-            held, left = held - own, left - len(panes)
+            item_count = items_left * len(panes) // panes_left
+            shares[shard] = item_count, panes
+            items_left -= item_count
+            panes_left -= len(panes)
     return shares

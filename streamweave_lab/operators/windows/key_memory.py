@@ -1,4 +1,9 @@
-"""KeyMemory: the little that a Window remembers of a key after its panes are gone."""
+"""KeyMemory: the base class for what a Window remembers about a key after the key's windows are gone.
+
+`QuietKeys` remembers which keys are still to get empty results, and `ClosedSessions` when each key's last session
+ended. This class saves and restores their data, as one entry in the Window's snapshot: `{saved_as: (time, {key:
+value})}`. A snapshot may lack the entry; then the memory starts empty.
+"""
 
 from __future__ import annotations
 
@@ -11,18 +16,20 @@ from streamweave_lab.operators.keyed.table import KeyedTable
 
 
 class KeyMemory:
-    """Event times by key, and one for all keys. Checkpoints save them beside the panes, and may lack them."""
+    """A value for each key, and one event time for all keys. The subclass says what they mean."""
 
     saved_as: ClassVar[str]
     """Its name in the snapshot of a Window."""
 
     def __init__(self) -> None:
         self.time = -inf
+        """An event time in seconds; -inf until the subclass sets it."""
         self.table = KeyedTable({})
+        """The values by key, in a wrapper that tracks changes so that a checkpoint can write only those."""
 
     @staticmethod
-    def time_of_all(times: Sequence[float]) -> float:
-        """Return the `time` with which shards continue that had these."""
+    def combined_time(times: Sequence[float]) -> float:
+        """Return the one `time` with which all new shards continue, given that of each old shard."""
         raise NotImplementedError
 
     def snapshot(self) -> dict[str, Any]:
@@ -37,9 +44,14 @@ class KeyMemory:
 
     @classmethod
     def dealt(cls, states: Sequence[dict[str, Any]], deal: Deal) -> dict[int, dict[str, Any]]:
-        """Return for each shard its entry, made of those in the snapshots of other shards."""
+        """Redistribute the memory when a run resumes on another number of shards (parallel copies of the graph).
+
+        `states` are the Window's snapshots from the old shards, and `deal` knows the new shard of each key. Return the
+        entry for the snapshot of each new shard, by its number.
+        """
         saved = [state[cls.saved_as] for state in states if cls.saved_as in state]
         if not saved:
             return {shard: {} for shard in deal.shards}
-        time = cls.time_of_all([time for time, _ in saved])
-        return {shard: {cls.saved_as: (time, own)} for shard, own in deal.dicts(keys for _, keys in saved).items()}
+        time = cls.combined_time([time for time, _ in saved])
+        values_by_shard = deal.dicts(by_key for _, by_key in saved)
+        return {shard: {cls.saved_as: (time, by_key)} for shard, by_key in values_by_shard.items()}

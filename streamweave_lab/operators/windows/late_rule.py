@@ -1,4 +1,11 @@
-"""From which watermark on an item is late for a result of a node, and how a node reports that it still used one."""
+"""LateRule: from which watermark on an item comes too late for a result of a node.
+
+A watermark is a source's promise that no earlier item follows; it stays `lag` seconds behind the newest item. With
+`Tumbling("1min")` and 10 s of allowed lateness, an item of time 30 is late from the watermark 70 on.
+
+Windows and joins keep their rule in the attribute `_late_rule`. The engine uses it to measure by how much items were
+late, and to advise a `lag` that would have been enough. The nodes themselves do not decide by it.
+"""
 
 from __future__ import annotations
 
@@ -21,34 +28,42 @@ class LateRule:
 
     @property
     def step(self) -> float:
-        """The seconds from one closing to the next."""
+        """The seconds of event time from the closing of one window to that of the next."""
         size = self.size
-        return size.gap if isinstance(size, Session) else size.every if isinstance(size, Sliding) else size.seconds
+        if isinstance(size, Session):
+            return size.gap
+        return size.every if isinstance(size, Sliding) else size.seconds
 
     @property
     def by_time_alone(self) -> bool:
-        """Whether items of the same time are late together."""
+        """Whether the time of an item alone decides if it is late. With sessions, its key matters too."""
         return not isinstance(self.size, Session)
 
     def closes(self, time: float) -> tuple[float, float]:
-        """Return the first watermark at which an item of `time` may miss a result, and before which time that holds.
+        """Return `(watermark, until)`: from `watermark` on, an item of `time` may miss a result.
 
-        That result is the first of its sliding windows, or a session that ends just after it.
+        The same watermark holds for all items from `time` to before `until`, so the caller need not ask for each. The
+        result that the item misses first is its earliest window, or a session that ends just after it.
         """
         size = self.size
         if isinstance(size, Session):
-            return self._multiples.bounds(plus(time, self.allowed_lateness))[1], time
-        end = size.ends_around(time)[1]
-        return end + self.allowed_lateness, size.cell(time)[1] if isinstance(size, Sliding) else end
+            # Sessions are closed only when the watermark passes a multiple of the gap.
+            _, next_multiple = self._multiples.bounds(plus(time, self.allowed_lateness))
+            return next_multiple, time
+        _, first_end = size.ends_around(time)
+        # A cell is an interval whose instants all belong to the same sliding windows.
+        same_until = size.cell(time)[1] if isinstance(size, Sliding) else first_end
+        return first_end + self.allowed_lateness, same_until
 
     @cached_property
     def _multiples(self) -> Tumbling:
+        """Windows of one `step` each, whose bounds are the exact multiples of it."""
         return Tumbling(seconds=self.step)
 
 
 def late_rule_of(node: Node) -> LateRule | None:
     """Return the rule of a node; None if no item can be late there."""
-    rule = getattr(node, "_late_rule", None) if node.window_granularity else None
+    rule = getattr(node, "_late_rule", None) if node.window_granularity else None  # None without event time
     return rule if isinstance(rule, LateRule) else None
 
 
@@ -58,6 +73,7 @@ def report_partly_late(node: Node, items: Sequence[Any], times: Sequence[float])
     The run counts them, warns once, and advises a lag by the node's LateRule. They do not leave by `late`. Call this
     while the node takes their batch, and before it sends the late items of that batch.
     """
-    gauge = getattr(node._outbox_for("report_partly_late"), "gauge", None)  # only a run has gauges
+    outbox = node._outbox_for("report_partly_late")  # the engine's side of the node
+    gauge = getattr(outbox, "gauge", None)  # measures lateness; a node that is tested without a run has none
     if gauge is not None and len(items):
         gauge.partly_late(items, times)

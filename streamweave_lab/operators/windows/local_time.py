@@ -1,6 +1,11 @@
-"""The starts and ends of windows that follow the clocks of a time zone.
+"""The starts and ends of windows that follow the clocks of a time zone, for `Tumbling(zone=…)` and `Calendar`.
 
-`zoneinfo` does not list when clocks change, so changes are searched for. That assumes at most one in two days.
+An instant is seconds since 1970 in UTC. The local clock shows `instant + UTC offset`, and that reading, divided by the
+length of a window, gives the window's number. The hard part is a change of the clocks. When they go back from 03:00 to
+02:00, a window of an hour or less happens twice, and a longer one grows: the day has 25 hours. When they jump over the
+start of a window, it begins at the jump.
+
+`zoneinfo` does not list when clocks change, so changes are found by bisection. That assumes at most one in two days.
 """
 
 from __future__ import annotations
@@ -26,71 +31,85 @@ class LocalWindows:
 
     def __init__(self, zone: str | tzinfo | None, seconds: int, offset: int) -> None:
         self._zone = find_zone(zone or UTC)
-        self._seconds, self._offset = seconds, offset
-        self._last = 0.0, 0.0
+        self._seconds = seconds
+        self._offset = offset
+        self._last_bounds = 0.0, 0.0
         """The bounds that were found last. Finding them is slow, and mostly the next instant has the same."""
 
     def bounds(self, instant: float) -> tuple[float, float]:
         """Return the start and the end of the window that a finite instant belongs to."""
-        found = self._last
-        if not found[0] <= instant < found[1]:
-            start, end = (self._short if self._seconds <= _HOUR else self._long)(floor(instant))
-            self._last = found = float(start), float(end)
-        return found
+        bounds = self._last_bounds
+        if not bounds[0] <= instant < bounds[1]:
+            find_bounds = self._short_bounds if self._seconds <= _HOUR else self._long_bounds
+            start, end = find_bounds(floor(instant))
+            bounds = float(start), float(end)
+            self._last_bounds = bounds
+        return bounds
 
     def midnights(self, grain: int) -> set[int]:
         """Return the times of a day in UTC at which a local day has ever begun, rounded up to multiples of `grain`."""
-        shifts = {self._shift(instant) for instant in _HISTORY}
+        shifts = {self._utc_offset(instant) for instant in _HISTORY}
+        # Local midnight is `shift` seconds before midnight in UTC. Callers take these times modulo a day.
         return {-(shift // grain) * grain for shift in shifts}
 
-    def _short(self, instant: int) -> tuple[int, int]:
-        """Return the bounds of a window that begins again if the clock repeats it."""
-        shift = self._shift(instant)
-        start = instant - self._place(instant)[1]
+    def _short_bounds(self, instant: int) -> tuple[int, int]:
+        """Return the bounds of a window of an hour or less, which begins again if the clock repeats it."""
+        shift = self._utc_offset(instant)
+        start = self._start_by_clock(instant)
         end = start + self._seconds
-        if self._shift(start) != shift:
-            change = self._change(start, instant)
-            start = change if self._begins_at(change) else change - 1 - self._place(change - 1)[1]
-        if self._shift(end) != shift:
-            change = self._change(instant, end)
-            end = change if self._begins_at(change) else change - self._place(change)[1] + self._seconds
+        # If the clocks change in between, the change is the bound, or else the clock on its other side decides.
+        if self._utc_offset(start) != shift:
+            change = self._find_clock_change(start, instant)
+            start = change if self._begins_at(change) else self._start_by_clock(change - 1)
+        if self._utc_offset(end) != shift:
+            change = self._find_clock_change(instant, end)
+            end = change if self._begins_at(change) else self._start_by_clock(change) + self._seconds
         return start, end
 
-    def _long(self, instant: int) -> tuple[int, int]:
+    def _start_by_clock(self, instant: int) -> int:
+        """Return when the window of an instant began, supposing that the clocks have not changed since."""
+        _, seconds_into = self._position(instant)
+        return instant - seconds_into
+
+    def _long_bounds(self, instant: int) -> tuple[int, int]:
         """Return the bounds of a window that begins only once, so that a repeated midnight does not split a day."""
-        number = self._place(instant)[0]
+        number, _ = self._position(instant)
         while (end := self._first_reached(number + 1)) <= instant:
             number += 1
         return self._first_reached(number), end
 
     def _first_reached(self, number: int) -> int:
         """Return when the clock first shows the start of this window, or jumps over it."""
-        shown = self._shown_at_start(number)
-        before, after = self._shift(shown - _DAY), self._shift(shown + _DAY)
-        if self._shift(shown - before) == before:
-            return shown - before
-        return max(self._change(shown - _DAY, shown + _DAY), shown - after)
+        reading = self._reading_at_start(number)
+        shift_before = self._utc_offset(reading - _DAY)
+        shift_after = self._utc_offset(reading + _DAY)
+        if self._utc_offset(reading - shift_before) == shift_before:  # the clock shows it before any change
+            return reading - shift_before
+        change = self._find_clock_change(reading - _DAY, reading + _DAY)
+        return max(change, reading - shift_after)
 
-    def _shown_at_start(self, number: int) -> int:
+    def _reading_at_start(self, number: int) -> int:
         """Return what the clock shows when a window begins, in seconds since it showed 1970-01-01."""
         return number * self._seconds + self._offset
 
     def _begins_at(self, instant: int) -> bool:
-        number, into = self._place(instant)
-        return into == 0 or number != self._place(instant - 1)[0]
+        """Return whether a window begins at this instant: the clock shows its start, or has just jumped into it."""
+        number, seconds_into = self._position(instant)
+        return seconds_into == 0 or number != self._position(instant - 1)[0]
 
-    def _place(self, instant: int) -> tuple[int, int]:
-        """Return the number of the window that the clock shows, and how many seconds of it the clock shows."""
-        return divmod(instant + self._shift(instant) - self._offset, self._seconds)
+    def _position(self, instant: int) -> tuple[int, int]:
+        """Return the number of the window that the clock shows, and how many seconds into that window it is."""
+        return divmod(instant + self._utc_offset(instant) - self._offset, self._seconds)
 
-    def _change(self, before: int, after: int) -> int:
+    def _find_clock_change(self, before: int, after: int) -> int:
         """Return the instant between these two at which the clocks change."""
-        shift = self._shift(before)
-        return before + bisect_left(range(before, after), True, key=lambda instant: self._shift(instant) != shift)
+        shift = self._utc_offset(before)
+        return before + bisect_left(range(before, after), True, key=lambda instant: self._utc_offset(instant) != shift)
 
-    def _shift(self, instant: int) -> int:
+    def _utc_offset(self, instant: int) -> int:
         """Return how many seconds the local clock is ahead of UTC."""
-        shift = (_EPOCH + timedelta(0, min(max(instant, _FIRST), _LAST))).astimezone(self._zone).utcoffset()
+        clamped = min(max(instant, _FIRST), _LAST)
+        shift = (_EPOCH + timedelta(seconds=clamped)).astimezone(self._zone).utcoffset()
         return int(shift.total_seconds()) if shift else 0
 
 
@@ -98,17 +117,18 @@ class LocalMonths(LocalWindows):
     """Windows of some `months` each, of which one begins when the local clock shows the first of January."""
 
     def __init__(self, zone: str | tzinfo | None, months: int) -> None:
-        super().__init__(zone, months * 30 * _DAY, 0)
+        # The length only has to be more than an hour; the two methods below replace all calculations with it.
+        super().__init__(zone, seconds=months * 30 * _DAY, offset=0)
         self._months = months
 
-    def _shown_at_start(self, number: int) -> int:
+    def _reading_at_start(self, number: int) -> int:
         cycles, month = divmod(number * self._months, _CYCLE_MONTHS)
         first = date(1970 + month // 12, 1 + month % 12, 1)
         return (cycles * _CYCLE_DAYS + (first - _EPOCH.date()).days) * _DAY
 
-    def _place(self, instant: int) -> tuple[int, int]:
-        shown = instant + self._shift(instant)
-        cycles, days = divmod(shown // _DAY, _CYCLE_DAYS)
+    def _position(self, instant: int) -> tuple[int, int]:
+        reading = instant + self._utc_offset(instant)
+        cycles, days = divmod(reading // _DAY, _CYCLE_DAYS)
         day = _EPOCH + timedelta(days)
         number = (cycles * _CYCLE_MONTHS + (day.year - 1970) * 12 + day.month - 1) // self._months
-        return number, shown - self._shown_at_start(number)
+        return number, reading - self._reading_at_start(number)

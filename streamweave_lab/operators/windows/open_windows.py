@@ -1,4 +1,19 @@
-"""Open windows with a fixed start and end in event time, for tumbling and sliding windows: which are due or closed."""
+"""The life of windows with a fixed start and end in event time, shared by tumbling and sliding windows.
+
+A window has one pane for each key: the accumulator of that key's items. The frontier, the event time before which no
+more items are expected, moves it through its life. For the window from 0 to 60 with 10 s of allowed lateness:
+
+    frontier below 60   open: it takes items
+    frontier 60 to 70   due, and so sent; it still takes items, and sends a correction for each
+    frontier from 70    closed and forgotten; its items are late
+
+`OpenWindows` keeps this account, and `EventTimeState` sends the panes for the Window node. Its generators yield None
+where the engine may pause them. To "touch" a key marks it as changed, so that the next checkpoint writes it.
+
+A rare case: a run resumes on another number of shards (parallel copies of the graph), and all continue from the
+earliest of their frontiers. Panes that an old shard with a later frontier had sent are "ahead". They are kept apart
+from their window, so that they are sent again only if they get a new item.
+"""
 
 from __future__ import annotations
 
@@ -38,33 +53,39 @@ class EventTimeState(WindowState):
         size: Tumbling | Sliding = options.size
         self.keeps_items = self.fold is KEEP_ITEMS and not options.early
         """Whether panes are lists, to which items are added without calling the fold."""
-        kind = TrackedAccumulators if options.early else _ItemLists if self.keeps_items else Accumulators
-        self.windows = OpenWindows(size, options.allowed_lateness, kind(self.fold.initial).fresh)
+        # Each of these is a dict of panes that gives a missing key the fold's initial value.
+        panes_class: type[Accumulators] = Accumulators
+        if options.early:
+            panes_class = TrackedAccumulators  # also notes which keys have changed since the last early results
+        elif self.keeps_items:
+            panes_class = _ItemLists
+        self.windows = OpenWindows(size, options.allowed_lateness, new_panes=panes_class(self.fold.initial).fresh)
 
     def advanced(self, frontier: float) -> None:
         """Send the panes of the windows that end by `frontier`."""
         due = self.windows.advance(frontier)
         if due or self.windows.closed:
-            self.send_in_turns(self._closing(due), _panes_in(due))
+            self.send_in_turns(self._closing(due), _count_panes(due))
 
     def finished(self) -> None:
         """Send every pane that was not sent yet."""
         due = self.windows.close()
-        self.send_in_turns(self._closing(due), _panes_in(due))
+        self.send_in_turns(self._closing(due), _count_panes(due))
 
     def open_panes(self) -> int:
         """Return how many panes were not sent yet."""
-        return _panes_in(window for window in self.windows.all() if not window.sent)
+        return _count_panes(window for window in self.windows.all() if not window.sent)
 
     def _closing(self, due: list[OpenWindow]) -> Iterator[DuePane | None]:
         """Yield the panes of the windows that are due, and then free the closed ones."""
         for window in due:
             time = last_instant(window.end)
-            yield from self.counting_down(window.panes, window.start, window.end, time, window.held)
+            yield from self.counting_down(window.panes, window.start, window.end, time, window.item_count)
             if self.options.allowed_lateness:
                 self.windows.rejoin(window)
                 window.touch(window.panes)  # the window stays open, and a fold's `result` may change an accumulator
-        closed, self.windows.closed = self.windows.closed, []
+        closed = self.windows.closed
+        self.windows.closed = []
         for window in closed:
             yield from free(window.panes)
 
@@ -78,7 +99,8 @@ class EventTimeState(WindowState):
         """Send the panes that have changed, of windows that were not sent yet."""
         for window in self.windows.unsent():
             assert isinstance(window.panes, TrackedAccumulators)  # noqa: S101 - they are if early results are wanted
-            changed, window.panes.changed = window.panes.changed, {}
+            changed = window.panes.changed
+            window.panes.changed = {}
             if changed:
                 window.touch(changed)  # a fold's `result` may change an accumulator
                 self.send_in_turns(panes_of(window, changed), len(changed))
@@ -107,7 +129,7 @@ class EventTimeState(WindowState):
         """Continue with these windows."""
         self.windows.load(state, lambda panes: load_accumulators(self.fold, panes))
         for window in self.windows.unsent():
-            self.node.holds += window.held
+            self.node.holds += window.item_count
             if isinstance(window.panes, TrackedAccumulators):
                 window.panes.changed = dict.fromkeys(window.panes)
 
@@ -126,7 +148,10 @@ class _ItemLists(Accumulators):
 
 
 class _Continued(TrackedAccumulators):
-    """The panes of a window that some shards had sent before a move. A pane of theirs is due again with a new item."""
+    """The panes of a window that is not due, and of which other panes are ahead.
+
+    A key that gets a new item continues from its accumulator in `sent`, and so is sent again with this window.
+    """
 
     def __init__(self, sent: OpenWindow) -> None:
         super().__init__(None)
@@ -137,14 +162,14 @@ class _Continued(TrackedAccumulators):
         self._sent.touch((key,))
         value = panes[key]
         if isinstance(panes, _ItemLists):
-            self[key] = panes.pop(key)
+            self[key] = panes.pop(key)  # the caller appends to a list, and does not store it back
         return value
 
 
 class OpenWindow:
     """One window that still accepts items."""
 
-    __slots__ = ("end", "held", "panes", "sent", "start", "table")
+    __slots__ = ("end", "item_count", "panes", "sent", "start", "table")
 
     def __init__(self, start: float, end: float, sent: bool, panes: dict[Any, Any]) -> None:
         self.start = start
@@ -153,10 +178,10 @@ class OpenWindow:
         """Whether it was sent once, and is open only for late items that are allowed."""
         self.panes = panes
         """The accumulator, or the list of items, of every key."""
-        self.held = 0
-        """How many of its items are in no later window."""
+        self.item_count = 0
+        """How many items have this as their last window. The node counts them in `holds` until it is sent."""
         self.table: KeyedTable | None = None
-        """The table of the panes. Many windows close before a snapshot needs it."""
+        """Tracks the changed panes for checkpoints. None until one needs it, as many windows close before that."""
 
     def at_hand(self) -> tuple[float, float, dict[Any, Any], Callable[[Any], Any]]:
         """Return for one batch: start, end, panes, and a function that touches a key and returns its accumulator."""
@@ -179,7 +204,7 @@ class OpenWindow:
     @classmethod
     def nowhere(cls) -> OpenWindow:
         """Return a window that no instant belongs to."""
-        return cls(math.inf, -math.inf, True, {})
+        return cls(math.inf, -math.inf, sent=True, panes={})
 
 
 def _touched_pane(touch: Callable[[Any], None], pane: Callable[[Any], Any], key: Any) -> Any:
@@ -188,43 +213,50 @@ def _touched_pane(touch: Callable[[Any], None], pane: Callable[[Any], Any], key:
     return value
 
 
-def _panes_in(windows: Iterable[OpenWindow]) -> int:
+def _count_panes(windows: Iterable[OpenWindow]) -> int:
     return sum([len(window.panes) for window in windows])
 
 
 def panes_of(window: OpenWindow, keys: Iterable[Any]) -> Iterator[DuePane]:
     """Yield the panes of these keys, to be sent."""
-    start, end, panes, time = window.start, window.end, window.panes, last_instant(window.end)
+    start, end, panes = window.start, window.end, window.panes
+    time = last_instant(end)
     return ((key, start, end, panes[key], time) for key in keys)
 
 
 _SavedWindows = tuple[float, list[tuple[float, float, bool, int, Any]]]
-"""The frontier, and for each window: start, end, sent, held, panes."""
+"""The frontier, and for each window: start, end, sent, item count, panes."""
 
 
 class OpenWindows:
     """The open windows, by their start. Only the frontier decides which of them are due, and which items are late."""
 
-    def __init__(self, size: Tumbling | Sliding, allowed_lateness: float, panes: Callable[[], dict[Any, Any]]) -> None:
+    def __init__(
+        self, size: Tumbling | Sliding, allowed_lateness: float, new_panes: Callable[[], dict[Any, Any]]
+    ) -> None:
         self._size = size
         self._allowed_lateness = allowed_lateness
-        between = common(size.grain, allowed_lateness) if allowed_lateness else None
-        self._marks = None if between is None else Grid(between)
-        """The event times at which sources send exact watermarks."""
-        self._new_panes = panes
+        # The greatest length that divides all starts, ends and closing times.
+        spacing = common(size.grain, allowed_lateness) if allowed_lateness else None
+        self._watermark_grid = None if spacing is None else Grid(spacing)
+        """The event times at which sources send exact watermarks; None without allowed lateness."""
+        self._new_panes = new_panes
         self._windows: dict[float, OpenWindow] = {}
         self._frontier = -math.inf
-        self._changes: list[tuple[float, float]] = []
-        """When each window becomes due, or closes after that, and its start: a heap."""
+        self._deadlines: list[tuple[float, float]] = []
+        """A heap with `(time, start)` for each window: when it becomes due, or if it was sent, when it closes."""
         self.closed: list[OpenWindow] = []
         """Closed windows. The caller of `advance` and `close` must free them, piece by piece if they are large."""
         self._ahead: dict[float, OpenWindow] = {}
-        """The parts of windows that are not due, but that a shard with a later frontier had sent before a move."""
+        """By start, the panes that are ahead: not due here, but sent by an old shard with a later frontier."""
         self.on_time = -math.inf
         """The start of the earliest tumbling window that is not due yet. Items from then on are on time."""
         self._on_time_until = -math.inf
+        """The frontier at which `on_time` changes next."""
         self._around_watermark = math.inf, -math.inf
+        """A cache for `had_ended`: the bounds of the window of the watermark that it saw last."""
         self._promised = -math.inf
+        """After a resume, the frontier that the earlier run had promised downstream."""
 
     def __len__(self) -> int:
         return len(self._windows)
@@ -234,25 +266,29 @@ class OpenWindows:
         """The latest frontier that the windows have had."""
         return self._frontier
 
-    def add(self, made: OpenWindow) -> None:
-        """Add the panes of a window that was made elsewhere, unless it is closed. Their keys must be new to it."""
-        if made.panes and self._closes_at(made.end) > self._frontier:
-            window = self._open(made.start, made.end)
-            window.touch(made.panes)
-            window.panes.update(made.panes)
-            window.held += made.held
+    def add(self, merged: OpenWindow) -> None:
+        """Add the panes of a window that was merged from slices, unless it is closed. Their keys must be new to it."""
+        if merged.panes and self._closes_at(merged.end) > self._frontier:
+            window = self._open(merged.start, merged.end)
+            window.touch(merged.panes)
+            window.panes.update(merged.panes)
+            window.item_count += merged.item_count
             if isinstance(window.panes, TrackedAccumulators):
-                window.panes.changed.update(dict.fromkeys(made.panes))
+                window.panes.changed.update(dict.fromkeys(merged.panes))
 
     def is_closed(self, instant: float) -> bool:
         """Return whether the last window of `instant` is closed, so that an item of that time is late."""
         return self._accepts_nothing(*self._size.bounds(instant))
 
     def had_ended(self, time: BehindTime) -> bool:
-        """Return whether the last window of `time` had already ended when its item left the source."""
+        """Return whether the last window of `time` had already ended when its item left the source.
+
+        A `BehindTime` is a float that also carries the watermark of the source at that moment.
+        """
         start, end = self._around_watermark
         if not start <= time.watermark < end:  # often, many items in a row were behind watermarks of the same window
-            self._around_watermark = start, _ = self._size.bounds(time.watermark)
+            self._around_watermark = self._size.bounds(time.watermark)
+            start, _ = self._around_watermark
         return time < start
 
     def at(self, instant: float) -> OpenWindow:
@@ -262,7 +298,7 @@ class OpenWindows:
         """
         return self._open(*self._size.bounds(instant))
 
-    def among(self, bounds: Iterable[tuple[float, float]]) -> list[OpenWindow]:
+    def open_accepting(self, bounds: Iterable[tuple[float, float]]) -> list[OpenWindow]:
         """Return the windows with these starts and ends that still accept items, and open them if necessary."""
         return [self._open(start, end) for start, end in bounds if not self._accepts_nothing(start, end)]
 
@@ -271,10 +307,10 @@ class OpenWindows:
         # A resumed run begins with an earlier frontier than its windows have already had.
         self._frontier = frontier = max(frontier, self._frontier)
         if frontier >= self._on_time_until:
-            self.on_time, self._on_time_until = self._around(frontier)
+            self.on_time, self._on_time_until = self._bounds_around(frontier)
         due: list[OpenWindow] = []
-        while self._changes and self._changes[0][0] <= frontier:
-            _, start = heappop(self._changes)
+        while self._deadlines and self._deadlines[0][0] <= frontier:
+            _, start = heappop(self._deadlines)
             window = self._windows[start]
             if not window.sent:
                 window.sent = True
@@ -283,7 +319,7 @@ class OpenWindows:
                 self.closed.append(self._windows.pop(start))
                 self._ahead.pop(start, None)
             else:
-                self._watch(window)
+                self._schedule(window)
         return due
 
     def all(self) -> tuple[OpenWindow, ...]:
@@ -298,42 +334,46 @@ class OpenWindows:
         """Close all windows, and return those that were not sent yet, the earliest first."""
         due = self.unsent()
         self.closed += self._windows.values()
-        self._windows, self._changes, self._ahead = {}, [], {}
+        self._windows = {}
+        self._deadlines = []
+        self._ahead = {}
         return due
 
     def earliest_end(self, frontier: float) -> float:
         """Return the earliest end of a window that is not closed at `frontier`."""
         before, after = self._size.ends_around(frontier - self._allowed_lateness)
+        # The answer is `after`, unless the subtraction has rounded across the end of a window.
         if self._closes_at(before) > frontier:
             return before
         return after if self._closes_at(after) > frontier else self._size.ends_around(after)[1]
 
     def save(self, save_pane: Callable[[Any], Any] | None) -> _SavedWindows:
         """Return everything as plain data and tables."""
-        rows = [(w.start, w.end, w.sent, w.held, w.as_table(save_pane)) for w in self.all()]
+        rows = [(w.start, w.end, w.sent, w.item_count, w.as_table(save_pane)) for w in self.all()]
         return self._frontier, rows
 
     def load(self, saved: _SavedWindows, load_panes: Callable[[Any], dict[Any, Any]]) -> None:
         """Continue from what `save` returned."""
         frontier, rows = saved
-        for start, end, sent, held, panes in rows:
+        for start, end, sent, item_count, panes in rows:
             window = OpenWindow(start, end, sent, self._new_panes())
-            window.held = held
+            window.item_count = item_count
             window.panes.update(load_panes(panes))
             if sent and end > frontier:
                 self._ahead[start] = window
             else:
                 self._windows[start] = window
-                self._watch(window)
+                self._schedule(window)
         for ahead in self._ahead.values():
-            window, continued = self._open(ahead.start, ahead.end), _Continued(ahead)
+            window = self._open(ahead.start, ahead.end)
+            continued = _Continued(ahead)
             continued.update(window.panes)
             window.panes = continued
         if frontier > -math.inf:
             self.advance(frontier)
 
     def rejoin(self, window: OpenWindow) -> None:
-        """Give a window that has just been sent the panes that were sent ahead of it."""
+        """Give a window that has just been sent its panes that were ahead, so that late items can correct them too."""
         if (ahead := self._ahead.pop(window.start, None)) is not None:
             window.panes.update({key: value for key, value in ahead.panes.items() if key not in window.panes})
 
@@ -345,6 +385,7 @@ class OpenWindows:
         self._promised = promised
 
     def _accepts_nothing(self, start: float, end: float) -> bool:
+        """Return whether a window is closed, by the frontier or because the run before a resume had closed it."""
         if self._closes_at(end) <= self._frontier:
             return True
         return end <= self._promised and start not in self._windows
@@ -352,16 +393,19 @@ class OpenWindows:
     def _open(self, start: float, end: float) -> OpenWindow:
         window = self._windows.get(start)
         if window is None:
-            window = self._windows[start] = OpenWindow(start, end, end <= self._frontier, self._new_panes())
-            self._watch(window)
+            window = OpenWindow(start, end, sent=end <= self._frontier, panes=self._new_panes())
+            self._windows[start] = window
+            self._schedule(window)
         return window
 
     def _closes_at(self, end: float) -> float:
         """Return when a window stops accepting items, as the exact float at which sources send a watermark."""
-        return end if self._marks is None else self._marks.nearest(end + self._allowed_lateness)
+        return end if self._watermark_grid is None else self._watermark_grid.nearest(end + self._allowed_lateness)
 
-    def _around(self, frontier: float) -> tuple[float, float]:
+    def _bounds_around(self, frontier: float) -> tuple[float, float]:
         return self._size.bounds(frontier) if math.isfinite(frontier) else (frontier, frontier)
 
-    def _watch(self, window: OpenWindow) -> None:
-        heappush(self._changes, (self._closes_at(window.end) if window.sent else window.end, window.start))
+    def _schedule(self, window: OpenWindow) -> None:
+        """Note in the heap when a window becomes due, or when it closes if it was sent."""
+        time = self._closes_at(window.end) if window.sent else window.end
+        heappush(self._deadlines, (time, window.start))

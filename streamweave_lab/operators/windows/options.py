@@ -1,4 +1,8 @@
-"""Check the arguments of a Window, and recognise its size in a checkpoint."""
+"""Check and convert the arguments of a Window when it is constructed, and recognise its size in a checkpoint.
+
+Each `checked_…` function returns the argument in the form that the Window works with. `node` is that Window, which
+error messages name.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +23,13 @@ from streamweave_lab.showing import show
 
 
 def checked_how(node: Node, how: Any) -> Any:
-    """Return one fold, or a function of a Pane. Raises: GraphError."""
-    refuse_uncalled(node, how)
+    """Return the argument `how`, which makes the results, as one Fold or as a function of a Pane.
+
+    A Fold aggregates item by item, and a dict of them becomes one. A Pane has all items of one key in one window.
+
+    Raises: GraphError.
+    """
+    refuse_uncalled(node, how)  # such as sw.count for sw.count()
     if isinstance(how, Mapping) and not callable(how):
         return combined(node, how)
     if not isinstance(how, Fold):
@@ -68,10 +77,16 @@ def checked_empty_for(node: Node, size: Size, empty_for: Duration | None) -> flo
 
 
 def granularity_of(size: Size, allowed_lateness: float) -> float | None:
-    """Return how many seconds apart the event times are at which the windows need exact watermarks."""
+    """Return the spacing, in seconds, of the event times at which a window ends or stops accepting late items.
+
+    Sources send a watermark exactly at each such time, so that results do not depend on the size of batches. The result
+    is None for sizes that do not go by event time.
+    """
     if not isinstance(size, Tumbling | Sliding):
         return size.gap if isinstance(size, Session) else None
-    grain = size.grain
+    grain = size.grain  # all starts and ends of windows are multiples of this
+    # Windows of whole days with a lateness of 10 s need two watermarks a day, but the common divisor would ask for one
+    # every 10 s. DailyMarks is a float that also lists the times of day, in whole seconds, that matter.
     if allowed_lateness and allowed_lateness % 1 == 0:
         if isinstance(grain, DailyMarks):
             return grain.and_later(int(allowed_lateness))
@@ -81,10 +96,11 @@ def granularity_of(size: Size, allowed_lateness: float) -> float | None:
 
 
 def is_same_size(one: str, other: str) -> bool:
-    """Return whether two `repr`s mean the same windows: 60 seconds are 60.0, and no zone is UTC."""
-    return _plain(one) == _plain(other)
+    """Return whether the `repr`s of two sizes mean the same windows: 60 equals 60.0, and no zone equals UTC."""
+    return _normalized(one) == _normalized(other)
 
 
-def _plain(size: str) -> str:
+def _normalized(size: str) -> str:
+    """Return the `repr` of a size without a UTC zone, and with all numbers as floats."""
     size = size.replace(", zone='UTC'", "")
     return re.sub(r"\d[\d.]*(e[+-]?\d+)?", lambda number: repr(float(number[0])), size)

@@ -1,4 +1,15 @@
-"""Windows by the clock: an item belongs to the window in which it arrives."""
+"""The windows of `ProcessingTime(seconds)`, where an item belongs to the window in which it arrives.
+
+With 5 seconds, an item that arrives at 12:00:03 opens the window from 12:00:00 to 12:00:05, and a timer sends it at its
+end. At most one window is open. It has a pane, the accumulator of a fold, for each key. The base class makes and sends
+the results; `node.holds` counts the items that wait here.
+
+Items may have event times too. Results then get the latest of these, and the frontier (the promise to later nodes that
+no earlier item follows) is held back there, so that the results are not late.
+
+After a resume on another number of shards (parallel copies of the graph), the state may include "overdue" windows:
+earlier ones that an old shard had not sent yet. They are sent first.
+"""
 
 from __future__ import annotations
 
@@ -34,46 +45,58 @@ class ProcessingTimeState(WindowState):
     def __init__(self, node: Node, options: WindowOptions) -> None:
         super().__init__(node, options)
         self._bounds = Tumbling(seconds=options.size.seconds).bounds
-        self._time = WallTime(node)
+        """Returns the start and the end of the window of a time of day."""
+        self._wall_time = WallTime(node)
+        """The time of day, which never goes back."""
         self._sent_until = -inf
         """The end of the last window that was sent."""
         self._promised = -inf
+        """The frontier that was passed on last. It must not go back."""
         self._overdue: list[tuple[float, float, float, int, dict[Any, Any]]] = []
         """Earlier windows that other shards had not sent yet: start, end, latest event time, items, saved panes."""
+        self._open_none()
+
+    def _open_none(self) -> None:
+        """Have no open window, which is stored as an empty one with bounds of -inf."""
         self._open(-inf, -inf)
 
     def _open(self, start: float, end: float) -> None:
         initial = self.fold.initial
-        self._start, self._end = start, end
+        self._start = start
+        self._end = end
         self._panes: Accumulators = TrackedAccumulators(initial) if self.options.early else Accumulators(initial)
         self._table = KeyedTable(self._panes, save=self.fold.save)
-        self._latest = -inf
-        """The latest event time in the window."""
-        self._items = 0
+        """Tracks which keys were "touched" (changed), so that a checkpoint can write only those."""
+        self._latest_event_time = -inf
+        """The latest event time in the window; -inf if its items have none."""
+        self._item_count = 0
         """How many items the window has."""
 
     def take(self, batch: Batch) -> None:
         """Put each item into the window that is open now."""
         self._send_if_over()
         if not self._panes:
-            # Not before the end of the last one: a wakeup may be a tick early, and no window may be sent twice.
-            self._open(*self._bounds(max(self._time.now(), self._sent_until)))
+            # Not before the end of the last one: a wakeup may be slightly early, and no window may be sent twice.
+            self._open(*self._bounds(max(self._wall_time.now(), self._sent_until)))
             self._set_wakeup()
-        key, step, panes = touching(self._table, self.options.key), self.fold.step, self._panes
-        times, taken = batch.times, len(batch.items)
+        key = touching(self._table, self.options.key)
+        step = self.fold.step
+        panes = self._panes
+        times = batch.times
+        taken = len(batch.items)
         for index, item in enumerate(batch.items):
             try:
                 if times is not None and not isfinite(times[index]):
                     raise ValueError(f"{times[index]} is not a valid event time")
                 k = key(item)
                 panes[k] = step(panes[k], item)
-                if times is not None and times[index] > self._latest:
-                    self._latest = times[index]
+                if times is not None and times[index] > self._latest_event_time:
+                    self._latest_event_time = times[index]
             except user_failure() as error:
                 taken -= 1
                 self.node.reject(item, error, None if times is None else times[index])
         self.node.holds += taken
-        self._items += taken
+        self._item_count += taken
 
     def woken(self, now: float) -> None:
         """Send the window if it is over."""
@@ -88,7 +111,7 @@ class ProcessingTimeState(WindowState):
     def finished(self) -> None:
         """Send the window as far as it has come."""
         self._send_overdue()
-        self._send_all()
+        self._send_open_window()
 
     def open_panes(self) -> int:
         """Return how many keys the open window has."""
@@ -96,16 +119,19 @@ class ProcessingTimeState(WindowState):
 
     def frontier_out(self, frontier: float) -> float:
         """Return the frontier, or the latest event time in the open window, which its results will have at least."""
-        held = self._latest if self._panes and self._latest > -inf else inf
-        self._promised = max(self._promised, min(frontier, held))
+        if self._panes and self._latest_event_time > -inf:
+            frontier = min(frontier, self._latest_event_time)
+        self._promised = max(self._promised, frontier)
         return self._promised
 
     def send_early(self) -> None:
         """Send the panes that have changed, as far as they have come."""
         assert isinstance(self._panes, TrackedAccumulators)  # noqa: S101 - they are if early results are wanted
-        changed, self._panes.changed = self._panes.changed, {}
+        changed = self._panes.changed
+        self._panes.changed = {}
         self._table.touch(changed)  # a fold's `result` may change an accumulator
-        panes, start, end, time = self._panes, self._start, self._end, self._time_of_results()
+        panes, start, end = self._panes, self._start, self._end
+        time = self._time_of_results()
         self.send_in_turns((key, start, end, panes[key], time) for key in changed)
 
     def tables(self) -> list[KeyedTable]:
@@ -117,20 +143,21 @@ class ProcessingTimeState(WindowState):
         return [StateView(self._panes, partial(self.describe, (self._start, self._end)))]
 
     def snapshot(self) -> Any:
-        """Return the open window."""
-        times = self._start, self._end, self._sent_until, self._promised, self._latest
-        return *times, self._items, self._table, *self._overdue
+        """Return one flat tuple: five times, the item count and the panes of the open window, and each overdue one."""
+        times = self._start, self._end, self._sent_until, self._promised, self._latest_event_time
+        return *times, self._item_count, self._table, *self._overdue
 
     def restore(self, state: Any) -> None:
         """Continue with this window. If it has ended meanwhile, it is sent soon."""
         start, end, self._sent_until, self._promised, latest, items, panes, *self._overdue = state
-        self.node.holds = items + sum(window[3] for window in self._overdue)
+        self.node.holds = items + sum(count for _, _, _, count, _ in self._overdue)
         if self._overdue:
             self.node.wake_at(self.node.clock.now())
         # If the clock was set back since, no window waits until it has caught up, and none is sent twice.
-        self._time.continue_from(max(start, self._sent_until))
+        self._wall_time.continue_from(max(start, self._sent_until))
         self._open(start, end)
-        self._latest, self._items = latest, items
+        self._latest_event_time = latest
+        self._item_count = items
         self._panes.update(load_accumulators(self.fold, panes))
         if isinstance(self._panes, TrackedAccumulators):
             self._panes.changed = dict.fromkeys(self._panes)
@@ -139,28 +166,31 @@ class ProcessingTimeState(WindowState):
 
     def _send_overdue(self) -> None:
         """Send the windows before the open one, at once."""
-        overdue, self._overdue = self._overdue, []
+        overdue = self._overdue
+        self._overdue = []
         for start, end, latest, items, saved in overdue:
             panes = load_accumulators(self.fold, saved)
             self.send(self.counting_down(panes, start, end, None if latest == -inf else latest, items))
 
     def _set_wakeup(self) -> None:
-        self._time.wake_at(max(self._time.now(), self._end))
+        self._wall_time.wake_at(max(self._wall_time.now(), self._end))
 
     def _send_if_over(self) -> bool:
+        """Send the overdue windows, and the open one if its time is over. Return whether the open one was sent."""
         if self._overdue:
             self._send_overdue()
-        over = bool(self._panes) and self._time.now() >= self._end - TICK
-        if over:
+        is_over = bool(self._panes) and self._wall_time.now() >= self._end - TICK  # a microsecond of tolerance
+        if is_over:
             self._sent_until = max(self._sent_until, self._end)
-            self._send_all()
-        return over
+            self._send_open_window()
+        return is_over
 
-    def _send_all(self) -> None:
+    def _send_open_window(self) -> None:
+        """Send the open window, and then free its panes in small steps."""
         panes = self._panes
-        due = self.counting_down(panes, self._start, self._end, self._time_of_results(), self._items)
-        self._open(-inf, -inf)
+        due = self.counting_down(panes, self._start, self._end, self._time_of_results(), self._item_count)
+        self._open_none()
         self.send_in_turns(chain(due, free(panes)), len(panes))
 
     def _time_of_results(self) -> float | None:
-        return None if self._latest == -inf else self._latest
+        return None if self._latest_event_time == -inf else self._latest_event_time

@@ -1,4 +1,12 @@
-"""QuietKeys: adds the empty panes of `Window(empty_for=)` to those that tumbling and sliding windows send."""
+"""QuietKeys: adds empty results for keys that have stopped sending items, as `Window(empty_for=)` asks.
+
+With windows of 60 s and `empty_for=120`, a key whose last items were in the window that ends at 60 also gets empty
+panes for those that end at 120 and 180. Then it is forgotten. A pane is one key's part of one window; it is passed
+around as `(key, start, end, accumulator, event time)`, and None among panes only lets the engine pause.
+
+The Window calls `advance` with each new frontier, the event time up to which windows are complete. It then passes the
+panes that it sends through `with_empty_panes`, which is how this class learns of keys, and at last sends `due()`.
+"""
 
 from __future__ import annotations
 
@@ -16,89 +24,99 @@ if TYPE_CHECKING:
 
 
 class QuietKeys(KeyMemory):
-    """Knows the keys that may still get empty panes, only from the panes that are sent. `time` is the frontier.
+    """The keys that may still get empty panes. The base class saves `time` and `table` in checkpoints.
 
-    Each key has two window ends: the one from which on it gets no more empty panes, and the last that it was sent for.
-    A key is forgotten at the first, so a jump in event time costs no more than the panes that it gives.
+    `time` is the frontier. `table` has `(limit, sent_until)` for each key: `sent_until` is the end of the last window
+    that was sent for it, and the first window that ends at or after `limit` is its last. So a jump in event time costs
+    no more than the panes that it gives.
     """
 
     saved_as = "quiet"
 
-    def __init__(self, size: Tumbling | Sliding, seconds: float, initial: Any) -> None:
+    def __init__(self, size: Tumbling | Sliding, empty_for: float, initial: Any) -> None:
         super().__init__()
-        self._size, self._seconds = size, seconds
+        self._size = size
+        self._empty_for = empty_for
         self._initial = Accumulators(initial)
-        """Stays empty, and gives each pane an initial value of its own."""
-        self._done = -inf
+        """A dict that stays empty: looking up any key gives a fresh initial accumulator."""
+        self._done_until = -inf
         """The end of the last window whose empty panes were sent."""
         self._has_ended = False
+        """Whether the input has ended, so that windows beyond the frontier are sent too."""
 
     @staticmethod
-    def time_of_all(times: Sequence[float]) -> float:
-        """Return the earliest frontier, with which the windows continue too."""
+    def combined_time(times: Sequence[float]) -> float:
+        """Return the earliest frontier of the old shards, from which their windows continue after a reshuffle."""
         return min(times)
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue with these keys."""
         super().restore(state)
-        self._done = self._last_end(self.time)
+        self._done_until = self._last_end(self.time)
 
     def advance(self, frontier: float, *, has_ended: bool = False) -> None:
         """Note the frontier, before the panes are sent that it makes due."""
-        self.time, self._has_ended = max(self.time, frontier), has_ended
+        self.time = max(self.time, frontier)
+        self._has_ended = has_ended
 
-    def among(self, panes: Iterable[DuePane | None]) -> Iterator[DuePane | None]:
-        """Yield `panes`, and before each the empty ones of earlier windows."""
-        window_end = before = limit = -inf
+    def with_empty_panes(self, panes: Iterable[DuePane | None]) -> Iterator[DuePane | None]:
+        """Yield `panes`, and before each the empty ones of earlier windows, so that results stay in time order."""
+        window_end = just_before_end = limit = -inf
         for pane in panes:
-            if pane is not None and (pane[2] <= self.time or self._has_ended):  # else it is an early result
-                key, _, end, *_ = pane
-                if end != window_end:
-                    window_end, before, limit = end, last_instant(end), plus(end, self._seconds)
-                    yield from self._until(min(before, self.time))
-                if end > self.time:
-                    yield from self._gap_of(key, before)
-                self._note(key, end, limit)
+            if pane is None:
+                yield None
+                continue
+            key, _, end, _, _ = pane
+            if end <= self.time or self._has_ended:  # else it is an early result, which does not count
+                if end != window_end:  # the first pane of another window
+                    window_end = end
+                    just_before_end = last_instant(end)
+                    limit = plus(end, self._empty_for)
+                    yield from self._empty_panes_until(min(just_before_end, self.time))
+                if end > self.time:  # beyond the frontier, only the gaps between a key's own panes are filled
+                    yield from self._empty_panes_of(key, just_before_end)
+                self._note_sent(key, end, limit)
             yield pane
 
     def due(self) -> Iterator[DuePane | None]:
         """Yield the other empty panes of the windows that have ended by the frontier."""
-        return self._until(self.time)
+        return self._empty_panes_until(self.time)
 
-    def _note(self, key: Any, end: float, limit: float) -> None:
+    def _note_sent(self, key: Any, end: float, limit: float) -> None:
         """Note a pane with items. If it is a correction, the key gets empty panes only for windows still to come."""
-        known_limit, sent = self.table.values.get(key, (-inf, self._done))
-        limit, sent = max(limit, known_limit), max(end, sent)
-        if sent < limit:
-            self.table.set(key, (limit, sent))
+        known_limit, sent_until = self.table.values.get(key, (-inf, self._done_until))
+        limit = max(limit, known_limit)
+        sent_until = max(end, sent_until)
+        if sent_until < limit:
+            self.table.set(key, (limit, sent_until))
 
-    def _until(self, time: float) -> Iterator[DuePane | None]:
+    def _empty_panes_until(self, time: float) -> Iterator[DuePane | None]:
         """Yield the empty panes of all windows that end by `time`."""
         keys = self.table.values
-        if keys and self._done == -inf:  # one of the shards before a move had no frontier yet
-            self._done = min(self._last_end(time), *(sent for _, sent in keys.values()))
-        while keys and isfinite(self._done):
-            start, end = self._window_after(self._done)
-            if not self._done < end <= time:
+        if keys and self._done_until == -inf:  # resumed from several shards, of which one had no frontier yet
+            self._done_until = min(self._last_end(time), *(sent_until for _, sent_until in keys.values()))
+        while keys and isfinite(self._done_until):
+            start, end = self._window_after(self._done_until)
+            if not self._done_until < end <= time:
                 return
             for key in list(keys):
-                yield self._empty(key, start, end)
-            self._done = end
-        self._done = max(self._done, self._last_end(time))
+                yield self._take_empty_pane(key, start, end)
+            self._done_until = end
+        self._done_until = max(self._done_until, self._last_end(time))
 
-    def _gap_of(self, key: Any, time: float) -> Iterator[DuePane | None]:
+    def _empty_panes_of(self, key: Any, time: float) -> Iterator[DuePane | None]:
         """Yield the empty panes of one key whose windows end by `time`."""
         while key in self.table.values:
-            _, sent = self.table.values[key]
-            start, end = self._window_after(sent)
-            if not sent < end <= time:
+            _, sent_until = self.table.values[key]
+            start, end = self._window_after(sent_until)
+            if not sent_until < end <= time:
                 return
-            yield self._empty(key, start, end)
+            yield self._take_empty_pane(key, start, end)
 
-    def _empty(self, key: Any, start: float, end: float) -> DuePane | None:
+    def _take_empty_pane(self, key: Any, start: float, end: float) -> DuePane | None:
         """Return the empty pane of a key and count it as sent; None if the key has had a pane of this window."""
-        limit, sent = self.table.values[key]
-        if end <= sent:
+        limit, sent_until = self.table.values[key]
+        if end <= sent_until:
             return None
         if end < limit:
             self.table.set(key, (limit, end))
@@ -112,4 +130,5 @@ class QuietKeys(KeyMemory):
         return next(size.each_window(end)) if isinstance(size, Sliding) else size.bounds(end)
 
     def _last_end(self, time: float) -> float:
+        """Return the latest end of a window that is not after `time`."""
         return self._size.ends_around(time)[0] if isfinite(time) else time

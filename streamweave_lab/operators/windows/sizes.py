@@ -1,4 +1,14 @@
-"""The sizes that a Window can have: Tumbling, Sliding, Session, Counting and ProcessingTime."""
+"""The sizes that a Window can have: Tumbling, Sliding, Session, Counting and ProcessingTime.
+
+A size is an immutable value that the user passes to `sw.Window`. It checks its arguments and keeps no items. Tumbling
+and Sliding also calculate which windows an instant belongs to. An instant is an event time in seconds since 1970, and
+the frontier is the event time before which a node expects no more items.
+
+Rounding must not decide the window of an item. So lengths are turned into fractions (`exact`), and bounds are points of
+a grid: `grid.at(n)` is point number n, and `grid.passed(instant)` the number of the last point up to the instant.
+
+The constructors under `TYPE_CHECKING` tell type checkers that a duration may also be text or a timedelta.
+"""
 
 from __future__ import annotations
 
@@ -33,18 +43,20 @@ class _WithUnits:
     if not TYPE_CHECKING:  # type checkers refuse unnamed numbers already
 
         def __new__(cls, *unnamed: Any, **named: Any) -> Self:
+            # NumPy's timedelta64 counts as a Real, but it has a unit.
             if any(isinstance(each, Real) and type(each).__name__ != "timedelta64" for each in unnamed):
+                # Show the call as it should be written, such as Sliding(seconds=60, every=…).
                 names = [field.name for field in fields(cls) if field.default is MISSING]
                 given = dict(zip(names, map(repr, unnamed), strict=False))
                 given |= {name: repr(value) for name, value in named.items()}
-                meant = ", ".join(f"{name}={given.get(name, '…')}" for name in dict.fromkeys([*names, *named]))
-                raise TypeError(f'{cls.__name__} takes keywords: {cls.__name__}({meant}), or text such as "5min"')
+                suggestion = ", ".join(f"{name}={given.get(name, '…')}" for name in dict.fromkeys([*names, *named]))
+                raise TypeError(f'{cls.__name__} takes keywords: {cls.__name__}({suggestion}), or text such as "5min"')
             size = super().__new__(cls)
             if "offset" in named:
                 object.__setattr__(size, "has_chosen_offset", True)
             return size
 
-    def _check(self, argument: str) -> None:
+    def _convert_to_seconds(self, argument: str) -> None:
         """Make this argument an int or a float. Raises: NotSecondsError if it is not a duration."""
         object.__setattr__(self, argument, as_seconds(type(self).__name__, argument, getattr(self, argument)))
 
@@ -84,8 +96,8 @@ class Tumbling(_WithUnits):
         def __init__(self, *unnamed: Any, **named: Any) -> None: ...
 
     def __post_init__(self) -> None:
-        self._check("seconds")
-        self._check("offset")
+        self._convert_to_seconds("seconds")
+        self._convert_to_seconds("offset")
         _check_length(self.seconds)
         _check_offset(self.offset)
         if self.zone is not None:
@@ -96,7 +108,7 @@ class Tumbling(_WithUnits):
                 raise ValueError(f"{self!r}: with a zone, seconds and offset must be whole numbers")
 
     def __repr__(self) -> str:
-        return _written(self)
+        return _repr_without_defaults(self)
 
     @cached_property
     def grain(self) -> float:
@@ -105,6 +117,7 @@ class Tumbling(_WithUnits):
             return _grain(self.seconds, self.offset)
         if self.seconds % DAY or self.offset % DAY:
             return _grain(self.seconds, self.offset, ZONE_GRAIN)
+        # Whole local days. This float also lists the few times of a UTC day at which such a window can begin.
         return DailyMarks(ZONE_GRAIN, self._local.midnights(ZONE_GRAIN))
 
     def bounds(self, instant: float) -> tuple[float, float]:
@@ -113,7 +126,7 @@ class Tumbling(_WithUnits):
         Raises: ValueError if `instant` is not finite.
         """
         if not math.isfinite(instant):
-            raise _not_finite(instant)
+            raise _not_finite_error(instant)
         if self._local is not None:
             return self._local.bounds(instant)
         grid = self._grid
@@ -130,6 +143,7 @@ class Tumbling(_WithUnits):
 
     @cached_property
     def _local(self) -> LocalWindows | None:
+        """The calculator of bounds in the time zone; None without a zone."""
         if self.zone is None:
             return None
         from streamweave_lab.operators.windows.local_time import LocalWindows
@@ -167,9 +181,9 @@ class Sliding(_WithUnits):
         def __init__(self, *unnamed: Any, **named: Any) -> None: ...
 
     def __post_init__(self) -> None:
-        self._check("seconds")
-        self._check("every")
-        self._check("offset")
+        self._convert_to_seconds("seconds")
+        self._convert_to_seconds("every")
+        self._convert_to_seconds("offset")
         _check_offset(self.offset)
         _check_length(self.seconds)
         if not 0 < self.every < math.inf or exact(self.every) > exact(self.seconds):
@@ -179,7 +193,7 @@ class Sliding(_WithUnits):
             )
 
     def __repr__(self) -> str:
-        return _written(self)
+        return _repr_without_defaults(self)
 
     @cached_property
     def grain(self) -> float:
@@ -188,14 +202,14 @@ class Sliding(_WithUnits):
 
     @cached_property
     def cell_seconds(self) -> float:
-        """The length of the intervals that `cell` returns."""
-        return float(self._length)
+        """The length of a cell, an interval whose instants all belong to the same windows."""
+        return float(self._cell_length)
 
     @property
     def overlap(self) -> int:
         """How many windows an instant belongs to, at most."""
-        length, step = self._in_grains
-        return -(-length // step)
+        length, step = self._in_cells
+        return -(-length // step)  # rounded up
 
     def cell(self, instant: float) -> tuple[float, float]:
         """Return the longest interval around `instant` whose instants all belong to the same windows.
@@ -214,40 +228,50 @@ class Sliding(_WithUnits):
 
     def each_window(self, instant: float) -> Iterator[tuple[float, float]]:
         """Yield what `windows` returns one by one, because there may be a hundred thousand windows."""
-        (length, step), at = self._in_grains, self._grid.at
+        length, step = self._in_cells
+        at = self._grid.at
         cell = self._cell_number(instant)
-        numbers = range((cell - length) // step + 1, cell // step + 1)
+        numbers = range((cell - length) // step + 1, cell // step + 1)  # window n begins with cell n * step
         return ((at(n * step), at(n * step + length)) for n in numbers)
 
     def bounds(self, instant: float) -> tuple[float, float]:
         """Return the start and the end, in seconds, of the last window that `instant` belongs to."""
-        cell, (length, step), at = self._cell_number(instant), self._in_grains, self._grid.at
+        cell = self._cell_number(instant)
+        length, step = self._in_cells
+        at = self._grid.at
         start = cell // step * step
         return at(start), at(start + length)
 
     def ends_around(self, instant: float) -> tuple[float, float]:
         """Return the last end of a window that is not after `instant`, and the first that is."""
-        cell, (length, step), at = self._cell_number(instant), self._in_grains, self._grid.at
+        cell = self._cell_number(instant)
+        length, step = self._in_cells
+        at = self._grid.at
         before = (cell - length) // step * step + length
         return at(before), at(before + step)
 
     @cached_property
-    def _length(self) -> Fraction:
+    def _cell_length(self) -> Fraction:
+        """The length of a cell: the greatest common divisor of `seconds` and `every`.
+
+        Windows of 60 s every 40 s have cells of 20 s. Each window is 3 cells long, and one begins every 2 cells.
+        """
         length = common(self.seconds, self.every)
         assert length is not None  # noqa: S101 - neither is 0
         return length
 
     @cached_property
     def _grid(self) -> Grid | ShiftedGrid:
-        return _grid_of(self._length, self.offset)
+        return _grid_of(self._cell_length, self.offset)
 
     @cached_property
-    def _in_grains(self) -> tuple[int, int]:
-        return int(exact(self.seconds) / self._length), int(exact(self.every) / self._length)
+    def _in_cells(self) -> tuple[int, int]:
+        """`seconds` and `every` as numbers of cells."""
+        return int(exact(self.seconds) / self._cell_length), int(exact(self.every) / self._cell_length)
 
     def _cell_number(self, instant: float) -> int:
         if not math.isfinite(instant):
-            raise _not_finite(instant)
+            raise _not_finite_error(instant)
         return self._grid.passed(instant)
 
 
@@ -280,7 +304,7 @@ class Session(_WithUnits):
         def __init__(self, *unnamed: Any, **named: Any) -> None: ...
 
     def __post_init__(self) -> None:
-        self._check("gap")
+        self._convert_to_seconds("gap")
         if not 0 < self.gap < math.inf:
             raise ValueError(f"the gap between sessions must be longer than 0 seconds and finite, not {self.gap}")
 
@@ -346,18 +370,21 @@ def _check_offset(offset: float) -> None:
 
 
 def _grain(length: float, *shifts: float) -> float:
-    return float(common(length, *shifts) or length) if any(shifts) else length
+    """Return the greatest common divisor of a length and the shifts that are not 0."""
+    if not any(shifts):
+        return length
+    return float(common(length, *shifts) or length)
 
 
 def _grid_of(length: Fraction, offset: float) -> Grid | ShiftedGrid:
     return ShiftedGrid(length, exact(offset)) if offset else Grid(length)
 
 
-def _written(size: Tumbling | Sliding) -> str:
+def _repr_without_defaults(size: Tumbling | Sliding) -> str:
     """Return a size without its defaults. Checkpoints recognise the size by this text, so it must not change."""
     given = (f"{field.name}={value!r}" for field in fields(size) if (value := getattr(size, field.name)))
     return f"{type(size).__name__}({', '.join(given)})"
 
 
-def _not_finite(instant: float) -> ValueError:
+def _not_finite_error(instant: float) -> ValueError:
     return ValueError(f"the event time {instant} belongs to no window; it must be finite")

@@ -1,4 +1,14 @@
-"""Sliding windows, to several of which each item belongs."""
+"""SlidingState: puts each item of a Window node into all the overlapping windows that it belongs to.
+
+With windows of 60 s that begin every 20 s, an item of time 70 goes into those that begin at 20, 40 and 60. In each it
+updates the pane (the accumulator) of its key. All times from 60 to 80 have these same windows; such an interval is a
+cell, and its windows are looked up once for a batch. An item is late if all its windows are closed, and partly late if
+only the earlier ones are. Aggregates that can be merged use the faster subclass `SlicedState`.
+
+The base class keeps the windows and sends them when they end. `node.holds` counts the items that wait in the node; an
+item counts there, and in the `item_count` of its last window, until that window is sent. To "touch" a key marks it as
+changed, so that the next checkpoint writes it.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +25,11 @@ from streamweave_lab.operators.windows.late_rule import report_partly_late
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow, panes_of
 from streamweave_lab.operators.windows.sizes import Sliding
 
-MANY = 1000
-"""Windows for each item from which on a Window warns when it is drawn, and takes its items over several turns."""
+MANY_WINDOWS = 1000
+"""With so many windows for each item, a Window warns, and pauses within a batch so as not to block the event loop."""
 
-_PIECE = 64
-"""How many windows to handle between two looks at the clock."""
+_WINDOWS_PER_CHUNK = 64
+"""How many windows to handle between two possible pauses."""
 
 
 class SlidingState(EventTimeState):
@@ -27,36 +37,38 @@ class SlidingState(EventTimeState):
 
     dealt = staticmethod(dealing.sliding_windows)
     rows_ahead: Mapping[Any, dict[int, Any]] = MappingProxyType({})
-    """On columns: the rows that were made of the latest block, by their places in it."""
+    """A cache of `on_columns/few_rows.py`: for the latest block of columns, rows made of it by their indexes."""
 
     def take(self, batch: Batch) -> None:
         """Put each item into its panes. It is late if all its windows are closed."""
         if batch.times is None:
             self.reject_timeless(batch.items)
-        elif self.options.size.overlap < MANY:
+        elif self.options.size.overlap < MANY_WINDOWS:
             self.take_rows(batch.items, batch.times)
         else:
             self.node.holds += len(batch.items)
-            do_in_turns(self.node, self._taking(batch.items, batch.times))
+            do_in_turns(self.node, self._take_with_pauses(batch.items, batch.times))
 
     def cell_of(self, time: float) -> _Cell:
         """Return the windows of an instant that still accept items, and open them if necessary."""
-        cell, every = _Cell(self.options.size, time), self.options.size.windows(time)
-        cell.add(self.windows.among(every), len(every))
+        cell = _Cell(self.options.size, time)
+        all_bounds = self.options.size.windows(time)
+        cell.add(self.windows.open_accepting(all_bounds), len(all_bounds))
         return cell
 
     def take_rows(self, items: list[Any], times: list[float]) -> None:
-        """Put each item into its panes, within this turn."""
+        """Put each item into its panes, without a pause."""
         size: Sliding = self.options.size
         key, step = self.options.key, self.fold.step
-        grain, cells = size.cell_seconds, dict[float, _Cell]()
+        cell_seconds = size.cell_seconds
+        cells: dict[float, _Cell] = {}  # a cache by `time // cell_seconds`; that may round, so the bounds are checked
         late: list[tuple[Any, float]] = []
-        partly: list[tuple[Any, float]] = []
+        partly_late: list[tuple[Any, float]] = []
         for item, time in zip(items, times, strict=True):
             try:
-                cell = cells.get(time // grain)
+                cell = cells.get(time // cell_seconds)
                 if cell is None or not cell.start <= time < cell.end:
-                    cell = cells[time // grain] = self.cell_of(time)
+                    cell = cells[time // cell_seconds] = self.cell_of(time)
                 if cell.last is None:
                     late.append((item, time))
                     continue
@@ -71,13 +83,13 @@ class SlidingState(EventTimeState):
             for panes, value in zip(cell.panes, values, strict=True):
                 panes[k] = value
             if cell.partly_late:
-                partly.append((item, time))
+                partly_late.append((item, time))
             if not cell.last.sent:
-                cell.last.held += 1
+                cell.last.item_count += 1
                 self.node.holds += 1
             for window in cell.sent:
                 self.resend(window, [k])
-        self.note_partly_late([item for item, _ in partly], [time for _, time in partly])
+        self.note_partly_late([item for item, _ in partly_late], [time for _, time in partly_late])
         self.send_late(late)
 
     def note_partly_late(self, items: Any, times: Any) -> None:
@@ -87,16 +99,17 @@ class SlidingState(EventTimeState):
 
     def restore(self, state: Any) -> None:
         """Continue with these windows. Raises: StateError if they are in slices."""
-        if len(state) > 2:
+        if len(state) > 2:  # a SlicedState saves its slices after the frontier and the windows
             raise StateError(
                 f"{self.node.name}: its saved windows are in slices, which this fold cannot merge; draw the old fold "
                 f"again, or give the node another name and pass allow_changed=True to start it empty"
             )
         super().restore(state)
 
-    # The same over several turns, because an item may have a hundred thousand windows.
+    # The same as generators, which the engine can pause: an item may have a hundred thousand windows. `take` has
+    # counted the whole batch in `node.holds`, so each item that does not stay is subtracted here.
 
-    def _taking(self, items: list[Any], times: list[float]) -> Iterator[None]:
+    def _take_with_pauses(self, items: list[Any], times: list[float]) -> Iterator[None]:
         """Do what `take_rows` does, but yield after every few windows."""
         cell: _Cell | None = None
         for item, time in zip(items, times, strict=True):
@@ -106,18 +119,18 @@ class SlidingState(EventTimeState):
             except Exception as error:  # the event time is missing, or not finite
                 self._reject_held(item, error, time)
                 continue
-            yield from self._open(cell, time)
+            yield from self._open_windows_of(cell, time)
             if cell.last is None:
                 self.node.holds -= 1
                 self.send_late([(item, time)])
             else:
                 yield from self._put(cell, cell.last, item, time)
 
-    def _open(self, cell: _Cell, time: float) -> Iterator[None]:
+    def _open_windows_of(self, cell: _Cell, time: float) -> Iterator[None]:
         """Open the windows of a cell, unless an earlier item has done so."""
         if cell.total == 0:
-            for few in _pieces(self.options.size.each_window(time)):
-                cell.add(self.windows.among(few), len(few))
+            for chunk in _chunks(self.options.size.each_window(time)):
+                cell.add(self.windows.open_accepting(chunk), len(chunk))
                 yield
 
     def _put(self, cell: _Cell, last: OpenWindow, item: Any, time: float) -> Iterator[None]:
@@ -125,9 +138,10 @@ class SlidingState(EventTimeState):
         step = self.fold.step
         values: list[Any] = []
         k: Any = None
-        for windows in _pieces(cell.windows):
+        for windows in _chunks(cell.windows):
             try:
-                k = k if values else self.options.key(item)
+                if not values:  # only for the first chunk; it is here because the user's function may raise
+                    k = self.options.key(item)
                 for window in windows:
                     if window.table is not None:
                         window.table.touch((k,))
@@ -136,19 +150,20 @@ class SlidingState(EventTimeState):
                 self._reject_held(item, error, time)
                 return
             yield
-        for pairs in _pieces(zip(cell.panes, values, strict=True)):
-            for each, value in pairs:
-                each[k] = value
+        for pairs in _chunks(zip(cell.panes, values, strict=True)):
+            for panes, value in pairs:
+                panes[k] = value
             yield
         if cell.partly_late:
             self.note_partly_late([item], [time])
         if last.sent:
             self.node.holds -= 1
         else:
-            last.held += 1
+            last.item_count += 1
         yield from self._sending(pane for window in cell.sent for pane in panes_of(window, [k]))
 
     def _reject_held(self, item: Any, error: BaseException, time: float) -> None:
+        """Reject an item that `take` has already counted in `node.holds`."""
         self.node.holds -= 1
         self.reject(item, error, time)
 
@@ -163,14 +178,17 @@ class _Cell:
         self.total = 0
         """How many windows were looked up."""
         self.windows: list[OpenWindow] = []
+        """Those that still accept items, the earliest first."""
         self.panes: list[dict[Any, Any]] = []
+        """The panes of each of these windows."""
         self.touchers: list[Callable[[Any], None]] = []
+        """For each window whose changes a checkpoint tracks, the function that touches a key."""
         self.sent: list[OpenWindow] = []
         """The windows that must be sent again with each item."""
         self.last: OpenWindow | None = None
         """The last window; None if all are closed."""
-        self.partly_late = 0
-        """1 if some of the windows are closed and others are not."""
+        self.partly_late = False
+        """Whether some of the windows are closed and others are not."""
 
     def add(self, windows: list[OpenWindow], total: int) -> None:
         """Add the next `total` windows, of which `windows` still accept items."""
@@ -182,8 +200,9 @@ class _Cell:
                 self.sent.append(window)
             if window.table is not None and (touch := window.table.toucher()):
                 self.touchers.append(touch)
-        self.last = windows[-1] if windows else self.last
-        self.partly_late = int(0 < len(self.panes) < self.total)
+        if windows:
+            self.last = windows[-1]
+        self.partly_late = 0 < len(self.panes) < self.total
 
     def touch(self, key: Any) -> None:
         """Note that the panes of a key may change."""
@@ -191,6 +210,8 @@ class _Cell:
             touch(key)
 
 
-def _pieces(values: Iterable[Any]) -> Iterator[list[Any]]:
-    rest = iter(values)
-    return iter(lambda: list(islice(rest, _PIECE)), [])
+def _chunks(values: Iterable[Any]) -> Iterator[list[Any]]:
+    """Yield the values in lists of at most `_WINDOWS_PER_CHUNK`."""
+    remaining = iter(values)
+    while chunk := list(islice(remaining, _WINDOWS_PER_CHUNK)):
+        yield chunk

@@ -1,4 +1,16 @@
-"""Tumbling windows, to which each item belongs once. Most streams use them, so this code is made for speed."""
+"""TumblingState: puts the items of a Window node into tumbling windows, which follow each other without overlap.
+
+With windows of 60 s, an item of key "a" and time 70 updates `panes["a"]` of the window from 60 to 120. A pane is the
+accumulator of one key: `panes[key] = fold.step(panes[key], item)`, where a new key starts with the fold's initial
+value. The base class keeps the windows in `self.windows`, and sends those that are due because event time has passed
+their end. This file only takes items, in one of two ways with the same result:
+
+- `_take_singly` calls the fold for each item.
+- `_take_grouped` first groups a batch by window and key, and calls the fold once for each group.
+
+An item is "behind" if its window is already due. It is late, unless `allowed_lateness` lets it correct the result. Most
+streams use these windows, so the loops are dense on purpose: benchmarks measure them per item.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +30,7 @@ from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenW
 
 # The loops below write `a <= time and time < b`, which CPython runs faster than `a <= time < b`.
 
-_GROUP_FROM = 4
+_MIN_ITEMS_PER_KEY = 4
 """How many items of each key a batch must have, on average, for it to be faster to group them by key first."""
 
 _Grouped = defaultdict[Any, list[Any]]
@@ -34,8 +46,8 @@ _Indexes = dict[Any, list[int]]
 class TumblingState(EventTimeState):
     """Puts each item into one pane."""
 
-    _keys = 0
-    """How many keys the last window had that was looked at."""
+    _expected_keys = 0
+    """How many keys the window had that `_take_grouped` filled last. It estimates those of the next batch."""
 
     def take(self, batch: Batch) -> None:
         """Put each item into its pane."""
@@ -43,82 +55,101 @@ class TumblingState(EventTimeState):
         if times is None:
             self.reject_timeless(items)
             return
-        if self.node._outbox_for("take").rows_behind:
+        if self.node._outbox_for("take").rows_behind:  # the engine says that some times may be a BehindTime
             items, times = self._without_late(items, times)
-        at_once = self.fold.at_once
-        if at_once is not None and len(items) >= _GROUP_FROM * self._keys:
-            behind = self._take_grouped(items, times, at_once)
+        at_once = self.fold.at_once  # how the fold takes many values in one call, if it can
+        if at_once is not None and len(items) >= _MIN_ITEMS_PER_KEY * self._expected_keys:
+            behind, behind_times = self._take_grouped(items, times, at_once)
         else:
-            behind = self._take_singly(items, times)
-        if behind[0]:
-            self.take_behind(*behind)
+            behind, behind_times = self._take_singly(items, times)
+        if behind:
+            self.take_behind(behind, behind_times)
 
     def _without_late(self, items: list[Any], times: list[float]) -> tuple[list[Any], list[float]]:
-        """Send the late items by `late`: those whose window has ended, or had when they left their source."""
+        """Send the late items by the port `late`, and return the others with their times.
+
+        An item is late if its window has ended, or had ended by the watermark at which the item left its source. The
+        time of an item that was behind that watermark is a `BehindTime`, a float that carries the watermark.
+        """
         on_time, had_ended = self.windows.on_time, self.windows.had_ended
-        rest, last = iter(times), len(times) - 1
-        late = [
-            last - length_hint(rest)
-            for time in rest
+        # The index of a late item follows from how many the iterator has left, which is faster than `enumerate`.
+        remaining = iter(times)
+        last = len(times) - 1
+        late_indexes = [
+            last - length_hint(remaining)
+            for time in remaining
             if time < on_time or (type(time) is BehindTime and had_ended(time))
         ]
-        if not late:
+        if not late_indexes:
             return items, times
-        self.node._outbox_for("late").late([items[index] for index in late], [times[index] for index in late])
+        self.node._outbox_for("late").late(
+            [items[index] for index in late_indexes], [times[index] for index in late_indexes]
+        )
         kept = [True] * len(items)
-        for index in late:
+        for index in late_indexes:
             kept[index] = False
         return list(compress(items, kept)), list(compress(times, kept))
 
     def _take_singly(self, items: list[Any], times: list[float]) -> _Behind:
         """Add each item to its pane, and return the items whose windows are already due.
 
-        Two windows are at hand, because items go back and forth around the end of a window. An item of the first costs
-        two comparisons, one of the second three or four and a count. How many items the first got follows from how many
-        the iterator has left.
+        The current and the previous window are kept in local variables, because items go back and forth around the end
+        of a window. Each window must count its items. To save an addition per item, the count of the current window is
+        worked out only when the window changes, from how many items the iterator has left.
         """
-        key, step, windows, keeps_items = self.options.key, self.fold.step, self.windows, self.keeps_items
-        never, on_time = -inf, windows.on_time
-        first = second = OpenWindow.nowhere()
-        # With a subclass of dict, `ours[k]` looks up `__getitem__` each time, and `our_pane(k)` does not.
-        start, end, ours, our_pane = other_start, other_end, others, other_pane = first.at_hand()
+        key = self.options.key
+        step = self.fold.step
+        windows = self.windows
+        keeps_items = self.keeps_items  # whether panes are plain lists of items
+        minus_inf = -inf
+        on_time = windows.on_time  # the start of the earliest window that is not due
+        current = previous = OpenWindow.nowhere()
+        # `get_pane(k)` is `panes[k]`, but faster with a subclass of dict.
+        start, end, panes, get_pane = current.at_hand()
+        previous_start, previous_end, previous_panes, get_previous_pane = start, end, panes, get_pane
         behind: list[Any] = []
         behind_times: list[float] = []
-        rest, since, in_second = iter(items), len(items), 0
-        for item, time in zip(rest, times, strict=True):
+        remaining = iter(items)
+        uncounted = len(items)  # the items from the last change of windows to the end, less those behind or rejected
+        in_previous = 0  # how many of them went into the previous window
+        for item, time in zip(remaining, times, strict=True):
             try:
                 if not (start <= time and time < end):
-                    if other_start <= time and time < other_end:
+                    if previous_start <= time and time < previous_end:
                         k = key(item)
                         if keeps_items:
-                            other_pane(k).append(item)
+                            get_previous_pane(k).append(item)
                         else:
-                            others[k] = step(other_pane(k), item)
-                        in_second += 1
+                            previous_panes[k] = step(get_previous_pane(k), item)
+                        in_previous += 1
                         continue
-                    if never < time and time < on_time:
+                    if minus_inf < time and time < on_time:
                         behind.append(item)
                         behind_times.append(time)
-                        since -= 1
+                        uncounted -= 1
                         continue
-                    found = windows.at(time)
-                    left = length_hint(rest) + 1
-                    first.held += since - left - in_second
-                    second.held += in_second
-                    first, second, since, in_second = found, first, left, 0
-                    other_start, other_end, others, other_pane = start, end, ours, our_pane
-                    start, end, ours, our_pane = first.at_hand()
+                    # The item is in a third window, which becomes the current one. Settle the counts of the other two.
+                    window = windows.at(time)
+                    left = length_hint(remaining) + 1  # with this item
+                    current.item_count += uncounted - left - in_previous
+                    previous.item_count += in_previous
+                    previous = current
+                    current = window
+                    uncounted = left
+                    in_previous = 0
+                    previous_start, previous_end, previous_panes, get_previous_pane = start, end, panes, get_pane
+                    start, end, panes, get_pane = current.at_hand()
                 k = key(item)
                 if keeps_items:
-                    our_pane(k).append(item)
+                    get_pane(k).append(item)
                 else:
-                    ours[k] = step(our_pane(k), item)
+                    panes[k] = step(get_pane(k), item)
             except user_failure() as error:
-                since -= 1
-                self.node.holds -= 1
+                uncounted -= 1
+                self.node.holds -= 1  # the node's count of items in open panes; the whole batch is added below
                 self.reject(item, error, time)
-        first.held += since - in_second
-        second.held += in_second
+        current.item_count += uncounted - in_previous
+        previous.item_count += in_previous
         self.node.holds += len(items) - len(behind)
         return behind, behind_times
 
@@ -131,12 +162,13 @@ class TumblingState(EventTimeState):
         self.send_late([(item, time) for item, time in behind if self.windows.is_closed(time)])
         for item, time in behind:
             if not self.windows.is_closed(time):
-                self._amend(self.windows.at(time), item, time)
+                self._correct(self.windows.at(time), item, time)
 
-    def _amend(self, window: OpenWindow, item: Any, time: float) -> None:
+    def _correct(self, window: OpenWindow, item: Any, time: float) -> None:
+        """Add an item to a window that was sent already, and send its pane again as a correction."""
         try:
             key = self.options.key(item)
-            window.touch((key,))
+            window.touch((key,))  # marks the key as changed for the next checkpoint
             window.panes[key] = self.fold.step(window.panes[key], item)
         except user_failure() as error:
             self.reject(item, error, time)
@@ -149,14 +181,14 @@ class TumblingState(EventTimeState):
         """Do the same as `_take_singly`, with one call of the fold for all values of a key."""
         parts, behind, failed = self._group(items, times, at_once.value)
         for window, grouped in parts:
-            known = len(failed)
-            indexes = partial(self._indexes, window, items, times, failed)
+            failed_before = len(failed)
+            find_indexes = partial(self._indexes_by_key, window, items, times, failed)
             window.touch(grouped)
-            failed += fold_batch(at_once.take, window.panes, grouped, indexes)
-            taken = sum(map(len, grouped.values())) - (len(failed) - known)
-            window.held += taken
+            failed += fold_batch(at_once.take, window.panes, grouped, find_indexes)
+            taken = sum(map(len, grouped.values())) - (len(failed) - failed_before)
+            window.item_count += taken
             self.node.holds += taken
-            self._keys = len(window.panes)
+            self._expected_keys = len(window.panes)
         for index, error in sorted(failed, key=itemgetter(0)):
             self.reject(items[index], error, times[index])
         return behind
@@ -165,41 +197,47 @@ class TumblingState(EventTimeState):
         self, items: list[Any], times: list[float], value: Callable[[Any], Any]
     ) -> tuple[list[tuple[OpenWindow, _Grouped]], _Behind, Failed]:
         """Return the values of the items by window and key; the items whose windows are already due; the failures."""
-        key, on_time, never = self.options.key, self.windows.on_time, -inf
+        key = self.options.key
+        on_time = self.windows.on_time
+        minus_inf = -inf
         parts: dict[float, tuple[OpenWindow, _Grouped]] = {}
         behind: list[Any] = []
         behind_times: list[float] = []
         failed: Failed = []
-        ours = others = _Grouped(list)
-        start, end = other_start, other_end = inf, never
-        rest = iter(items)
-        for item, time in zip(rest, times, strict=True):
+        grouped = previous_grouped = _Grouped(list)
+        # As in `_take_singly`, two windows are kept in local variables. At first no time is within their bounds.
+        start = previous_start = inf
+        end = previous_end = minus_inf
+        remaining = iter(items)
+        for item, time in zip(remaining, times, strict=True):
             try:
                 if start <= time and time < end:
                     k, v = key(item), value(item)
-                    ours[k].append(v)
-                elif other_start <= time and time < other_end:
+                    grouped[k].append(v)
+                elif previous_start <= time and time < previous_end:
                     k, v = key(item), value(item)
-                    others[k].append(v)
-                elif never < time < on_time:
+                    previous_grouped[k].append(v)
+                elif minus_inf < time < on_time:
                     behind.append(item)
                     behind_times.append(time)
                 else:
                     window = self.windows.at(time)
-                    others, other_start, other_end = ours, start, end
+                    previous_grouped, previous_start, previous_end = grouped, start, end
                     start, end = window.start, window.end
-                    ours = parts.setdefault(start, (window, _Grouped(list)))[1]
+                    _, grouped = parts.setdefault(start, (window, _Grouped(list)))
                     k, v = key(item), value(item)
-                    ours[k].append(v)
+                    grouped[k].append(v)
             except user_failure() as error:
-                failed.append((len(items) - length_hint(rest) - 1, error))
+                index = len(items) - length_hint(remaining) - 1
+                failed.append((index, error))
         return list(parts.values()), (behind, behind_times), failed
 
-    def _indexes(self, window: OpenWindow, items: list[Any], times: list[float], failed: Failed) -> _Indexes:
+    def _indexes_by_key(self, window: OpenWindow, items: list[Any], times: list[float], failed: Failed) -> _Indexes:
         """Return the indexes of the items in a window by key, without those that failed."""
-        without, indexes = {index for index, _ in failed}, _Grouped(list)
+        failed_indexes = {index for index, _ in failed}
+        indexes = _Grouped(list)
         for index, (item, time) in enumerate(zip(items, times, strict=True)):
-            if index not in without and window.start <= time < window.end:
+            if index not in failed_indexes and window.start <= time < window.end:
                 indexes[self.options.key(item)].append(index)
         return indexes
 
@@ -212,27 +250,28 @@ def fold_batch(
     `take(accumulator, values)` returns the new accumulator; if it raises, the old one must be as before. Return which
     items failed, by index, and why: each leaves its pane as it was. `indexes_of` is called only if one has failed.
     """
-    known = len(panes)
-    unfit: list[Any] = []
+    old_key_count = len(panes)
+    failed_keys: list[Any] = []
     for key, values in grouped.items():
         try:
             panes[key] = take(panes[key], values)
         except user_failure():
-            unfit.append(key)
+            failed_keys.append(key)
     failed: Failed = []
-    if unfit:
+    if failed_keys:
         indexes = indexes_of()
-        failed += _without_key(indexes)
-        for key in unfit:
-            if type(key) not in NOT_VALUES:
+        failed += _pop_invalid_keys(indexes)
+        for key in failed_keys:
+            if type(key) not in NOT_VALUES:  # coroutines and generators, which have failed above
                 failed += _fold_singly(take, panes, key, grouped[key], indexes[key])
-        _reorder(panes, known, indexes, failed)
+        _reorder(panes, old_key_count, indexes, failed)
     return failed
 
 
 def _fold_singly(
     take: Callable[[Any, list[Any]], Any], panes: dict[Any, Any], key: Any, values: list[Any], indexes: list[int]
 ) -> Failed:
+    """Add the values of one key one by one, and return the indexes and errors of those that fail."""
     failed: Failed = []
     for index, value in zip(indexes, values, strict=True):
         try:
@@ -242,8 +281,8 @@ def _fold_singly(
     return failed
 
 
-def _without_key(indexes: _Indexes) -> Failed:
-    """Return the items for which `key` returned a coroutine or a generator, which is another one at each call."""
+def _pop_invalid_keys(indexes: _Indexes) -> Failed:
+    """Remove from `indexes`, and return as failed, the items whose key is a coroutine or a generator."""
     failed: Failed = []
     for key in [key for key in indexes if type(key) in NOT_VALUES]:
         try:
@@ -253,9 +292,14 @@ def _without_key(indexes: _Indexes) -> Failed:
     return failed
 
 
-def _reorder(panes: dict[Any, Any], known: int, indexes: _Indexes, failed: Failed) -> None:
-    """Sort the keys after the first `known` by their first item that did not fail."""
-    without = {index for index, _ in failed}
-    first = {key: next(index for index in indexes[key] if index not in without) for key in list(panes)[known:]}
+def _reorder(panes: dict[Any, Any], old_key_count: int, indexes: _Indexes, failed: Failed) -> None:
+    """Put the new keys, those after the first `old_key_count`, in the order of their first item that did not fail.
+
+    Results are sent in the order of `panes`, which must be the same as if the items had been taken one by one.
+    """
+    failed_indexes = {index for index, _ in failed}
+    first = {
+        key: next(index for index in indexes[key] if index not in failed_indexes) for key in list(panes)[old_key_count:]
+    }
     for key in sorted(first, key=first.__getitem__):
         panes[key] = panes.pop(key)

@@ -1,4 +1,17 @@
-"""Window: the node that groups items by time or number, and sends a result for each group."""
+"""Window: the node that groups items by time or number, and sends a result for each group.
+
+A pane is the items of one key in one window, and a fold is an aggregate that is updated item by item. The frontier is
+the event time before which the node expects no more items.
+
+This class checks its arguments and receives the engine's calls: `opened` once, then `on_batch` for items, `advanced`
+when the frontier moves, `woken` for a timer, and `finished` at the end of the input. It passes them on to a
+`WindowState`, which keeps the panes and has a subclass for each kind of size. Checkpoints call `snapshot` and
+`restore`.
+
+The mixins of the class let the rest of the package warn of a risky graph (`JudgesItsGraph`), pass whole columns
+(`TakesColumns`), save only changed keys (`HasTables`), show open panes (`WithStateViews`), and move the state to
+another number of shards, the parallel copies of a graph (`Divisible`).
+"""
 
 from __future__ import annotations
 
@@ -44,7 +57,7 @@ from streamweave_lab.operators.windows.sessions.session import SessionState
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session, Size, Sliding, Tumbling
 from streamweave_lab.operators.windows.slices.merging import merges_slices
 from streamweave_lab.operators.windows.slices.state import SlicedState
-from streamweave_lab.operators.windows.sliding import MANY, SlidingState
+from streamweave_lab.operators.windows.sliding import MANY_WINDOWS, SlidingState
 from streamweave_lab.operators.windows.split_results import warn_of_split_result
 from streamweave_lab.operators.windows.tumbling import TumblingState
 from streamweave_lab.operators.windows.window_state import Pane, WindowOptions, WindowState
@@ -55,7 +68,7 @@ K = TypeVar("K", bound=Any, default=Any)
 V = TypeVar("V", bound=Any, default=Any)
 J = TypeVar("J", bound=Any, default=Any)
 
-_STATES: dict[type, type[WindowState]] = {
+_STATE_CLASSES: dict[type, type[WindowState]] = {
     Tumbling: TumblingState,
     Calendar: TumblingState,
     Sliding: SlidingState,
@@ -118,6 +131,7 @@ class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divi
 
     cut_short_at_end = True
     _partly_late_elsewhere = 0
+    """The `partly_late` of the other shards, in a node that `gathered` has made."""
 
     late: Out[I_contra]
 
@@ -228,60 +242,88 @@ class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divi
         super().__init__(name)
         how = checked_how(self, how)
         key = picker(self, "key", key)
-        layout = RowLayout(self, how.parts, key, timed=True) if isinstance(how, Fold) and how.parts else None
-        if type(size) not in _STATES:
+        layout = None
+        if isinstance(how, Fold) and how.parts:  # a dict of folds, whose results are flat rows
+            layout = RowLayout(self, how.parts, key, timed=True)
+        if type(size) not in _STATE_CLASSES:
             raise GraphError(f"{self!r} needs a size such as Tumbling(seconds=60), not {show(size, 80)}")
         allowed_lateness = checked_lateness(self, size, allowed_lateness)
-        early, empty_for = checked_early(self, early, final), checked_empty_for(self, size, empty_for)
+        early = checked_early(self, early, final)
+        empty_for = checked_empty_for(self, size, empty_for)
         self._is_sliced = isinstance(size, Sliding) and merges_slices(how)
-        # With slices, only the number of results grows with the overlap.
-        if isinstance(size, Sliding) and size.overlap >= (10 * MANY if self._is_sliced else MANY):
+        """Whether an item goes into one slice of time, from which sliding windows are merged, and not into each."""
+        # With slices, only the number of results grows with the overlap, so much more of it is affordable.
+        costly_overlap = 10 * MANY_WINDOWS if self._is_sliced else MANY_WINDOWS
+        if isinstance(size, Sliding) and size.overlap >= costly_overlap:
             warnings.warn(
                 f"{self!r}: each item belongs to {size.overlap:,} windows, because windows of {size.seconds:g} s begin "
                 f"every {size.every:g} s; that is much work for each item, so choose a greater every=",
                 stacklevel=2,
             )
-        self._size, self._key, self._final = size, key, final
-        self._early, self._row_layout = early, layout
-        corrects, waits = (0.0, allowed_lateness) if final else (allowed_lateness, 0.0)
-        self._options = WindowOptions(size, how, key or no_key, corrects, early is not None, layout, waits, empty_for)
+        self._size = size
+        self._key = key
+        self._final = final
+        self._early = early
+        self._row_layout = layout
+        # With final=True, the lateness delays each result. Otherwise it is the time in which a result is corrected.
+        self._options = WindowOptions(
+            size=size,
+            how=how,
+            key=key or no_key,
+            allowed_lateness=0.0 if final else allowed_lateness,
+            early=early is not None,
+            layout=layout,
+            wait=allowed_lateness if final else 0.0,
+            empty_for=empty_for,
+        )
+        # The engine reads these two: to place the watermarks of sources, and to advise a lag if items are late.
         self.window_granularity = granularity_of(size, allowed_lateness)
         self._late_rule = LateRule(size, allowed_lateness) if isinstance(size, Tumbling | Sliding | Session) else None
 
     def opened(self) -> None:
         """Start without windows."""
         self._saved_size = repr(self._size)
+        """The size as text for snapshots. After a resume it keeps the spelling of the checkpoint."""
         self._resumed = False
-        kind = SlicedState if self._is_sliced else _STATES[type(self._size)]
-        self._state = kind(self, self._options)
+        """True from `restore` until the next batch."""
+        state_class = SlicedState if self._is_sliced else _STATE_CLASSES[type(self._size)]
+        self._state = state_class(self, self._options)
         self._early_at: float | None = None
-        self._order: ArrivalOrder | None = None
+        """When the next early results are due, by the node's clock; None if no timer is set."""
+        self._order_check: ArrivalOrder | None = None
+        """Warns if `sw.first` or `sw.last` get items out of time order. It is false once it has warned."""
         if isinstance(self._size, Tumbling | Sliding) and folds_by_arrival(self._options.how):
-            self._order = ArrivalOrder(self, self._options)
+            self._order_check = ArrivalOrder(self, self._options)
 
     def _doubt_about(self, edges: Sequence[Edge]) -> str | None:
+        """Return a warning if later nodes would mishandle results that are sent again; else None."""
         if self._final is not None or not self._options.resends:
             return None
-        from streamweave_lab.operators.windows.replaced_results import doubt_about_replaced_results  # it imports sinks
+        from streamweave_lab.operators.windows.replaced_results import (
+            warning_about_replaced_results,  # it imports sinks
+        )
 
-        return doubt_about_replaced_results(self, self._options, edges)
+        return warning_about_replaced_results(self, self._options, edges)
 
     @property
-    def judges_rows(self) -> bool:  # type: ignore[override]
+    def judges_rows(self) -> bool:  # type: ignore[override]  # a plain attribute in Node
         """Whether it decides itself which items are late. Tumbling and sliced windows do, without allowed_lateness."""
-        waits = self._options.allowed_lateness or self._options.wait
-        return (isinstance(self._size, Tumbling) or self._is_sliced) and not waits
+        allows_lateness = self._options.allowed_lateness or self._options.wait
+        return (isinstance(self._size, Tumbling) or self._is_sliced) and not allows_lateness
 
     @property
     def partly_late(self) -> int:
         """How many items were too late for some of their windows, but not for all, since this run began or resumed."""
-        state: WindowState | None = getattr(self, "_state", None)  # missing in a drawing, and while a run starts
+        state: WindowState | None = getattr(self, "_state", None)  # missing until a run has called `opened`
         return self._partly_late_elsewhere + (0 if state is None else state.partly_late)
 
     def _results_owed(self, *, ends: bool) -> int:
         """Return about how many results are due and not sent yet; if the input `ends`, with those of open windows."""
         state: WindowState | None = getattr(self, "_state", None)
-        return 0 if state is None else max(0, state.due) + (state.open_panes() if ends else 0)
+        if state is None:
+            return 0
+        being_sent = max(0, state.panes_to_send)
+        return being_sent + state.open_panes() if ends else being_sent
 
     def gathered(self, parts: Sequence[Any]) -> Any:
         """Return a node with the counts of several shards."""
@@ -292,43 +334,48 @@ class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divi
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Put each item into its panes."""
-        self._expect(batch.items, batch.times)
+        self._prepare_window_batch(batch.items, batch.times)
         self._state.take(batch)
-        if self._order and batch.times:
-            self._order.watch(batch.items, batch.times)
+        if self._order_check and batch.times:
+            self._order_check.watch(batch.items, batch.times)
 
-    def _expect(self, items: Sequence[Any], times: Sequence[float] | None) -> None:
+    def _prepare_window_batch(self, items: Sequence[Any], times: Sequence[float] | None) -> None:
+        """Do what must precede a batch: finish a resume, learn the columns of results, set the early timer."""
         if self._resumed:
             self._resumed = False
+            # The outbox is the engine's side of this node. It knows the frontier that the earlier run promised
+            # downstream, and whether that run sent unfinished windows when its input ended.
             promised = getattr(self._outbox, "promised", -math.inf)
             self._state.keep_closed(promised)
             if times and getattr(self._outbox, "was_cut_short", False):
                 warn_of_split_result(self, self._size, times[0], promised)
-        if self._state.rows:
-            self._state.rows.learn(items)
+        if self._state.row_maker:
+            self._state.row_maker.learn(items)
         if self._early is not None and self._early_at is None:
             self._set_early_wakeup()
 
     def _fields_needed(self) -> frozenset[str] | str:
+        """Return the fields that it reads from columns, or a text that says why it needs rows."""
         return fields_needed(self._size, self._options.how, self._key)
 
     def _take_columns(self, columns: Any, times: Any) -> None:
+        """Do with a batch of columns what `on_batch` does with rows. The imports are here as they load NumPy."""
         from streamweave_lab.operators.windows.on_columns.arrival_order import watch_columns
         from streamweave_lab.operators.windows.on_columns.taking import quicker_as_rows, take_columns
 
         if (rows := quicker_as_rows(self._state, columns, times)) is not None:
             self.on_batch("in", rows)
             return
-        self._expect(columns, times)
+        self._prepare_window_batch(columns, times)
         take_columns(self._state, columns, times)
-        if self._order:
-            watch_columns(self._order, columns, times)
+        if self._order_check:
+            watch_columns(self._order_check, columns, times)
 
     def advanced(self, frontier: float) -> None:
         """Send the panes that are due."""
         self._state.advance(frontier)
-        if self._order:
-            self._order.advance(frontier)
+        if self._order_check:
+            self._order_check.advance(frontier)
 
     def finished(self) -> None:
         """Send every pane that was not sent yet."""
@@ -367,7 +414,7 @@ class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divi
         return self._state.state_views()
 
     def _state_tables(self) -> Sequence[Table]:
-        memory = self._state.memory
+        memory = self._state.key_memory
         return self._state.tables() if memory is None else [*self._state.tables(), memory.table]
 
     def key_for(self, port: str) -> Callable[[Any], Any] | None:
@@ -377,8 +424,8 @@ class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divi
     @returns_copy
     def snapshot(self) -> Any:
         """Return the open windows, and how far event time has advanced."""
-        rows = {"rows": self._state.rows.snapshot()} if self._state.rows else {}
-        memory = self._state.memory.snapshot() if self._state.memory else {}
+        rows = {"rows": self._state.row_maker.snapshot()} if self._state.row_maker else {}
+        memory = self._state.key_memory.snapshot() if self._state.key_memory else {}
         return {"size": self._saved_size, "open": self._state.snapshot(), **rows, **memory}
 
     def restore(self, state: Any) -> None:
@@ -390,23 +437,25 @@ class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divi
             )
         self._saved_size = state["size"]
         self._state.restore(copy_state(state["open"]))
-        if self._state.rows:
-            self._state.rows.restore(state.get("rows"))
-        if self._state.memory:
-            self._state.memory.restore(state)
+        if self._state.row_maker:
+            self._state.row_maker.restore(state.get("rows"))
+        if self._state.key_memory:
+            self._state.key_memory.restore(state)
         self._resumed = True
         if self._early is not None and self.holds:
             self._set_early_wakeup()
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
+        """Divide the snapshots of the old shards by key, and return a snapshot for each new shard."""
         size = repr(self._size)
         for state in states:
             if not is_same_size(state["size"], size):
                 return dict.fromkeys(deal.shards, state)  # `restore` refuses it, and says why
         rows = {"rows": learned_by_all(state.get("rows") for state in states)} if self._row_layout else {}
-        dealt = _STATES[type(self._size)].dealt([state["open"] for state in states], deal)
-        memory = (ClosedSessions if isinstance(self._size, Session) else QuietKeys).dealt(states, deal)
-        return {shard: {"size": size, "open": own, **rows, **memory[shard]} for shard, own in dealt.items()}
+        open_by_shard = _STATE_CLASSES[type(self._size)].dealt([state["open"] for state in states], deal)
+        memory_class = ClosedSessions if isinstance(self._size, Session) else QuietKeys
+        memory = memory_class.dealt(states, deal)
+        return {shard: {"size": size, "open": own, **rows, **memory[shard]} for shard, own in open_by_shard.items()}
 
     def _set_early_wakeup(self) -> None:
         assert self._early is not None  # noqa: S101 - the callers have checked

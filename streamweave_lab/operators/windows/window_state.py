@@ -1,4 +1,15 @@
-"""WindowState: the base class for what a Window keeps and does. Each size of window has a subclass in its own file."""
+"""WindowState: the base class for the open windows of a Window node. Each kind of window size has a subclass.
+
+A pane is the items of one key in one window. It is kept as the accumulator of a fold (`accumulator = step(accumulator,
+item)`); if the user gave a function of a `Pane` instead, the accumulator is the list of items. A pane is due when the
+frontier, the event time before which no more items are expected, reaches the end of its window.
+
+The node calls `take` for each batch, `advance` when the frontier moves, and `finish` when the input ends. Subclasses
+decide which panes are due, and this class turns them into results and sends them.
+
+A million panes may be due at once, and the event loop must not block. So long work is a generator that yields wherever
+it may pause, and `do_in_turns` spreads it over several turns of the node. Among panes, None is just such a pause.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +34,7 @@ from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.values.exact_time import plus
 from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
-from streamweave_lab.operators.windows.folds.result_rows import RowLayout
+from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.key_memory import KeyMemory
 from streamweave_lab.operators.windows.quiet_keys import QuietKeys
 
@@ -42,19 +53,21 @@ class Pane(NamedTuple, Generic[K, T]):
 
 @dataclass(frozen=True)
 class WindowOptions:
-    """The arguments that a Window was drawn with."""
+    """The checked arguments of a Window."""
 
     size: Any
     how: Any
     key: Callable[[Any], Any]
     allowed_lateness: float
+    """For how many seconds after its end a window accepts items and sends corrections. 0 with final=True."""
     early: bool
     """Whether early results are wanted."""
     layout: RowLayout | None = None
     """The columns of the results, if `how` has several aggregates."""
     wait: float = 0.0
-    """The lateness that a Window with final results allows. Its state is so far behind, and allows none itself."""
+    """With final=True, the user's allowed lateness: the state sees a frontier that is so many seconds behind."""
     empty_for: float | None = None
+    """For how many seconds a key without items still gets empty panes; None if it gets none."""
 
     @property
     def resends(self) -> bool:
@@ -68,7 +81,7 @@ MakeResult = Callable[[Any, float, float, Any], Any]
 DuePane = tuple[Any, float, float, Any, float | None]
 """A pane to send: key, start, end, accumulator and event time."""
 
-_PIECE = 64
+_CHUNK = 64
 """How many panes are sent before `holds` is updated, and how many objects are freed at a time."""
 
 
@@ -81,52 +94,59 @@ class WindowState:
     partly_late: int = 0
     """How many items were too late for some of their windows, and are in the others."""
     dealt: Callable[[Sequence[Any], Deal], dict[int, Any]]
-    """Deals snapshots out among other shards."""
-    memory: KeyMemory | None = None
-    """What it remembers of keys without panes. The Window saves it."""
-    _quiet: QuietKeys | None = None
+    """Divides snapshots by key when a run resumes on another number of shards. Each subclass sets it."""
+    key_memory: KeyMemory | None = None
+    """Data about keys that have no panes any more, if any is needed. The Window saves it."""
+    _quiet_keys: QuietKeys | None = None
+    """With `empty_for`, adds the empty panes of keys that have had no items lately."""
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
-        self.node, self.options = node, options
-        self.rows = options.layout and options.layout.maker(copies=options.resends, zone=_zone_of(options.size))
-        """What makes the results of several aggregates."""
+        self.node = node
+        self.options = options
+        self.row_maker: RowMaker | None = None
+        """Makes the results as flat rows, if `how` has several aggregates."""
+        if options.layout is not None:
+            self.row_maker = options.layout.maker(copies=options.resends, zone=_zone_of(options.size))
         self.fold, self.make_result = self.choose_fold(options.how)
         node.holds = 0
-        self.due = 0
+        self.panes_to_send = 0
         """How many of the panes that are being sent in turns are left, as far as they were counted."""
         if options.empty_for is not None:
-            self.memory = self._quiet = QuietKeys(options.size, options.empty_for, self.fold.initial)
+            self.key_memory = self._quiet_keys = QuietKeys(options.size, options.empty_for, self.fold.initial)
         self._frontier_of_node = -inf
 
     @property
     def has_quiet_keys(self) -> bool:
         """Whether some keys may still get empty panes."""
-        return self._quiet is not None and len(self._quiet.table) > 0
+        return self._quiet_keys is not None and len(self._quiet_keys.table) > 0
 
     def advance(self, frontier: float) -> None:
         """Send all that is due at the frontier of the node."""
-        self._frontier_of_node, reached = frontier, self.reached(frontier)
-        if self._quiet is not None:
-            self._quiet.advance(reached)
+        self._frontier_of_node = frontier
+        reached = self.reached(frontier)
+        if self._quiet_keys is not None:
+            self._quiet_keys.advance(reached)
         self.advanced(reached)
         self._send_empty()
 
     def finish(self) -> None:
         """Send all that is left, because the input has ended."""
-        if self._quiet is not None:
-            self._quiet.advance(self._frontier_of_node, has_ended=True)
+        if self._quiet_keys is not None:
+            self._quiet_keys.advance(self._frontier_of_node, has_ended=True)
         self.finished()
         self._send_empty()
 
     def reached(self, frontier: float) -> float:
-        """Return how far the frontier of the node counts. `advanced` and `frontier_out` are given this."""
+        """Return the frontier as the windows see it, which `advanced` and `frontier_out` are given."""
         return plus(frontier, -self.options.wait) if self.options.wait else frontier
 
     def choose_fold(self, how: Any) -> tuple[Fold[Any, Any], MakeResult]:
         """Return the fold that accumulates items, and the function that makes the results."""
         if not isinstance(how, Fold):
             return KEEP_ITEMS, _pane_result(how, self.options.resends)
-        return how, self.rows.make if self.rows else fold_result(how, self.options.resends)
+        if self.row_maker:
+            return how, self.row_maker.make
+        return how, fold_result(how, self.options.resends)
 
     # Each size of window defines these.
 
@@ -161,11 +181,11 @@ class WindowState:
         raise NotImplementedError
 
     def tables(self) -> list[KeyedTable]:
-        """Return the tables that a snapshot has."""
+        """Return the dicts of panes in the snapshot, as tables whose changed keys a checkpoint can write alone."""
         raise NotImplementedError
 
     def state_views(self) -> Iterable[StateView]:
-        """Return the open panes, to look at. From any thread."""
+        """Return read-only views of the open panes, for display. From any thread."""
         raise NotImplementedError
 
     def snapshot(self) -> Any:
@@ -181,11 +201,11 @@ class WindowState:
 
     # All sizes of windows use these.
 
-    def describe(self, bounds: tuple[float, float], seen: Any) -> Held:
-        """Return the value of a pane so far. A function of a Pane may do anything, so it is not called."""
+    def describe(self, bounds: tuple[float, float], accumulator: Any) -> Held:
+        """Return the value of an open pane for display. A function of a Pane may have effects, so it is not called."""
         if isinstance(how := self.options.how, Fold):
-            return so_far(how, seen, bounds)
-        return Held(Items("in", seen), bounds, len(seen))
+            return so_far(how, accumulator, bounds)
+        return Held(Items("in", accumulator), bounds, len(accumulator))
 
     def reject_timeless(self, items: list[Any]) -> None:
         """Reject items that have no event time."""
@@ -193,7 +213,7 @@ class WindowState:
             self.node.reject(item, NoEventTimeError(self.node.name))
 
     def reject(self, item: Any, error: BaseException, time: float | None) -> None:
-        """Reject an item. If it has no event time, that is the error."""
+        """Send an item by the port `error`. If it has no event time, that is reported instead of `error`."""
         self.node.reject(item, NoEventTimeError(self.node.name) if time is None else error, time)
 
     def send_late(self, late: list[tuple[Any, float]]) -> None:
@@ -212,38 +232,46 @@ class WindowState:
 
         `count` is their number, if that is known.
         """
-        self.due = max(0, self.due) + count
+        self.panes_to_send = max(0, self.panes_to_send) + count
         do_in_turns(self.node, self._sending(panes))
 
     def counting_down(
-        self, panes: dict[Any, Any], start: float, end: float, time: float | None, held: int
+        self, panes: dict[Any, Any], start: float, end: float, time: float | None, item_count: int
     ) -> Iterator[DuePane]:
-        """Yield every pane of a window that has `held` items, and subtract these from `node.holds` on the way."""
-        node, total, left = self.node, len(panes), held
+        """Yield every pane of a window that has `item_count` items, and subtract these from `node.holds` on the way."""
+        node = self.node
+        total = len(panes)
+        left = item_count
         for number, (key, value) in enumerate(panes.items(), 1):
             yield key, start, end, value, time
-            if not number % _PIECE or number == total:  # in proportion, as the items of a pane are not counted
-                before, left = left, held * (total - number) // total
+            if number % _CHUNK == 0 or number == total:
+                before = left
+                left = item_count * (total - number) // total  # in proportion, as the items of a pane are not counted
                 node.holds -= before - left
 
     def _send_empty(self) -> None:
-        if self._quiet is not None:
-            do_in_turns(self.node, self._emitting(self._quiet.due()))
+        if self._quiet_keys is not None:
+            do_in_turns(self.node, self._emitting(self._quiet_keys.due()))
 
     def _sending(self, panes: Iterable[DuePane | None]) -> Iterator[None]:
-        return self._emitting(panes if self._quiet is None else self._quiet.among(panes))
+        """Return the work of sending these panes, with the empty panes of quiet keys between them."""
+        return self._emitting(panes if self._quiet_keys is None else self._quiet_keys.with_empty_panes(panes))
 
     def _emitting(self, panes: Iterable[DuePane | None]) -> Iterator[None]:
+        """Make and send the result of each pane, and yield after each for a possible pause."""
         node, make_result = self.node, self.make_result
+        # This does what `node.emit` does, without a call for each result: `node._emitted` has the lists of items and
+        # times for each port. The engine may replace that dict during a pause.
         emitted: object = None
         items: list[Any] = []
         times: list[Any] = []
         for pane in panes:
             if pane is not None:
                 key, start, end, value, time = pane
-                self.due -= 1
+                self.panes_to_send -= 1
                 try:
                     result = make_result(key, start, end, value)
+                    # The user gave an async function, for which `check_value` raises a helpful error.
                     if type(result) is CoroutineType or type(value) is CoroutineType:
                         check_value(node, "how", result if type(result) is CoroutineType else value)
                 except user_failure() as error:
@@ -260,9 +288,8 @@ class WindowState:
 def _zone_of(size: Any) -> tzinfo:
     if (name := getattr(size, "zone", None)) in (None, "UTC"):
         return UTC
-    from streamweave_lab.graph.checks.zones import (
-        find_zone,  # few programs need it, and importing it takes milliseconds
-    )
+    # Few programs need zones, and importing them takes milliseconds.
+    from streamweave_lab.graph.checks.zones import find_zone
 
     return find_zone(name)
 
@@ -293,6 +320,7 @@ KEEP_ITEMS: Fold[Any, Any] = Fold([], _append, save=list, load=list)
 
 
 def _pane_result(how: Callable[[Pane[Any, Any]], Any], resends: bool) -> MakeResult:
+    """Return a function that calls the user's `how` with a Pane."""
     if not resends:
         new = tuple.__new__  # calling Pane costs a Python call, and many panes have only a few items
         return lambda *fields: how(new(Pane, fields))
@@ -301,7 +329,7 @@ def _pane_result(how: Callable[[Pane[Any, Any]], Any], resends: bool) -> MakeRes
 
 
 def fold_result(fold: Fold[Any, Any], resends: bool) -> MakeResult:
-    """Return what makes a WindowResult. With `resends` it has a copy of the value, which may change after that."""
+    """Return a function that makes a WindowResult. With `resends` it copies the value, which may change later."""
     result = fold.result
     if resends and not fold.plain:
         value_of = result or (lambda value: value)
@@ -312,7 +340,7 @@ def fold_result(fold: Fold[Any, Any], resends: bool) -> MakeResult:
 
 
 def loader(fold: Fold[Any, Any]) -> Callable[[Any], Any]:
-    """Return the function that makes an accumulator of a saved one."""
+    """Return the function that turns a saved accumulator into a live one. Without `load`, `save` serves as a copy."""
     return fold.load or fold.save or (lambda value: value)
 
 
@@ -322,7 +350,10 @@ def load_accumulators(fold: Fold[Any, Any], saved: dict[Any, Any]) -> dict[Any, 
 
 
 def touching(table: KeyedTable, key_of: Callable[[Any], Any]) -> Callable[[Any], Any]:
-    """Return the key function for one batch. It touches each key in `table`, if there is a need."""
+    """Return `key_of` for one batch, wrapped so that it marks ("touches") each key in `table` as changed.
+
+    If no checkpoint is tracking the changes of the table, `key_of` is returned as it is.
+    """
     if (touch := table.toucher()) is None:
         return key_of
 
@@ -334,14 +365,14 @@ def touching(table: KeyedTable, key_of: Callable[[Any], Any]) -> Callable[[Any],
 
 
 _FREED_AT_ONCE = 10_000
-"""Objects that are freed within a millisecond."""
+"""So many objects are freed within a millisecond, so `free` leaves them to be freed all at once."""
 
 
 def free(*containers: dict[Any, Any] | list[Any]) -> Iterator[None]:
-    """Empty containers piece by piece, because freeing a million objects at once would block the loop."""
+    """Shrink large containers in small steps, because freeing a million objects at once would block the loop."""
     for container in containers:
         remove: Callable[[], object] = container.popitem if isinstance(container, dict) else container.pop
         while len(container) > _FREED_AT_ONCE:
-            for _ in range(_PIECE):
+            for _ in range(_CHUNK):
                 remove()
             yield None

@@ -115,7 +115,7 @@ def test_columns_note_their_changes(size, key):
 
 
 def test_sliding_windows_that_take_items_in_turns_note_their_changes(monkeypatch):
-    monkeypatch.setattr(sliding, "MANY", 1)
+    monkeypatch.setattr(sliding, "MANY_WINDOWS", 1)
     check_with_usual_keys(sw.Window("w", HOWS["in_place"], SLIDING, key=key_of, allowed_lateness=8))
 
 

@@ -37,8 +37,8 @@ def test_sessions_that_lie_in_blocks_are_the_same_sessions(how: Any, stream: Str
     node = sw.Window("w", how, sw.Session(gap=2), key=lambda row: row[1] == "a", allowed_lateness=stream.allowed)
     expected = outcome(stream.drive(node))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(session, "FEW", 1)
-        patch.setattr(session_list, "LARGEST", 2)
+        patch.setattr(session, "MAX_IN_TUPLE", 1)
+        patch.setattr(session_list, "MAX_BLOCK_LENGTH", 2)
         assert outcome(stream.drive(node)) == expected
         assert outcome(stream.interrupted(node, after))[:3] == expected[:3]
 
@@ -50,8 +50,8 @@ def test_items_with_many_windows_are_in_the_same_windows(how: Any, stream: Strea
     node = sw.Window("w", how, size, key=lambda row: row[1], allowed_lateness=stream.allowed)
     expected = stream.drive(node)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(sliding, "MANY", 2)
-        patch.setattr(sliding, "_PIECE", 2)
+        patch.setattr(sliding, "MANY_WINDOWS", 2)
+        patch.setattr(sliding, "_WINDOWS_PER_CHUNK", 2)
         found = stream.drive(node)
     assert outcome(found) == outcome(expected)
     assert found.node.partly_late == expected.node.partly_late
@@ -84,7 +84,7 @@ def test_only_a_size_that_costs_much_is_warned_of() -> None:
 def test_a_session_list_is_a_sorted_list(starts: list[int], time: int) -> None:
     every = [(n, 4.0 * start, 4.0 * start + 2, False, 1, None) for n, start in enumerate(starts)]
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(session_list, "LARGEST", 4)
+        patch.setattr(session_list, "MAX_BLOCK_LENGTH", 4)
         line = SessionList()
         for one in every:
             line.replace((), one)

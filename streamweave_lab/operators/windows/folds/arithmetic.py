@@ -1,6 +1,14 @@
-"""The arithmetic of the folds that skip missing values. Nothing here is given a missing value.
+"""The calculations behind the built-in aggregates (folds) such as `sw.sum("price")`, `sw.std` and `sw.max`.
 
-Checkpoints hold these accumulators, and windows on columns continue them bit for bit. So neither may change.
+An `Arithmetic` says how an accumulator starts, takes values, and gives a result. A mean goes from (0, 0.0) to (2, 8.0)
+with the values 3 and 5, and gives 4.0. `folds.py` makes a Fold of it, which reads the value from each item and leaves
+out missing ones. So no value here is None, and an accumulator of None means "no value yet".
+
+`owner` names the fold in messages, such as `sw.sum('price')`. The usual types take a fast path, and others, such as
+Decimal and timedelta, are handled after a TypeError.
+
+Checkpoints hold these accumulators, and the NumPy code for windows continues them bit for bit. So neither their shapes
+nor the order of the operations may change.
 """
 
 from __future__ import annotations
@@ -20,7 +28,7 @@ from streamweave_lab.showing import show
 
 
 class Arithmetic(NamedTuple):
-    """How a fold calculates with values. `result`, `merge` and `check` are those of `Fold`."""
+    """How a fold calculates with values."""
 
     initial: Any
     add: Callable[[Any, Any], Any]
@@ -28,8 +36,11 @@ class Arithmetic(NamedTuple):
     take: Callable[[Any, list[Any]], Any]
     """The same for one or more values. If either raises, nothing has changed."""
     result: Callable[[Any], Any] | None = None
+    """Returns the result for an accumulator; None if that is the result itself."""
     merge: Callable[[Any, Any], Any] | None = None
+    """Returns the accumulator for the values of two, as when two session windows become one."""
     check: Callable[[list[Any]], object] | None = None
+    """Raises if `take` would, but changes nothing. Only accumulators that change in place need it."""
 
 
 def not_a_number(owner: str, value: object) -> TypeError:
@@ -47,21 +58,23 @@ def not_a_number(owner: str, value: object) -> TypeError:
     return TypeError(f"{owner} needs numbers that can be added to each other, not {show(value, 80)}")
 
 
-COUNT = Arithmetic(0, lambda n, _value: n + 1, lambda n, values: n + len(values), merge=add)
+COUNT = Arithmetic(initial=0, add=lambda n, _value: n + 1, take=lambda n, values: n + len(values), merge=add)
 # Merged sessions do not show whose value arrived first, so these two and `item_with` have no `merge`.
 FIRST = Arithmetic(
-    None, lambda known, value: value if known is None else known, lambda known, new: new[0] if known is None else known
+    initial=None,
+    add=lambda kept, value: value if kept is None else kept,
+    take=lambda kept, values: values[0] if kept is None else kept,
 )
-LAST = Arithmetic(None, lambda _known, value: value, lambda _known, values: values[-1])
+LAST = Arithmetic(initial=None, add=lambda _known, value: value, take=lambda _known, values: values[-1])
 
 
-def _total_of(one: Any, other: Any) -> Any:
+def _add_totals(one: Any, other: Any) -> Any:
     """Add two totals. Each begins as the number 0, also one of timedeltas."""
     try:
         return one + other
     except TypeError:
         if one != 0 and other != 0:
-            return add(*alike(one, other))
+            return add(*alike(one, other))  # converts a Decimal and a float to one type
         return other if one == 0 else one
 
 
@@ -75,7 +88,7 @@ def summing(owner: str) -> Arithmetic:
             if isinstance(value, timedelta) and total == 0:
                 return value
             if {type(total), type(value)} == {Decimal, float}:
-                return _total_of(total, value)
+                return _add_totals(total, value)
             raise not_a_number(owner, value) from None
 
     def take(total: Any, values: list[Any]) -> Any:
@@ -84,36 +97,40 @@ def summing(owner: str) -> Arithmetic:
         except TypeError:
             return reduce(plus, values, total)
 
-    return Arithmetic(0, plus, take, merge=_total_of)
+    return Arithmetic(0, plus, take, merge=_add_totals)
 
 
 def averaging(owner: str) -> Arithmetic:
     """Return the arithmetic of a mean, whose accumulator is `(n, total)`."""
 
-    def plus(seen: tuple[int, Any], value: Any) -> tuple[int, Any]:
+    def plus(accumulator: tuple[int, Any], value: Any) -> tuple[int, Any]:
         try:
-            return seen[0] + 1, seen[1] + value
+            return accumulator[0] + 1, accumulator[1] + value
         except TypeError:
             if isinstance(value, Decimal):
-                return seen[0] + 1, seen[1] + float(value)
-            if isinstance(value, timedelta) and not seen[0]:
+                return accumulator[0] + 1, accumulator[1] + float(value)
+            if isinstance(value, timedelta) and not accumulator[0]:
                 return 1, value
             raise not_a_number(owner, value) from None
 
-    def take(seen: tuple[int, float], values: list[Any]) -> tuple[int, float]:
+    def take(accumulator: tuple[int, float], values: list[Any]) -> tuple[int, float]:
         try:
-            return seen[0] + len(values), reduce(add, values, seen[1])
+            return accumulator[0] + len(values), reduce(add, values, accumulator[1])
         except TypeError:
-            return reduce(plus, values, seen)
+            return reduce(plus, values, accumulator)
 
     def merge(one: tuple[int, float], other: tuple[int, float]) -> tuple[int, float]:
-        return one[0] + other[0], _total_of(one[1], other[1])
+        return one[0] + other[0], _add_totals(one[1], other[1])
 
-    return Arithmetic((0, 0.0), plus, take, lambda seen: seen[1] / seen[0] if seen[0] else None, merge)
+    def result(accumulator: tuple[int, float]) -> float | None:
+        count, total = accumulator
+        return total / count if count else None
+
+    return Arithmetic((0, 0.0), plus, take, result, merge)
 
 
 _Moments = tuple[int, float, float, float]
-"""How many values there are, the first of them, and the sums of their differences from it and of the squares of these.
+"""`(n, shift, total, squares)`: the count, the first value, and the sums of `value - shift` and of its square.
 
 With squares of the values themselves, rounding would swallow the spread of large values such as event times.
 """
@@ -127,66 +144,74 @@ def deviating(owner: str) -> Arithmetic:
             raise not_a_number(owner, value)
         return float(value)
 
-    def plus(seen: _Moments, value: Any) -> _Moments:
-        n, shift, s1, s2 = seen
+    def plus(accumulator: _Moments, value: Any) -> _Moments:
+        n, shift, total, squares = accumulator
         if type(value) is not float:
             value = number(value)
         if not n:
             shift = value
-        d = value - shift
-        return n + 1, shift, s1 + d, s2 + d * d
+        difference = value - shift
+        return n + 1, shift, total + difference, squares + difference * difference
 
-    def take(seen: _Moments, values: list[Any]) -> _Moments:
-        n, shift, s1, s2 = seen
+    def take(accumulator: _Moments, values: list[Any]) -> _Moments:
+        n, shift, total, squares = accumulator
         if not n:
             shift = number(values[0])
         for value in values:
-            d = (value if type(value) is float else number(value)) - shift
-            s1 += d
-            s2 += d * d
-        return n + len(values), shift, s1, s2
+            difference = (value if type(value) is float else number(value)) - shift
+            total += difference
+            squares += difference * difference
+        return n + len(values), shift, total, squares
 
     return Arithmetic((0, 0.0, 0.0, 0.0), plus, take, _deviation, _merged_moments)
 
 
-def _deviation(seen: _Moments) -> float | None:
-    n, _, s1, s2 = seen
+def _deviation(accumulator: _Moments) -> float | None:
+    """Return the standard deviation of the sample; None for fewer than two values."""
+    n, _, total, squares = accumulator
     if n < 2:
         return None
-    variance = (s2 - s1 * (s1 / n)) / (n - 1)
-    return 0.0 if variance < 0 else sqrt(variance)
+    variance = (squares - total * (total / n)) / (n - 1)
+    return 0.0 if variance < 0 else sqrt(variance)  # rounding may make it slightly negative
 
 
 def _merged_moments(one: _Moments, other: _Moments) -> _Moments:
-    if not one[0] or not other[0]:
-        return one if one[0] else other
-    n, shift, s1, s2 = other
-    by = shift - one[1]
-    return one[0] + n, one[1], one[2] + s1 + n * by, one[3] + s2 + by * (2 * s1 + n * by)
+    """Return the moments of both, after moving the sums of `other` to the first value of `one`."""
+    one_n, one_shift, one_total, one_squares = one
+    n, shift, total, squares = other
+    if not one_n:
+        return other
+    if not n:
+        return one
+    delta = shift - one_shift
+    return one_n + n, one_shift, one_total + total + n * delta, one_squares + squares + delta * (2 * total + n * delta)
 
 
-def _check(owner: str | None, value: Any, known: Any) -> None:
-    """Check a value before it is compared with `known`. With `owner`, warn if numbers are ordered as text."""
+def _check_comparable(owner: str | None, value: Any, kept: Any) -> None:
+    """Raise if a value cannot be ordered, before it is compared with the best one so far, `kept`.
+
+    With `owner`, warn if texts that look like numbers or times are compared. Callers skip this for floats, for speed.
+    """
     if type(value) is not str:
         check_order(value)
     elif owner is not None:
-        doubt_order_of_texts(owner, value, known)
+        doubt_order_of_texts(owner, value, kept)
 
 
 def extreme(owner: str | None, *, greatest: bool) -> Arithmetic:
     """Return the arithmetic of a maximum or a minimum. Of equal values the earlier one stays."""
     beats, best = (gt, max) if greatest else (lt, min)
 
-    def plus(known: Any, value: Any) -> Any:
+    def plus(kept: Any, value: Any) -> Any:
         if type(value) is not float:
-            _check(owner, value, known)
-        return value if known is None or beats(value, known) else known
+            _check_comparable(owner, value, kept)
+        return value if kept is None or beats(value, kept) else kept
 
-    def take(known: Any, values: list[Any]) -> Any:
+    def take(kept: Any, values: list[Any]) -> Any:
         if type(values[0]) is str:
-            return reduce(plus, values, known)
+            return reduce(plus, values, kept)
         check_orders(values)
-        return best(values if known is None else [known, *values])
+        return best(values if kept is None else [kept, *values])
 
     return Arithmetic(None, plus, take, merge=lambda one, other: one if other is None else plus(one, other))
 
@@ -195,47 +220,47 @@ def item_with(owner: str | None, pick: Callable[[Any], Any] | None, *, greatest:
     """Return the arithmetic that keeps the greatest or least of pairs `(value, item)`, and gives `pick(item)`."""
     beats = gt if greatest else lt
 
-    def plus(known: Any, pair: tuple[Any, Any]) -> Any:
+    def plus(kept: Any, pair: tuple[Any, Any]) -> Any:
         if type(pair[0]) is not float:
-            _check(owner, pair[0], known and known[0])
-        if known is None and pick is not None:
+            _check_comparable(owner, pair[0], None if kept is None else kept[0])
+        if kept is None and pick is not None:
             pick(pair[1])  # so that a misspelt name fails now, and not when the window ends
-        return pair if known is None or beats(pair[0], known[0]) else known
+        return pair if kept is None or beats(pair[0], kept[0]) else kept
 
-    def result(known: Any) -> Any:
-        if known is None:
+    def result(kept: Any) -> Any:
+        if kept is None:
             return None
-        return known[1] if pick is None else pick(known[1])
+        return kept[1] if pick is None else pick(kept[1])
 
-    return Arithmetic(None, plus, lambda known, pairs: reduce(plus, pairs, known), result)
+    return Arithmetic(None, plus, lambda kept, pairs: reduce(plus, pairs, kept), result)
 
 
 def in_order(owner: str | None, *, last: bool) -> Arithmetic:
     """Return the arithmetic that keeps the first or last of pairs `(place, value)` by their places."""
     beats = ge if last else lt
 
-    def plus(known: Any, pair: tuple[Any, Any]) -> Any:
+    def plus(kept: Any, pair: tuple[Any, Any]) -> Any:
         if type(pair[0]) is not float:
-            _check(owner, pair[0], known and known[0])
-        return pair if known is None or beats(pair[0], known[0]) else known
+            _check_comparable(owner, pair[0], None if kept is None else kept[0])
+        return pair if kept is None or beats(pair[0], kept[0]) else kept
 
     def merge(one: Any, other: Any) -> Any:
         return one if other is None else plus(one, other)
 
-    def result(known: Any) -> Any:
-        return None if known is None else known[1]
+    def result(kept: Any) -> Any:
+        return None if kept is None else kept[1]
 
-    return Arithmetic(None, plus, lambda known, pairs: reduce(plus, pairs, known), result, merge)
-
-
-def _with_value(seen: set[Any], value: Any) -> set[Any]:
-    seen.add(value)
-    return seen
+    return Arithmetic(None, plus, lambda kept, pairs: reduce(plus, pairs, kept), result, merge)
 
 
-def _with_values(seen: set[Any], values: list[Any]) -> set[Any]:
-    seen |= set(values)  # `update` would keep the values before one that cannot be hashed
-    return seen
+def _with_value(accumulator: set[Any], value: Any) -> set[Any]:
+    accumulator.add(value)
+    return accumulator
 
 
-DISTINCT = Arithmetic(set(), _with_value, _with_values, len, or_, check=set)
+def _with_values(accumulator: set[Any], values: list[Any]) -> set[Any]:
+    accumulator |= set(values)  # `update` would keep the values before one that cannot be hashed
+    return accumulator
+
+
+DISTINCT = Arithmetic(initial=set(), add=_with_value, take=_with_values, result=len, merge=or_, check=set)

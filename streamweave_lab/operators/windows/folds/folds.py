@@ -1,6 +1,12 @@
-"""Folds: results of a window that are updated with each item, so that the items need not be kept.
+"""Folds: the aggregates of Window and Reduce, which are updated with each item so that the items need not be kept.
 
-A fold of a field name or of `sw.col` skips missing values, as pandas does. A fold of a function refuses them.
+A `Fold` starts with an accumulator, updates it in a `step` for each item, and makes the `result` of it. For a mean, the
+items 3 and 5 take it from (0, 0.0) to (2, 8.0), which gives 4.0. There is one accumulator for each pane, that is, for
+each key in each window. The public functions here (`sw.count`, `sw.mean`, …) build the folds.
+
+Most take a field name, a `sw.col` expression or a function. `_as_function` turns each into a function of an item, and
+`expression_of` returns None if that is the user's own. A fold of a field or an expression skips missing values, as
+pandas does, and its calculation is in `arithmetic.py`. A fold of a function refuses them.
 
 `sum`, `min` and `max` hide Python's own functions in this file.
 """
@@ -71,13 +77,20 @@ class Fold(Generic[I, V]):
     name: str = ""
     """The name of a fold of this package, such as "sum". Checkpoints save it, to know what the accumulators mean."""
     of: Callable[[Any], Any] | Callable[[Any, Any], Any] | None = None
-    """The user's function in such a fold."""
+    """The function that the user gave to such a fold, or that was made of a field name."""
     parts: Mapping[str, Fold[Any, Any]] | None = None
     """The folds by name, if this one stands for several. Its accumulator is a tuple of theirs, in this order."""
     check: Callable[[list[Any]], object] | None = None
-    """Raises if `at_once.take` would for these values. A fold that changes in place is asked first among several."""
+    """Raises if `at_once.take` would for these values, but changes nothing.
+
+    A fold whose accumulator changes in place has this, so that an item can be refused before any aggregate changes.
+    """
     columns: tuple[str, ...] | None = None
-    """Among several aggregates: what follows the name for each member of the result; () for the fields of an item."""
+    """How the result is spread over columns, among several aggregates. None gives one column.
+
+    `("p50", "p99")` gives `name_p50` and `name_p99` for a result with two members. `()` means that the result is an
+    item, with a column for each of its fields.
+    """
 
 
 def fold(initial: V, f: Callable[[V, S], V], *, merge: Callable[[V, V], V] | None = None) -> Fold[S, V]:
@@ -101,7 +114,8 @@ def fold(initial: V, f: Callable[[V, S], V], *, merge: Callable[[V, V], V] | Non
 def count(f: Callable[[Any], Any] | str | None = None) -> Fold[Any, int]:
     """Count the items of a pane. `sw.count("temp")` counts those in which that field is not missing."""
     if f is not None:
-        return _skipping("count", _picked("count", f), arithmetic.COUNT)
+        return _skipping_fold("count", _as_function("count", f), arithmetic.COUNT)
+    # Only the number of values matters, and `type` is a fast function that accepts any item.
     at_once = AtOnce(type, lambda n, kinds: n + len(kinds))
     return Fold(0, lambda n, _item: n + 1, merge=add, plain=True, at_once=at_once, name="count")
 
@@ -112,15 +126,15 @@ def sum(f: Callable[[S], float] | str) -> Fold[S, float]:  # noqa: A001 - read a
     Missing values of a field are skipped, and the sum of none is 0. An item for which a function gives NaN or None
     leaves by `error`.
     """
-    value_of = _picked("sum", f)
+    value_of = _as_function("sum", f)
     if expression_of(value_of) is not None:
-        return _skipping("sum", value_of, arithmetic.summing(written("sum", value_of)))
+        return _skipping_fold("sum", value_of, arithmetic.summing(written("sum", value_of)))
     return Fold(
         0,
         lambda total, item: _plus(total, value_of(item)),
         merge=add,
         plain=True,
-        at_once=AtOnce(value_of, _added),
+        at_once=AtOnce(value_of, _add_all),
         name="sum",
         of=value_of,
     )
@@ -136,27 +150,29 @@ def mean(f: Any) -> Fold[Any, Any]:
     Missing values of a field are skipped, and the mean of none is None. An item for which a function gives NaN or None
     leaves by `error`.
     """
-    f = _picked("mean", f)
+    f = _as_function("mean", f)
     if expression_of(f) is not None:
-        return _skipping("mean", f, arithmetic.averaging(written("mean", f)))
+        return _skipping_fold("mean", f, arithmetic.averaging(written("mean", f)))
 
     def merge(one: tuple[int, float], other: tuple[int, float]) -> tuple[int, float]:
         return one[0] + other[0], one[1] + other[1]
 
-    def step(seen: tuple[int, float], item: Any) -> tuple[int, float]:
+    def step(accumulator: tuple[int, float], item: Any) -> tuple[int, float]:
         value: Any = f(item)
-        return seen[0] + 1, _plus(seen[1], float(value) if type(value) is Decimal else value)
+        return accumulator[0] + 1, _plus(accumulator[1], float(value) if type(value) is Decimal else value)
 
-    def take(seen: tuple[int, float], values: list[Any]) -> tuple[int, float]:
+    def take(accumulator: tuple[int, float], values: list[Any]) -> tuple[int, float]:
         try:
-            return seen[0] + len(values), _added(seen[1], values)
+            return accumulator[0] + len(values), _add_all(accumulator[1], values)
         except TypeError:
-            return seen[0] + len(values), _added(seen[1], [float(v) if type(v) is Decimal else v for v in values])
+            return accumulator[0] + len(values), _add_all(
+                accumulator[1], [float(v) if type(v) is Decimal else v for v in values]
+            )
 
     return Fold(
         (0, 0.0),
         step,
-        lambda seen: seen[1] / seen[0] if seen[0] else None,
+        lambda accumulator: accumulator[1] / accumulator[0] if accumulator[0] else None,
         merge=merge,
         plain=True,
         at_once=AtOnce(f, take),
@@ -172,9 +188,11 @@ def min(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.m
     cannot be ordered: None or NaN from a function, or a value that cannot be compared with those before it. So the
     result does not depend on the order of the items.
     """
-    value_of = _picked("min", f)
+    value_of = _as_function("min", f)
     if expression_of(value_of) is not None:
-        return _skipping("min", value_of, arithmetic.extreme(_doubting("min", value_of), greatest=False))
+        return _skipping_fold(
+            "min", value_of, arithmetic.extreme(_name_for_text_warning("min", value_of), greatest=False)
+        )
 
     def step(smallest: Any, item: S) -> Any:
         value: Any = check_order(value_of(item))
@@ -192,9 +210,11 @@ def min(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.m
 
 def max(f: Callable[[S], V] | Names) -> Fold[S, V]:  # noqa: A001 - read as sw.max
     """Find the greatest value of a field, or the greatest `f(item)`. The rules are those of `sw.min`."""
-    value_of = _picked("max", f)
+    value_of = _as_function("max", f)
     if expression_of(value_of) is not None:
-        return _skipping("max", value_of, arithmetic.extreme(_doubting("max", value_of), greatest=True))
+        return _skipping_fold(
+            "max", value_of, arithmetic.extreme(_name_for_text_warning("max", value_of), greatest=True)
+        )
 
     def step(greatest: Any, item: S) -> Any:
         value: Any = check_order(value_of(item))
@@ -215,8 +235,8 @@ def std(f: Callable[[S], float] | str) -> Fold[S, float | None]:
 
     Missing values of a field are skipped. An item for which a function gives NaN or None leaves by `error`.
     """
-    value_of = _picked("std", f)
-    return _skipping("std", value_of, arithmetic.deviating(written("std", value_of)))
+    value_of = _as_function("std", f)
+    return _skipping_fold("std", value_of, arithmetic.deviating(written("std", value_of)))
 
 
 def first(f: Callable[[S], V] | Names, *, by: Callable[[S], Any] | str | None = None) -> Fold[S, V]:
@@ -231,7 +251,7 @@ def first(f: Callable[[S], V] | Names, *, by: Callable[[S], Any] | str | None = 
     """
     if by is not None:
         return _in_order("first", f, by)
-    return _skipping("first", _picked("first", f), arithmetic.FIRST)
+    return _skipping_fold("first", _as_function("first", f), arithmetic.FIRST)
 
 
 def last(f: Callable[[S], V] | Names, *, by: Callable[[S], Any] | str | None = None) -> Fold[S, V]:
@@ -241,7 +261,7 @@ def last(f: Callable[[S], V] | Names, *, by: Callable[[S], Any] | str | None = N
     """
     if by is not None:
         return _in_order("last", f, by)
-    return _skipping("last", _picked("last", f), arithmetic.LAST)
+    return _skipping_fold("last", _as_function("last", f), arithmetic.LAST)
 
 
 def count_distinct(f: Callable[[S], Any] | Names) -> Fold[S, int]:
@@ -250,7 +270,7 @@ def count_distinct(f: Callable[[S], Any] | Names) -> Fold[S, int]:
     Missing values of a field are skipped. An item leaves by `error` if a function gives NaN or None for it, or if its
     value cannot be hashed.
     """
-    return _skipping("count_distinct", _picked("count_distinct", f), arithmetic.DISTINCT)
+    return _skipping_fold("count_distinct", _as_function("count_distinct", f), arithmetic.DISTINCT)
 
 
 @overload
@@ -286,24 +306,28 @@ def written(name: str, f: Callable[[Any], Any]) -> str:
     return f"sw.{name}({show(expression.operands[0], 80) if expression.symbol == 'field' else expression})"
 
 
-def _picked(name: str, f: Any, argument: str = "f") -> Callable[[Any], Any]:
+def _as_function(name: str, f: Any, argument: str = "f") -> Callable[[Any], Any]:
+    """Return a function of an item for an argument of `sw.<name>()`: a name, an expression or a function."""
     return cast("Callable[[Any], Any]", picker(f"sw.{name}()", argument, f, needed=True))
 
 
-def _skipping(
+def _skipping_fold(
     name: str, f: Callable[[Any], Any], how: Arithmetic, read: Callable[[Any], Any] | None = None
 ) -> Fold[Any, Any]:
     """Return a fold that calculates with `read(item)` unless that is None. By default it is the value of `f`."""
-    value_of, plus, take_all = read or _reader(name, f), how.add, how.take
+    value_of = read or _reader(name, f)
+    plus = how.add
+    take_all = how.take
 
-    def step(seen: Any, item: Any) -> Any:
-        return seen if (value := value_of(item)) is None else plus(seen, value)
+    def step(accumulator: Any, item: Any) -> Any:
+        return accumulator if (value := value_of(item)) is None else plus(accumulator, value)
 
-    def take(seen: Any, values: list[Any]) -> Any:
+    def take(accumulator: Any, values: list[Any]) -> Any:
         present = [value for value in values if value is not None]
-        return take_all(seen, present) if present else seen
+        return take_all(accumulator, present) if present else accumulator
 
-    at_once, plain = AtOnce(value_of, take), how.check is None
+    at_once = AtOnce(value_of, take)
+    plain = how.check is None  # only accumulators that change in place have a check
     return Fold(
         how.initial, step, how.result, how.merge, plain=plain, at_once=at_once, name=name, of=f, check=how.check
     )
@@ -316,6 +340,7 @@ def _reader(name: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:
 
     def read(item: Any) -> Any:
         value = f(item)
+        # This runs for each item, so floats take a shortcut: only NaN differs from itself.
         if value != value if type(value) is float else is_missing(value):
             raise ValueError(
                 f"sw.{name}() got the missing value {show(value, 80)} from its function; give the name of a field "
@@ -327,18 +352,27 @@ def _reader(name: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:
 
 
 def _item_with(name: str, by: Any, pick: Any) -> Fold[Any, Any]:
-    f = _picked(name, by, "by")
-    value_of, picked = _reader(name, f), picker(f"sw.{name}()", "pick", pick)
-    how = arithmetic.item_with(_doubting(name, f), picked, greatest=name == "max_by")
-    made = _skipping(name, f, how, lambda item: None if (value := value_of(item)) is None else (value, item))
-    if pick is None:
-        return replace(made, columns=())
-    return replace(made, columns=names_of(picked)) if isinstance(pick, list | tuple) else made
+    """Return the fold `max_by` or `min_by`."""
+    f = _as_function(name, by, "by")
+    value_of = _reader(name, f)
+    picked = picker(f"sw.{name}()", "pick", pick)
+    how = arithmetic.item_with(_name_for_text_warning(name, f), picked, greatest=name == "max_by")
+
+    def read(item: Any) -> tuple[Any, Any] | None:
+        value = value_of(item)
+        return None if value is None else (value, item)
+
+    item_fold = _skipping_fold(name, f, how, read)
+    if pick is None:  # the result is the whole item
+        return replace(item_fold, columns=())
+    if isinstance(pick, list | tuple):
+        return replace(item_fold, columns=names_of(picked))
+    return item_fold
 
 
 def _in_order(name: str, f: Any, by: Any) -> Fold[Any, Any]:
     """Return `first` or `last` by a field. Its `of` gives both the place in the order and the value."""
-    picks = _picked(name, by, "by"), _picked(name, f)
+    picks = _as_function(name, by, "by"), _as_function(name, f)
     place_of, value_of = (_reader(name, each) for each in picks)
 
     def read(item: Any) -> tuple[Any, Any] | None:
@@ -346,18 +380,23 @@ def _in_order(name: str, f: Any, by: Any) -> Fold[Any, Any]:
         return None if place is None or value is None else (place, value)
 
     expressions = [each for each in map(expression_of, picks) if each is not None]
+    # If both are fields, the pair is an expression too, and the fold can work on columns.
     both = Expression("tuple", *expressions).function if len(expressions) == 2 else partial(_both, *picks)
+    # The name for a warning that numbers are ordered as text, or None for no warning.
     owner = f"by={picks[0].__name__} of sw.{name}()" if may_be_mistaken_text(picks[0]) else None
     how = arithmetic.in_order(owner, last=name == "last")
-    return _skipping(f"{name}_by", both, how, read)
+    return _skipping_fold(f"{name}_by", both, how, read)
 
 
 def _both(one: Callable[[Any], Any], other: Callable[[Any], Any], item: Any) -> tuple[Any, Any]:
     return one(item), other(item)
 
 
-def _doubting(name: str, f: Callable[[Any], Any]) -> str | None:
-    """Return how to name a fold in a warning that it orders numbers as text; None if its user has chosen that."""
+def _name_for_text_warning(name: str, f: Callable[[Any], Any]) -> str | None:
+    """Return the fold's name for a warning that it orders numbers as text, where "10" comes before "9".
+
+    Return None, for no warning, if the user has chosen text, with a function or a cast.
+    """
     return written(name, f) if may_be_mistaken_text(f) else None
 
 
@@ -366,15 +405,16 @@ def _or_none(value: Any) -> Any:
 
 
 def _plus(total: Any, value: Any) -> Any:
+    """Return `total + value`. Raises: NotANumberError if the value is NaN."""
     if type(value) is not int and is_nan(value):
         raise NotANumberError
     return total + value
 
 
-def _added(total: Any, values: list[Any]) -> Any:
+def _add_all(total: Any, values: list[Any]) -> Any:
     """Add values one by one. `sum` rounds floats differently since Python 3.12, so results would depend on batches."""
     result = reduce(add, values, total)
-    if is_nan(result):  # which is right if it comes from infinities
+    if is_nan(result):  # raise if a value was NaN; otherwise it comes from inf - inf, and is the right result
         for value in values:
             _plus(0, value)
     return result

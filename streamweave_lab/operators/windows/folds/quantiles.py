@@ -1,4 +1,10 @@
-"""The fold `quantiles`, which uses the t-digest of Apache DataSketches. It needs the extra `sketches`."""
+"""The aggregate `sw.quantiles`, such as the median of a window, in bounded memory.
+
+It is a Fold, which updates an accumulator with each item. The accumulator is a `Sketch`: it keeps the first 512 values
+as they are, so that small windows (panes) are exact. Beyond that it moves them into a t-digest, a summary of some
+hundred weighted means (centroids) from which quantiles are estimated. The t-digest comes from Apache DataSketches,
+which the extra `sketches` installs.
+"""
 
 from __future__ import annotations
 
@@ -22,9 +28,9 @@ S = TypeVar("S", bound=Any)
 EXACT = 512
 """How many values a sketch keeps as they are, so that its results are exact."""
 
-_LARGEST = sys.float_info.max
+_MAX_FLOAT = sys.float_info.max
 
-_FINENESS = 400
+_DIGEST_K = 400
 """The t-digest's k. It keeps about as many centroids, some 10 kB."""
 
 
@@ -52,7 +58,7 @@ def quantiles(f: Any, *shares: float) -> Fold[Any, Any]:
     if not shares or not all(isinstance(share, int | float) and 0 <= share <= 1 for share in shares):
         raise GraphError(f"quantiles needs shares from 0 to 1, such as 0.5 for the median, not {shares!r}")
     f = picker("sw.quantiles()", "f", f, needed=True)
-    _digest()  # loading it takes a tenth of a second, so do it before the graph runs
+    _digest_class()  # loading it takes a tenth of a second, so do it before the graph runs
 
     def step(sketch: Sketch, item: Any) -> Sketch:
         value = f(item)
@@ -63,7 +69,7 @@ def quantiles(f: Any, *shares: float) -> Fold[Any, Any]:
             sketch.compress()
         return sketch
 
-    made: Fold[Any, Any] = Fold(
+    sketching: Fold[Any, Any] = Fold(
         Sketch(),
         step,
         lambda sketch: sketch.at(shares),
@@ -74,20 +80,28 @@ def quantiles(f: Any, *shares: float) -> Fold[Any, Any]:
         name="quantiles",
         of=f,
         check=_check_all_finite,
-        columns=tuple(f"p{share * 100:.10g}".replace(".", "_") for share in shares) if len(shares) > 1 else ("",),
+        columns=_column_suffixes(shares),
     )
-    return made if expression_of(f) is None else _skipping(made, f)
+    is_users_function = expression_of(f) is None  # and not made from a field name or sw.col
+    return sketching if is_users_function else _skipping(sketching, f)
+
+
+def _column_suffixes(shares: tuple[float, ...]) -> tuple[str, ...]:
+    """Return the suffix of each column's name: "p50" for 0.5, "p99_9" for 0.999, "" for a sole share."""
+    if len(shares) == 1:
+        return ("",)
+    return tuple(f"p{share * 100:.10g}".replace(".", "_") for share in shares)
 
 
 def _skipping(fold: Fold[Any, Any], f: Callable[[Any], Any]) -> Fold[Any, Any]:
     """Return the same fold for a field, whose missing values are skipped."""
 
     def present(values: list[Any]) -> list[Any]:
-        found = [value for value in values if value is not None]
-        for value in found:
+        kept = [value for value in values if value is not None]
+        for value in kept:
             if isinstance(value, str | bytes | timedelta):
                 raise not_a_number(written("quantiles", f), value)
-        return found
+        return kept
 
     return replace(
         fold,
@@ -100,7 +114,7 @@ def _skipping(fold: Fold[Any, Any], f: Callable[[Any], Any]) -> Fold[Any, Any]:
 class Sketch:
     """The newest values as they are, and a t-digest of those before.
 
-    The digest grows in steps of `EXACT` values, counted from the first. So a snapshot or an early result in between
+    The digest grows in steps of `EXACT + 1` values, counted from the first. So a snapshot or an early result in between
     does not change the final result.
     """
 
@@ -109,16 +123,19 @@ class Sketch:
     def __init__(self, newest: list[float] | None = None, before: Any = None) -> None:
         self.newest = [] if newest is None else newest
         self.before = before
+        """The t-digest of the earlier values; None while there are none."""
 
     def __deepcopy__(self, _memo: object) -> Sketch:
-        return Sketch() if not self.newest and self.before is None else self.load(self.save())
+        if not self.newest and self.before is None:  # a shortcut, as each new pane copies the empty sketch
+            return Sketch()
+        return self.load(self.save())
 
     def take(self, values: list[Any]) -> Sketch:
         """Add these values. Raises: ValueError, and adds none, if one of them is not a finite number."""
         _check_all_finite(values)
         self.newest += values
         while len(self.newest) > EXACT:
-            self.compress(EXACT + 1)
+            self.compress(EXACT + 1)  # as many as when they come one by one
         return self
 
     def merge(self, other: Sketch) -> Sketch:
@@ -138,8 +155,8 @@ class Sketch:
             if not self.newest:
                 return (None,) * len(shares)
             values = sorted(self.newest)
-            return tuple(_between(values, share * (len(values) - 1)) for share in shares)
-        whole = self.load(self.save())
+            return tuple(_interpolate(values, share * (len(values) - 1)) for share in shares)
+        whole = self.load(self.save())  # a copy, so that asking does not change later results
         whole.compress()
         return tuple(whole.before.get_quantile(share) for share in shares)
 
@@ -151,12 +168,12 @@ class Sketch:
     def load(cls, saved: tuple[list[float], bytes | None]) -> Sketch:
         """Return a sketch made of what `save` returned."""
         newest, before = saved
-        return cls(newest[:], None if before is None else _digest().deserialize(before))
+        return cls(newest[:], None if before is None else _digest_class().deserialize(before))
 
     def compress(self, n: int | None = None) -> None:
         """Move the first `n` of the newest values, or all, into the digest."""
         if self.before is None:
-            self.before = _digest()(_FINENESS)
+            self.before = _digest_class()(_DIGEST_K)
         self.before.update(array("d", self.newest[:n]))
         self.before.compress()
         del self.newest[:n]
@@ -169,11 +186,12 @@ def _check_all_finite(values: list[Any]) -> None:
 
 
 def _check_finite(value: float) -> None:
-    if value is None or not -_LARGEST <= value <= _LARGEST:
+    if value is None or not -_MAX_FLOAT <= value <= _MAX_FLOAT:  # also refuses NaN, and integers too large for a float
         raise ValueError(f"{show(value, 80)} cannot be ordered; quantiles need finite numbers")
 
 
-def _between(values: list[float], position: float) -> float:
+def _interpolate(values: list[float], position: float) -> float:
+    """Return the sorted values at a fractional index, interpolated linearly."""
     low = math.floor(position)
     if low == position:
         return float(values[low])
@@ -181,7 +199,8 @@ def _between(values: list[float], position: float) -> float:
     return below + (above - below) * (position - low)
 
 
-def _digest() -> Any:
+def _digest_class() -> Any:
+    """Import and return the class of t-digests. Raises: MissingExtraError."""
     with needing("quantiles", "sketches"):
         from datasketches import tdigest_double
     return tdigest_double

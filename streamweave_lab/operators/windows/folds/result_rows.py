@@ -1,4 +1,16 @@
-"""The results of aggregates as flat rows: the key's columns, a window's start and end, and the aggregates."""
+"""The results of several aggregates as flat rows: the key's columns, a window's start and end, and the aggregates.
+
+A Window or Reduce with a dict of folds (aggregates) makes a `RowLayout` when it is constructed, which checks the names
+of the columns. Each run then gets a `RowMaker` from it. Its function is generated as source, for speed. With
+`key="sensor"` and `{"n": sw.count(), "mean": sw.mean("temp")}`, it amounts to:
+
+    def make(key, start, end, seen):
+        a0, a1 = seen  # the accumulator of each fold
+        return {"sensor": key, "start": moment(start), "end": moment(end), "n": a0, "mean": result1(a1)}
+
+Sinks need the same columns and types in every row, also for a window without values. So two kinds of "learner" remember
+what earlier rows looked like: `_Sum` the type of a sum, and `_ItemColumns` the fields of a whole item.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +34,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 def as_datetime(seconds: float, zone: tzinfo = UTC) -> datetime | None:
     """Return an event time as a datetime, and NaN as None. Raises: ValueError if no datetime can hold it."""
-    if seconds != seconds:
+    if seconds != seconds:  # NaN
         return None
     try:
         return (_EPOCH + timedelta(seconds=seconds)).astimezone(zone)
@@ -40,13 +52,20 @@ class RowLayout:
     """
 
     def __init__(self, owner: object, parts: Aggregates, key: Callable[[Any], Any] | None, *, timed: bool) -> None:
-        self._parts, self._timed = parts, timed
-        self.keys = () if key is None else names_of(key) or ("key",)
-        """The columns of the key."""
-        self._splits_key = (expression := expression_of(key)) is not None and expression.symbol == "tuple"
-        taken: dict[str, str] = {}
+        self._parts = parts
+        self._timed = timed
+        """Whether rows have a start and an end."""
+        self.keys: tuple[str, ...] = ()
+        """The columns of the key: its field names, or "key" for a function."""
+        if key is not None:
+            self.keys = names_of(key) or ("key",)
+        key_expression = expression_of(key)
+        self._splits_key = key_expression is not None and key_expression.symbol == "tuple"
+        """Whether the key is a tuple of fields, each of which gets a column."""
+        taken: dict[str, str] = {}  # for each column, where it comes from, in the words of an error message
         origins = [(name, "the key") for name in self.keys]
-        origins += [(name, f"the window's {name}") for name in ("start", "end") if timed]
+        if timed:
+            origins += [(name, f"the window's {name}") for name in ("start", "end")]
         for name, part in parts.items():
             origins += [(column, f"the aggregate {show(name, 80)}") for column in _columns(name, part)]
         for column, origin in origins:
@@ -55,38 +74,44 @@ class RowLayout:
             taken[column] = origin
         self.names = tuple(taken)
         """The columns, without those of whole items, which only the items show."""
-        for name in (name for name, part in parts.items() if part.columns == ()):
-            for column in (column for column in taken if column.startswith(f"{name}_")):
-                raise _clash(owner, column, taken[column], f"a field of the item {show(name, 80)}")
+        # A whole item, as from sw.max_by, gets the columns `name_<field>`. Its fields are not known yet.
+        whole_items = [name for name, part in parts.items() if part.columns == ()]
+        for name in whole_items:
+            for column, origin in taken.items():
+                if column.startswith(f"{name}_"):
+                    raise _clash(owner, column, origin, f"a field of the item {show(name, 80)}")
 
     def maker(self, *, copies: bool, zone: tzinfo = UTC) -> RowMaker:
         """Return what makes the rows of one run. With `copies`, a row has copies of values that may change later."""
         moment = lru_cache(maxsize=64)(lambda seconds: as_datetime(seconds, zone))  # panes share their window's times
+        # `names` are the globals of the generated function; the user's column names get into it only through these.
+        # `cells` are the source of the row's entries, and `lines` the statements before it.
         names: dict[str, Any] = {"moment": moment, "deepcopy": deepcopy}
         names |= {f"key{n}": name for n, name in enumerate(self.keys)}
         cells = [f"key{n}: key[{n}]" if self._splits_key else f"key{n}: key" for n in range(len(self.keys))]
-        cells += ['"start": moment(start)', '"end": moment(end)'] if self._timed else []
+        if self._timed:
+            cells += ['"start": moment(start)', '"end": moment(end)']
         lines = [f"{listed('a', len(self._parts))} = seen"]
         learners: dict[str, _ItemColumns | _Sum] = {}
         for n, (name, part) in enumerate(self._parts.items()):
             result = part.result
             if part.name == "sum" and (summed := expression_of(part.of)) is not None:
-                total = learners[name] = _Sum(summed)
-                result = total.of
+                sum_learner = learners[name] = _Sum(summed)
+                result = sum_learner.result
             names[f"result{n}"] = result
             value = f"a{n}" if result is None else f"result{n}(a{n})"
-            if copies and not part.plain and part.check is None:
+            if copies and not part.plain and part.check is None:  # a user's fold, which may change its value
                 value = f"deepcopy({value})"
             columns = _columns(name, part)
             names |= {f"name{n}_{m}": column for m, column in enumerate(columns)}
-            if part.columns is None:
+            if part.columns is None:  # one column
                 cells.append(f"name{n}_0: {value}")
-            elif part.columns:
+            elif part.columns:  # a tuple with a column for each member, or None
                 lines.append(f"{listed(f'v{n}_', len(columns))} = {value} or {(None,) * len(columns)}")
                 cells += [f"name{n}_{m}: v{n}_{m}" for m in range(len(columns))]
-            else:
+            else:  # a whole item
                 spread = learners[name] = _ItemColumns(name)
-                names[f"spread{n}"] = spread.of
+                names[f"spread{n}"] = spread.cells
                 cells.append(f"**spread{n}({value})")
         parameters = "key, start, end, seen" if self._timed else "key, seen"
         return RowMaker(compiled(parameters, [*lines, f"return {{{', '.join(cells)}}}"], names), learners)
@@ -99,11 +124,14 @@ class RowMaker:
     """
 
     def __init__(self, make: Callable[..., dict[str, Any]], learners: dict[str, _ItemColumns | _Sum]) -> None:
-        self.make, self._learners = make, learners
+        self.make = make
+        self._learners = learners
+        """By the name of the aggregate."""
         self._is_new = True
+        """Whether it has not seen an item yet."""
 
     def learn(self, items: Sequence[Any]) -> None:
-        """Look at the very first item, which stands in for the rows before the first."""
+        """Show the learners the very first item, so that even the first row has the right columns and types."""
         if self._is_new and len(items):
             self._is_new = False
             for learner in self._learners.values():
@@ -119,16 +147,21 @@ class RowMaker:
         self._is_new = state is None
         for name, learner in self._learners.items():
             known = (state or {}).get(name)
-            if known is not None and isinstance(known, tuple) == isinstance(learner.known, tuple):  # the same aggregate
+            # The name may now belong to another kind of aggregate. Only an _ItemColumns knows a tuple.
+            is_same_kind = isinstance(known, tuple) == isinstance(learner.known, tuple)
+            if known is not None and is_same_kind:
                 learner.known = known
 
 
 def learned_by_all(states: Iterable[dict[str, Any] | None]) -> dict[str, Any] | None:
-    """Return one snapshot of a RowMaker for those of several. What one has learned replaces another's first guess."""
-    known = [state for state in states if state is not None]
-    guesses = {name: value for state in known for name, value in state.items()}
-    learned = {name: v for state in known for name, v in state.items() if v != () and type(v) is not float}
-    return guesses | learned if known else None
+    """Combine the RowMaker snapshots of several shards into one, for a resume on another number of shards."""
+    snapshots = [state for state in states if state is not None]
+    if not snapshots:
+        return None
+    entries = [entry for state in snapshots for entry in state.items()]
+    # Learners begin with () and 0.0, so only other values were surely learned.
+    learned = {name: value for name, value in entries if value != () and type(value) is not float}
+    return dict(entries) | learned
 
 
 class _ItemColumns:
@@ -137,11 +170,12 @@ class _ItemColumns:
     def __init__(self, name: str) -> None:
         self._name = name
         self.known: tuple[str, ...] = ()
+        """The columns of the last item. A row without an item gets these, filled with None."""
 
     def learn(self, item: Any) -> None:
-        self.of(item)
+        self.cells(item)
 
-    def of(self, item: Any) -> dict[str, Any]:
+    def cells(self, item: Any) -> dict[str, Any]:
         if item is None:
             return dict.fromkeys(self.known)
         named = fields_or_none(item)
@@ -159,12 +193,13 @@ class _Sum:
     def __init__(self, read: Callable[[Any], Any]) -> None:
         self._read = read
         self.known: Any = 0.0
+        """A zero of the type of the last sum."""
 
     def learn(self, item: Any) -> None:
         if (value := self._read(item)) is not None:
             self.known = _zero_like(value)
 
-    def of(self, total: Any) -> Any:
+    def result(self, total: Any) -> Any:
         if type(total) is int and not total:
             return self.known
         self.known = 0.0 if type(total) is float else _zero_like(total)
@@ -174,14 +209,20 @@ class _Sum:
 def _zero_like(value: Any) -> Any:
     if isinstance(value, timedelta):
         return timedelta()
-    return 0 if hasattr(value, "__index__") else Decimal(0) if isinstance(value, Decimal) else 0.0
+    if hasattr(value, "__index__"):  # a whole number, also of NumPy
+        return 0
+    return Decimal(0) if isinstance(value, Decimal) else 0.0
 
 
 def _columns(name: str, part: Fold[Any, Any]) -> list[str]:
-    return [name] if part.columns is None else [f"{name}_{end}" if end else name for end in part.columns]
+    """Return the columns of one aggregate, such as `delay_p50` and `delay_p99`; none for a whole item."""
+    if part.columns is None:
+        return [name]
+    return [f"{name}_{suffix}" if suffix else name for suffix in part.columns]
 
 
 def _clash(owner: object, column: str, one: str, other: str) -> GraphError:
+    """Return the error for a column that two origins, described by `one` and `other`, would both have."""
     remedy = "give the key as a function" if "aggregate" not in other and "item" not in other else "rename an aggregate"
     if one == other:
         return GraphError(f"{owner}: {one} has the column {show(column, 80)} twice; give each once")

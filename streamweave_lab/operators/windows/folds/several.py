@@ -1,4 +1,16 @@
-"""Several folds as one, whose accumulator is a tuple of theirs."""
+"""Make one fold of a dict of folds, such as `{"n": sw.count(), "kinds": sw.count_distinct("kind")}`.
+
+A fold is an aggregate: `accumulator = step(accumulator, item)`. The combined accumulator is a tuple with one member for
+each part. An item that one part refuses must be in none, so a step does all that may fail before it changes anything in
+place. Its source is generated, because a loop over the parts is twice as slow. For the example:
+
+    def aggregates(seen, item):
+        a0, a1, = seen                  # the accumulators
+        a0 = step0(a0, item)            # a `plain` part returns a new value, and changes nothing
+        check1(v1 := [value1(item)])    # a part that changes in place is first only asked
+        a1 = take1(a1, v1)              # and changed at the end
+        return a0, a1,
+"""
 
 from __future__ import annotations
 
@@ -37,8 +49,8 @@ def combined(owner: object, aggregates: Aggregates) -> Fold[Any, dict[str, Any]]
     parts = _checked(owner, aggregates)
     folds = list(parts.values())
 
-    def result(seen: tuple[Any, ...]) -> dict[str, Any]:
-        pairs = zip(parts.items(), seen, strict=True)
+    def result(accumulator: tuple[Any, ...]) -> dict[str, Any]:
+        pairs = zip(parts.items(), accumulator, strict=True)
         return {name: each if part.result is None else part.result(each) for (name, part), each in pairs}
 
     return Fold(
@@ -64,11 +76,12 @@ def compiled(parameters: str, lines: list[str], names: Mapping[str, Any]) -> Cal
 
 
 def listed(prefix: str, n: int) -> str:
-    """Return the source of a tuple of `n` numbered variables."""
+    """Return the source of a tuple of `n` numbered variables, such as "a0, a1, "."""
     return "".join(f"{prefix}{number}, " for number in range(n))
 
 
 def _checked(owner: object, aggregates: Aggregates) -> dict[str, Fold[Any, Any]]:
+    """Return the aggregates as a dict. Raises: GraphError unless they are single folds with names."""
     if not aggregates:
         raise GraphError(f'{owner} needs at least one aggregate, such as {{"n": sw.count()}}')
     for name, part in aggregates.items():
@@ -85,64 +98,87 @@ def _checked(owner: object, aggregates: Aggregates) -> dict[str, Fold[Any, Any]]
 
 def _step(folds: list[Fold[Any, Any]]) -> Callable[[Any, Any], Any]:
     """Return a step that does all that may fail before it changes an accumulator in place."""
-    names: dict[str, Any] = {"spare": _spare}
-    safe, own, last = [], [], []
+    names: dict[str, Any] = {"spare": _spare_copy}
+    safe_lines: list[str] = []  # lines that change nothing in place
+    last_lines: list[str] = []  # lines that do, but cannot fail any more
+    unchecked: list[int] = []  # the numbers of the parts that may do both
     for n, part in enumerate(folds):
         names[f"step{n}"] = part.step
         if part.plain:
-            safe.append(f"a{n} = step{n}(a{n}, item)")
+            safe_lines.append(f"a{n} = step{n}(a{n}, item)")
         elif part.check is not None and part.at_once is not None:
             names |= {f"value{n}": part.at_once.value, f"check{n}": part.check, f"take{n}": part.at_once.take}
-            safe.append(f"check{n}(v{n} := [value{n}(item)])")
-            last.append(f"a{n} = take{n}(a{n}, v{n})")
+            safe_lines.append(f"check{n}(v{n} := [value{n}(item)])")
+            last_lines.append(f"a{n} = take{n}(a{n}, v{n})")
         else:
-            own.append(n)
+            unchecked.append(n)
     # A user's function may change its value and cannot be asked first, so all but the last of them work on a copy.
-    risky = [f"a{n} = step{n}({f'a{n}' if n == own[-1] else f'spare(a{n})'}, item)" for n in own]
-    every = listed("a", len(folds))
-    return compiled("seen, item", [f"{every} = seen", *safe, *risky, *last, f"return {every}"], names)
+    risky_lines: list[str] = []
+    for n in unchecked:
+        argument = f"a{n}" if n == unchecked[-1] else f"spare(a{n})"
+        risky_lines.append(f"a{n} = step{n}({argument}, item)")
+    variables = listed("a", len(folds))
+    return compiled(
+        "seen, item", [f"{variables} = seen", *safe_lines, *risky_lines, *last_lines, f"return {variables}"], names
+    )
 
 
-def _spare(value: Any) -> Any:
+def _spare_copy(value: Any) -> Any:
+    """Return a copy that a step may change: a deep one of plain data, or a shallow one if that is not possible."""
     try:
-        made = copy_to_send(value)
+        copied = copy_to_send(value)
     except TooLargeError:
-        made = value
-    return copy(value) if made is value else made
+        copied = value
+    return copy(value) if copied is value else copied
 
 
 def _at_once(folds: list[Fold[Any, Any]]) -> AtOnce | None:
-    """Return how all parts take many items at once, if they can. Parts with the same function share its values."""
+    """Return how all parts take many items in one call; None if one of them cannot.
+
+    `value(item)` gives a tuple with the result of each distinct function that the parts read, or the bare result if
+    there is only one. `take` splits a list of these into the lists `v0`, `v1`, … and gives each part its own.
+    """
     names: dict[str, Any] = {}
-    columns: dict[object, int] = {}
-    safe: list[str] = []
-    last: list[str] = []
+    columns: dict[object, int] = {}  # a number for each distinct function that reads a value
+    safe_lines: list[str] = []
+    last_lines: list[str] = []
     for n, part in enumerate(folds):
         if part.at_once is None or not (part.plain or part.check):
             return None
         if part.name == "count" and part.of is None:
-            safe.append(f"a{n} += len(values)")
+            safe_lines.append(f"a{n} += len(values)")
             continue
         column = columns.setdefault(_identity(part.at_once.value), len(columns))
         names |= {f"value{column}": part.at_once.value, f"check{n}": part.check, f"take{n}": part.at_once.take}
-        (safe if part.plain else last).append(f"a{n} = take{n}(a{n}, v{column})")
-        if not part.plain:
-            safe.append(f"check{n}(v{column})")
+        take_line = f"a{n} = take{n}(a{n}, v{column})"
+        if part.plain:
+            safe_lines.append(take_line)
+        else:
+            safe_lines.append(f"check{n}(v{column})")
+            last_lines.append(take_line)
     if len(columns) > 1:
         value = compiled("item", ["return " + "".join(f"value{n}(item), " for n in columns.values())], names)
         split = f"{listed('v', len(columns))} = map(list, zip(*values))"
     else:
-        value, split = names.get("value0", type), "v0 = values"
-    every = listed("a", len(folds))
-    return AtOnce(value, compiled("seen, values", [f"{every} = seen", split, *safe, *last, f"return {every}"], names))
+        value = names.get("value0", type)  # if all parts only count, any fast function will do
+        split = "v0 = values"
+    variables = listed("a", len(folds))
+    return AtOnce(
+        value,
+        compiled(
+            "seen, values", [f"{variables} = seen", split, *safe_lines, *last_lines, f"return {variables}"], names
+        ),
+    )
 
 
 def _identity(f: Callable[[Any], Any]) -> object:
     """Return something that is equal for functions that are sure to give the same values."""
-    return (f.__name__, names) if (names := names_of(f)) else id(f)
+    field_names = names_of(f)  # None unless it only picks fields
+    return (f.__name__, field_names) if field_names else id(f)
 
 
 def _merge(folds: list[Fold[Any, Any]]) -> Callable[[Any, Any], Any] | None:
+    """Return a function that merges two accumulators part by part; None if a part cannot merge."""
     merges = [part.merge for part in folds if part.merge is not None]
     if len(merges) < len(folds):
         return None
@@ -158,6 +194,9 @@ def _merge(folds: list[Fold[Any, Any]]) -> Callable[[Any, Any], Any] | None:
 
 
 def _for_each(functions: list[Callable[[Any], Any] | None]) -> Callable[[Any], Any] | None:
+    """Return a function that applies function n, if any, to member n of an accumulator; None if there are none."""
     if all(f is None for f in functions):
         return None
-    return lambda seen: tuple([each if f is None else f(each) for f, each in zip(functions, seen, strict=True)])
+    return lambda accumulator: tuple(
+        [each if f is None else f(each) for f, each in zip(functions, accumulator, strict=True)]
+    )

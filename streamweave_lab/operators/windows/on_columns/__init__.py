@@ -1,1 +1,8 @@
-"""Windows that take columns. Their state is that of rows, so they can change between the two with every batch."""
+"""Windows that take a batch as NumPy columns, which is much faster than taking its rows one by one.
+
+Read `taking.py` first.
+
+The state is the same as for rows, so a Window can change between the two with every batch. `needs.py` says whether a
+Window can take columns at all. `placing.py`, `sliding.py` and `slices.py` find the windows of the rows, and
+`folding.py` updates their accumulators.
+"""

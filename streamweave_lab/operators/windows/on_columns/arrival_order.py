@@ -1,4 +1,11 @@
-"""Show an ArrivalOrder the few rows of a batch of columns that tell it all."""
+"""Check a batch of columns for items out of time order, which `sw.first` and `sw.last` warn of.
+
+An `ArrivalOrder` does this check item by item: `order.note(key, time)` warns if a later time of that key has already
+arrived in the same window. Calling it for every row would undo the speed of columns. So the rows are grouped by key and
+interval (a stretch of time whose items share all their windows), and it is shown only the rows that matter: the first
+and the last of each group, and one pair that is out of order. Of the times 1, 2, 5, 4, 6, 7 in one group, it sees 1, 5,
+4, 7.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +16,7 @@ import numpy as np
 from streamweave_lab.columns.batch import Columns
 from streamweave_lab.columns.groups import Groups, by_key
 from streamweave_lab.columns.times import Times
+from streamweave_lab.columns.vector import Array
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.operators.windows.arrival_order import ArrivalOrder
@@ -16,23 +24,39 @@ from streamweave_lab.operators.windows.on_columns.placing import intervals
 
 
 def watch_columns(order: ArrivalOrder, columns: Columns, times: Times) -> None:
-    """Do what `order.watch` does with the rows."""
-    with suppress(NeedsRows):  # the window has taken these columns, so only rows that it did not use can raise this
-        bounds, interval = intervals(times.seconds, order.interval)
+    """Show `order` enough rows of a batch for it to warn as if it had seen all."""
+    # NeedsRows says that a time or a key cannot be handled as a column. The window has already taken this batch, so
+    # only rows that it did not use can raise it.
+    with suppress(NeedsRows):
+        bounds, interval_of_row = intervals(times.seconds, order.interval)
+
+        # Leave out late rows: those whose windows had closed, by the node's frontier or their source's watermark.
         watermarks = order.frontier if times.watermarks is None else np.maximum(times.watermarks, order.frontier)
-        kept = np.flatnonzero(np.array([order.closes(start) for start, _ in bounds])[interval] > watermarks)
-        if not len(kept):
+        closing_times = np.array([order.closes(start) for start, _ in bounds])
+        on_time = np.flatnonzero(closing_times[interval_of_row] > watermarks)
+        if not len(on_time):
             return
-        groups = Groups.of_codes(interval[kept], len(bounds))
-        keys = [None] * len(groups.first_rows)
-        if (key := expression_of(order.key)) is not None:
-            groups, keys = by_key(groups, key, columns.at(kept))
-        seconds, rows = times.seconds[kept], groups.of_row.argsort(kind="stable")
-        is_same_group = np.diff(groups.of_row[rows]) == 0
-        # The first and the last row of each group, and the first two neighbours in a group that are out of order.
-        is_shown = np.concatenate(([True], ~is_same_group)) | np.concatenate((~is_same_group, [True]))
-        for place in np.flatnonzero(is_same_group & (np.diff(seconds[rows]) < 0))[:1]:
-            is_shown[place : place + 2] = True
-        shown = np.sort(rows[is_shown])
+
+        groups = Groups.of_codes(interval_of_row[on_time], len(bounds))
+        keys = [None] * len(groups.first_rows)  # the key of each group
+        if (key := expression_of(order.key)) is not None:  # None if the Window has no key
+            groups, keys = by_key(groups, key, columns.at(on_time))
+
+        seconds = times.seconds[on_time]
+        shown = _rows_to_show(groups.of_row, seconds)
         for group, time in zip(groups.of_row[shown].tolist(), seconds[shown].tolist(), strict=True):
             order.note(keys[group], time)
+
+
+def _rows_to_show(group_of_row: Array, seconds: Array) -> Array:
+    """Return, ascending, the first and last row of each group, and the first two neighbours that are out of order."""
+    rows = group_of_row.argsort(kind="stable")  # group by group, and within each in the order of arrival
+    next_is_same_group = np.diff(group_of_row[rows]) == 0
+    is_first = np.concatenate(([True], ~next_is_same_group))
+    is_last = np.concatenate((~next_is_same_group, [True]))
+    is_shown = is_first | is_last
+    next_is_earlier = np.diff(seconds[rows]) < 0
+    disorders = np.flatnonzero(next_is_same_group & next_is_earlier)
+    if len(disorders):
+        is_shown[disorders[0] : disorders[0] + 2] = True
+    return np.sort(rows[is_shown])

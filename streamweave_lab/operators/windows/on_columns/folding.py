@@ -1,6 +1,12 @@
-"""Continue the accumulators of many panes at once. Numbers are added in the order of their rows, as `Fold.step` does.
+"""Update the accumulators of many groups of rows at once: the NumPy version of each built-in fold (aggregate).
 
-Partial sums that are merged would round differently for each size of batch, and so differently in each run.
+A group is the rows of one key in one window, and `groups.of_row` has the group of each row. Each function in `_STEPS`
+takes the accumulator of every group `before` the batch, and returns those after it. For a sum, `before` = [10, 0] and
+the values [1, 2, 3] in the groups [0, 1, 0] give [14, 2].
+
+The result must be exactly that of `Fold.step` on each row, with accumulators of the same shape. So numbers are added in
+the order of their rows: merged partial sums would round differently for each size of batch. Where a function cannot
+promise that, it raises a bare exception, which `folded` turns into `NeedsRows`; the engine then uses rows.
 """
 
 from __future__ import annotations
@@ -26,21 +32,27 @@ from streamweave_lab.operators.windows.folds.folds import Fold
 
 def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns: Columns) -> list[Any]:
     """Return the accumulator of each group after its rows. Raises: NeedsRows, before any accumulator has changed."""
+    # A fold with `parts` stands for several aggregates, and its accumulator is a tuple of theirs.
     parts = [fold] if fold.parts is None else list(fold.parts.values())
     befores = [before] if fold.parts is None else list(zip(*before, strict=True))
-    known: dict[str, _Values] = {}
+    values_by_expression: dict[str, _Values] = {}  # so that aggregates of the same field share its values
     afters: list[Sequence[Any]] = []
     for part, accumulators in zip(parts, befores, strict=True):
-        if (expression := expression_of(part.of)) is None:
+        if (expression := expression_of(part.of)) is None:  # sw.count(), which reads no field
             afters.append(list(map(operator.add, accumulators, groups.sizes.tolist())))
             continue
         if part.name in ("first_by", "last_by"):
-            place, value = expression.operands
-            values = _Values(place, groups, columns, values_of(value, columns).missing)
-        elif (name := repr(expression)) in known and expression.symbol == known[name].expression.symbol == "field":
-            values = known[name]
+            by, value = expression.operands  # as in sw.first(value, by=by)
+            values = _Values(by, groups, columns, skipped=values_of(value, columns).missing)
         else:
-            values = known[name] = _Values(expression, groups, columns)
+            name = repr(expression)
+            is_shared = (
+                name in values_by_expression
+                and expression.symbol == values_by_expression[name].expression.symbol == "field"
+            )
+            if not is_shared:
+                values_by_expression[name] = _Values(expression, groups, columns)
+            values = values_by_expression[name]
         take = partial(_STEPS_WITH_FOLD[part.name], part) if part.name in _STEPS_WITH_FOLD else _STEPS[part.name]
         try:
             with np.errstate(all="ignore"):
@@ -54,24 +66,37 @@ def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns:
 
 
 class _Values:
-    """The values of an expression in the rows that have one and are not `skipped`."""
+    """The values of an expression, in the rows that have one and are not `skipped`.
+
+    Row indexes in the methods count only these rows. `first_of` and `last_of` give one for each group in `filled`.
+    """
 
     def __init__(self, expression: Expression, groups: Groups, columns: Columns, skipped: Array | None = None) -> None:
-        vector, of_row = values_of(expression, columns), groups.of_row
-        missing, vector = vector.missing, vector._replace(missing=None)
+        vector = values_of(expression, columns)
+        of_row = groups.of_row
+        missing = vector.missing  # a mask of rows, or None if no value is missing
+        vector = vector._replace(missing=None)
         if skipped is not None:
             missing = skipped if missing is None else missing | skipped
         if missing is not None and missing.any():
-            there = np.flatnonzero(~missing)
-            vector, of_row, columns = vector.at(there), of_row[there], columns.at(there)
-        self.expression, self.vector, self.of_row, self.columns = expression, vector, of_row, columns
-        self.groups, self._all = len(groups.first_rows), groups
+            present = np.flatnonzero(~missing)
+            vector, of_row, columns = vector.at(present), of_row[present], columns.at(present)
+        self.expression = expression
+        self.vector = vector
+        """The values, as an array with their kind. Texts and the like are codes into `vector.labels`."""
+        self.of_row = of_row
+        """The group of each value."""
+        self.columns = columns
+        """The rows that the values come from."""
+        self.group_count = len(groups.first_rows)
+        self._all_groups = groups
+        """The groups with all their rows, including those that were left out."""
 
     @cached_property
     def counts(self) -> Array:
         """How many values each group has."""
-        has_all_rows = self.of_row is self._all.of_row
-        return self._all.sizes if has_all_rows else np.bincount(self.of_row, minlength=self.groups)
+        has_all_rows = self.of_row is self._all_groups.of_row
+        return self._all_groups.sizes if has_all_rows else np.bincount(self.of_row, minlength=self.group_count)
 
     @cached_property
     def filled(self) -> Array:
@@ -96,7 +121,7 @@ class _Values:
 
     def first_of(self, rows: Array | None = None) -> Array:
         """Return the first of these rows, by default all, in each group that has a value."""
-        first = np.full(self.groups, len(self.of_row))
+        first = np.full(self.group_count, len(self.of_row))
         if rows is None:
             np.minimum.at(first, self.of_row, np.arange(len(self.of_row)))
         else:
@@ -105,7 +130,7 @@ class _Values:
 
     def last_of(self, rows: Array) -> Array:
         """Return the last of these rows in each group that has a value."""
-        last = np.zeros(self.groups, int)
+        last = np.zeros(self.group_count, int)
         np.maximum.at(last, self.of_row[rows], rows)
         return last[self.filled]
 
@@ -121,26 +146,31 @@ def _count(before: Sequence[int], values: _Values) -> list[int]:
 def _sum(before: Sequence[Any], values: _Values) -> list[Any]:
     numbers = values.vector.values
     if values.vector.kind in ("bool", "int") and {int}.issuperset(map(type, before)):
-        if largest(numbers) * len(numbers) > EXACT:
+        if largest(numbers) * len(numbers) > EXACT:  # `bincount` adds in floats, which would round
             raise OverflowError
-        return list(map(operator.add, before, np.bincount(values.of_row, numbers, values.groups).astype(int).tolist()))
+        totals = np.bincount(values.of_row, weights=numbers, minlength=values.group_count)
+        return list(map(operator.add, before, totals.astype(int).tolist()))
     if values.vector.kind != "float" and int in map(type, before):
         raise TypeError  # some totals must stay whole numbers, and others are floats
     after = values.added_to(before, values.floats)
+    # A group without values keeps its old total, which may be the integer 0.
     return [new if count else old for old, new, count in zip(before, after, values.counts.tolist(), strict=True)]
 
 
 def _mean(before: Sequence[tuple[int, float]], values: _Values) -> list[tuple[int, float]]:
+    """Continue `(count, total)`."""
     counts, totals = zip(*before, strict=True)
     return list(zip(_count(counts, values), values.added_to(totals, values.floats), strict=True))
 
 
 def _std(before: Sequence[tuple[int, float, float, float]], values: _Values) -> list[tuple[int, float, float, float]]:
-    counts, known, sums, squares = zip(*before, strict=True)
-    shifts, is_new = np.array(known), np.array(counts)[values.filled] == 0
+    """Continue `(count, shift, sum, sum of squares)`. The sums are of differences from `shift`, the first value."""
+    counts, old_shifts, sums, squares = zip(*before, strict=True)
+    shifts = np.array(old_shifts)
+    is_new = np.array(counts)[values.filled] == 0
     shifts[values.filled[is_new]] = values.floats[values.first_of()[is_new]]
-    away = values.floats - shifts[values.of_row]
-    totals = values.added_to(sums, away), values.added_to(squares, away * away)
+    differences = values.floats - shifts[values.of_row]
+    totals = values.added_to(sums, differences), values.added_to(squares, differences * differences)
     return list(zip(_count(counts, values), shifts.tolist(), *totals, strict=True))
 
 
@@ -153,7 +183,8 @@ def _first(before: Sequence[Any], values: _Values) -> list[Any]:
 
 
 def _last(before: Sequence[Any], values: _Values) -> list[Any]:
-    after, last = list(before), values.last_of(np.arange(len(values.of_row)))
+    after = list(before)
+    last = values.last_of(np.arange(len(values.of_row)))
     for group, value in zip(values.filled.tolist(), values.at(last), strict=True):
         after[group] = value
     return after
@@ -161,43 +192,47 @@ def _last(before: Sequence[Any], values: _Values) -> list[Any]:
 
 def _extremes(values: _Values, order: Array, keep: np.ufunc) -> Array:
     """Return the greatest or least number of `order` in each group."""
+    # Begin with a number that every value beats or equals.
     start = order.min(initial=0) if keep is np.maximum else order.max(initial=0)
-    extremes = np.full(values.groups, start)
+    extremes = np.full(values.group_count, start)
     keep.at(extremes, values.of_row, order)
     return extremes
 
 
 def _extreme_rows(values: _Values, keep: np.ufunc) -> Array:
     """Return all rows that have the greatest or least value of their group."""
-    order = _ordered(values)
+    order = _sort_keys(values)
     return np.flatnonzero(order == _extremes(values, order, keep)[values.of_row])
 
 
 def _extreme_values(values: _Values, keep: np.ufunc) -> list[Any]:
     """Return the greatest or least value of each group that has one."""
     if values.vector.kind in ("int", "float"):
-        found: list[Any] = _extremes(values, values.vector.values, keep)[values.filled].tolist()
-        if 0 not in found:  # of 0.0 and -0.0, the earlier one must stay
-            return found
+        extremes: list[Any] = _extremes(values, values.vector.values, keep)[values.filled].tolist()
+        if 0 not in extremes:  # of 0.0 and -0.0, the earlier one must stay
+            return extremes
     return values.at(values.first_of(_extreme_rows(values, keep)))
 
 
-def _ordered(values: _Values) -> Array:
+def _sort_keys(values: _Values) -> Array:
     """Return numbers that are in the same order as the values."""
     vector = values.vector
-    if vector.is_cut:
+    if vector.is_cut:  # times whose nanoseconds the array lacks
         raise ValueError
     if vector.labels is None:
         return vector.values
-    found, codes = distinct_of(vector.values)
-    labels = [vector.labels[code] for code in found.tolist()]
+    used_codes, codes = distinct_of(vector.values)
+    labels = [vector.labels[code] for code in used_codes.tolist()]
     if may_be_mistaken_text(values.expression.function) and any(map(may_be_misordered, labels)):
-        raise ValueError  # rows warn if the order of such texts is not that of their numbers or instants
-    ranks: Array = np.argsort(sorted(range(len(labels)), key=labels.__getitem__))[codes]
+        raise ValueError  # texts that look like numbers or times; only the code for rows warns of their order
+    sorted_indexes = sorted(range(len(labels)), key=labels.__getitem__)
+    rank_of_label = np.argsort(sorted_indexes)
+    ranks: Array = rank_of_label[codes]
     return ranks
 
 
 def _extreme(keep: np.ufunc, beats: Callable[[Any, Any], bool], before: Sequence[Any], values: _Values) -> list[Any]:
+    """Continue a minimum or maximum. `keep` is `np.minimum` or `np.maximum`, and `beats` is `<` or `>`."""
     after = list(before)
     for group, value in zip(values.filled.tolist(), _extreme_values(values, keep), strict=True):
         if after[group] is None or beats(value, after[group]):
@@ -206,9 +241,14 @@ def _extreme(keep: np.ufunc, beats: Callable[[Any, Any], bool], before: Sequence
 
 
 def _extreme_item(part: Fold[Any, Any], before: Sequence[Any], values: _Values) -> list[Any]:
-    """Give the fold only the rows that it may keep: the best of each group, and the first of a new pane."""
+    """Continue `min_by` or `max_by`, whose accumulator is `(value, item)`.
+
+    Making an item is slow, so the fold's own step gets only the best row of each group. A new accumulator gets the
+    first row too, on which the step checks the field that it is to pick.
+    """
     keep, beats = (np.maximum, operator.gt) if part.name == "max_by" else (np.minimum, operator.lt)
-    after, best = list(before), values.first_of(_extreme_rows(values, keep))
+    after = list(before)
+    best = values.first_of(_extreme_rows(values, keep))
     chosen: list[int] = []
     for group, first, row, value in zip(
         values.filled.tolist(), values.first_of().tolist(), best.tolist(), values.at(best), strict=True
@@ -224,14 +264,20 @@ def _extreme_item(part: Fold[Any, Any], before: Sequence[Any], values: _Values) 
 
 
 def _in_order(part: Fold[Any, Any], before: Sequence[Any], places: _Values) -> list[Any]:
-    """Keep the first or last pair of place and value. Of equal places, `first` keeps the earlier, `last` the later."""
+    """Continue `first` or `last` with `by=`, whose accumulator is `(place, value)`; the place is the field `by`.
+
+    Of equal places, `first` keeps the earlier row and `last` the later.
+    """
     if part.name == "last_by":
         rows, beats = places.last_of(_extreme_rows(places, np.maximum)), operator.ge
     else:
         rows, beats = places.first_of(_extreme_rows(places, np.minimum)), operator.lt
-    both: Any = expression_of(part.of)
-    chosen, value = places.columns.at(rows), both.operands[1]
-    values = values_at(np.arange(len(rows)), values_of(value, chosen), value, chosen) if len(rows) else []
+    pair_expression: Any = expression_of(part.of)
+    _, value_expression = pair_expression.operands
+    chosen = places.columns.at(rows)
+    values: list[Any] = []
+    if len(rows):
+        values = values_at(np.arange(len(rows)), values_of(value_expression, chosen), value_expression, chosen)
     after = list(before)
     for group, pair in zip(places.filled.tolist(), zip(places.at(rows), values, strict=True), strict=True):
         if after[group] is None or beats(pair[0], after[group][0]):
@@ -240,12 +286,13 @@ def _in_order(part: Fold[Any, Any], before: Sequence[Any], places: _Values) -> l
 
 
 def _new_values(before: Sequence[set[Any]], values: _Values) -> list[set[Any]]:
-    """Return the distinct values of each group's rows."""
-    pairs = Groups.of_codes(values.of_row, values.groups).divided_by(values.vector).first_rows
-    found: list[set[Any]] = [set() for _ in before]
+    """Return the distinct values of each group's rows. `folded` adds them to the sets at the end."""
+    # One row for each distinct pair of a group and a value.
+    pairs = Groups.of_codes(values.of_row, values.group_count).divided_by(values.vector).first_rows
+    sets: list[set[Any]] = [set() for _ in before]
     for group, value in zip(values.of_row[pairs].tolist(), values.at(pairs), strict=True):
-        found[group].add(value)
-    return found
+        sets[group].add(value)
+    return sets
 
 
 _STEPS: dict[str, Callable[[Sequence[Any], _Values], list[Any]]] = {
@@ -260,3 +307,4 @@ _STEPS: dict[str, Callable[[Sequence[Any], _Values], list[Any]]] = {
     "count_distinct": _new_values,
 }
 _STEPS_WITH_FOLD = {"min_by": _extreme_item, "max_by": _extreme_item, "first_by": _in_order, "last_by": _in_order}
+"""Like `_STEPS`, by the name of the fold, but these take the fold itself as their first argument."""

@@ -1,4 +1,13 @@
-"""Put the rows of a batch of columns into the panes of tumbling windows."""
+"""Put a batch of columns into tumbling windows, with NumPy instead of a loop over its rows.
+
+There are three steps. `intervals` finds the window of each row: with windows of 60 s, the times [5, 70, 10] give the
+bounds [(0, 60), (60, 120)] and the indexes [0, 1, 0]. Then the rows are grouped by window and key; `Groups` has the
+group `of_row`, and the `first_rows` and `sizes` of the groups. At last each group updates its pane, the accumulator of
+that key in that window. Sliding windows use `intervals`, `add_to_panes` and `send_late` too.
+
+A row is "behind" if its window is already due to be sent. `NeedsRows` is raised, before any pane has changed, if
+columns cannot give exactly the result of rows; the engine then falls back to rows.
+"""
 
 from __future__ import annotations
 
@@ -19,32 +28,38 @@ from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenW
 from streamweave_lab.operators.windows.tumbling import TumblingState
 
 _Around = Callable[[float], tuple[float, float]]
+"""Returns the start and the end of the interval around a time."""
 _FEW_INTERVALS = 40
 """Up to so many, comparing all times with each end is quicker than sorting them."""
 
 
 def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
-    """Do what `state.take` does with the rows. Raises: NeedsRows."""
+    """Add each row to its pane, with the same result as `state.take` has for rows. Raises: NeedsRows."""
     seconds, windows = times.seconds, state.windows
-    bounds, interval = intervals(seconds, state.options.size.bounds)
-    is_behind = seconds < windows.on_time
+    bounds, interval_of_row = intervals(seconds, state.options.size.bounds)
+    is_behind = seconds < windows.on_time  # the start of the earliest window that is not due
+    # A row is also behind if its window had ended by the watermark at which it left its source. The engine sets
+    # `rows_behind` if the node is to judge that.
     if times.watermarks is not None and state.node._outbox_for("take").rows_behind:
-        is_behind |= np.array([end for _, end in bounds])[interval] <= times.watermarks
-    behind, on_time = np.flatnonzero(is_behind), columns
+        ends = np.array([end for _, end in bounds])
+        is_behind |= ends[interval_of_row] <= times.watermarks
+    behind = np.flatnonzero(is_behind)
+    on_time = columns
     if len(behind):
         kept = np.flatnonzero(~is_behind)
-        on_time, interval = columns.at(kept), interval[kept]
+        on_time = columns.at(kept)
+        interval_of_row = interval_of_row[kept]
     if len(on_time):
-        groups, keys = by_code_and_key(interval, len(bounds), expression_of(state.options.key), on_time)
-        of_group = interval[groups.first_rows]
-        indexes = of_group.tolist()
-        opened = {index: windows.at(bounds[index][0]) for index in dict.fromkeys(indexes)}
-        _fold_groups(state, on_time, groups, keys, [opened[index] for index in indexes])
-        counts = np.bincount(of_group, groups.sizes)
-        for index, window in opened.items():
-            window.held += int(counts[index])
-        state.node.holds += len(on_time)
-    if len(behind) and state.options.allowed_lateness:
+        groups, keys = by_code_and_key(interval_of_row, len(bounds), expression_of(state.options.key), on_time)
+        interval_of_group = interval_of_row[groups.first_rows]
+        indexes = interval_of_group.tolist()
+        window_by_interval = {index: windows.at(bounds[index][0]) for index in dict.fromkeys(indexes)}
+        _fold_groups(state, on_time, groups, keys, [window_by_interval[index] for index in indexes])
+        counts = np.bincount(interval_of_group, weights=groups.sizes)  # the rows of each window
+        for index, window in window_by_interval.items():
+            window.item_count += int(counts[index])
+        state.node.holds += len(on_time)  # the items that wait in the node
+    if len(behind) and state.options.allowed_lateness:  # each may send a correction, so they go as rows
         state.take_behind(list(columns.at(behind)), seconds[behind].tolist())
     else:
         send_late(state, columns, times, behind)
@@ -58,9 +73,11 @@ def intervals(seconds: Array, around: _Around) -> tuple[list[tuple[float, float]
         if seconds.max() - start < _FEW_INTERVALS * (end - start):
             return _few_intervals(seconds, around, start, end)
     ordered = seconds if is_ordered else np.sort(seconds)
+    # Jump through the sorted times, from the first of each interval to the first after its end.
     bounds: list[tuple[float, float]] = []
     counts: list[int] = []
-    index, end = 0, -inf
+    index = 0
+    end = -inf
     while index < len(ordered):
         start, end = _interval_after(end, ordered.item(index), around)
         bounds.append((start, end))
@@ -76,18 +93,26 @@ def _few_intervals(
 ) -> tuple[list[tuple[float, float]], Array]:
     """Return `intervals` without sorting, by comparing all times with each end. `start` and `end` are the first."""
     bounds: list[tuple[float, float]] = []
-    interval, left = np.zeros(len(seconds), np.int16), len(seconds)
-    while later := int(np.count_nonzero(is_later := seconds >= end)):
-        if later < left:
+    interval_of_row = np.zeros(len(seconds), np.int16)  # small numbers are added faster
+    left = len(seconds)  # how many times are in this interval or a later one
+    while True:
+        is_later = seconds >= end
+        later = int(np.count_nonzero(is_later))
+        if not later:
+            break
+        if later < left:  # this interval has some times, so all later ones get the next index
             bounds.append((start, end))
-            interval += is_later
+            interval_of_row += is_later
         left = later
         start, end = _interval_after(end, end, around)
-    return [*bounds, (start, end)], interval.astype(int)
+    return [*bounds, (start, end)], interval_of_row.astype(int)
 
 
 def _interval_after(before: float, time: float, around: _Around) -> tuple[float, float]:
-    """Return the interval of a time. It must not begin earlier than `before`."""
+    """Return the interval of a time, which must not begin earlier than `before`.
+
+    Raises: NeedsRows if there is none, or if the time is so large that rounding has moved the bounds.
+    """
     try:
         start, end = around(time)
     except (ArithmeticError, ValueError):
@@ -108,19 +133,21 @@ def _fold_groups(
     state: EventTimeState, columns: Columns, groups: Groups, keys: list[Any], windows: list[OpenWindow]
 ) -> None:
     """Add the rows of each group to the pane with its key and window. Raises: NeedsRows."""
+    # If a checkpoint tracks the changes of a window, "touch" its keys, so that the next one writes them.
     touchers = {window: window.table.toucher() for window in dict.fromkeys(windows) if window.table is not None}
     if any(touchers.values()):
-        for window, each in zip(windows, keys, strict=True):
+        for window, key in zip(windows, keys, strict=True):
             if touch := touchers.get(window):
-                touch(each)
-    panes_of = [window.panes for window in windows]
-    before = [panes[key] for panes, key in zip(panes_of, keys, strict=True)]
-    for panes, each, after in zip(panes_of, keys, folded(state.fold, before, groups, columns), strict=True):
-        panes[each] = after
+                touch(key)
+    panes_of_group = [window.panes for window in windows]
+    before = [panes[key] for panes, key in zip(panes_of_group, keys, strict=True)]
+    after = folded(state.fold, before, groups, columns)
+    for panes, key, accumulator in zip(panes_of_group, keys, after, strict=True):
+        panes[key] = accumulator
 
 
 def send_late(state: EventTimeState, columns: Columns, times: Times, rows: Array) -> None:
     """Send rows by the port `late`. They stay columns, because mostly they are only counted."""
     if len(rows):
-        late: Any = columns.at(rows), times.at(rows)
+        late: Any = columns.at(rows), times.at(rows)  # Any, because `late` is annotated for lists
         state.node._outbox_for("late").late(*late)

@@ -1,4 +1,12 @@
-"""Put the rows of a batch of columns into the slices of sliding windows."""
+"""Put a batch of columns into the slices of sliding windows, with NumPy instead of a loop over its rows.
+
+A slice is a short interval of event time, and `SlicedState` later merges consecutive slices into windows. For each key,
+`slice.panes` has an entry `(arrival number, accumulator)`; the number keeps keys in the order of their arrival.
+
+`intervals` finds the slice of each row, and `state.place_of` says for each slice whether its rows are late. The rows
+are then grouped by slice and key (`Groups` has the `first_rows` of the groups), and each group updates its entry.
+`NeedsRows` is raised, before any entry has changed, if columns cannot give exactly the result of rows.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +28,7 @@ from streamweave_lab.operators.windows.slices.state import Cut, SlicedState
 
 
 def take_sliced(state: SlicedState, columns: Columns, times: Times) -> None:
-    """Do what `state.take` does with the rows. Raises: NeedsRows."""
+    """Add each row to its slice, with the same result as `state.take` has for rows. Raises: NeedsRows."""
     if cuts := _cuts(state, times):
         state.take_between(cuts, len(columns), lambda part: take_part(state, _take, columns[part], times[part]))
     else:
@@ -28,72 +36,89 @@ def take_sliced(state: SlicedState, columns: Columns, times: Times) -> None:
 
 
 def _cuts(state: SlicedState, times: Times) -> list[Cut]:
+    """Return where to interrupt the batch to send windows, as `(row index, watermark)`.
+
+    `times.watermarks` has, for each row, how far its source had promised event time to be. A row must miss the windows
+    that had ended by then, so these are sent first. The engine sets `rows_behind` if the node is to judge that.
+    """
     if times.watermarks is None or not state.node._outbox_for("take").rows_behind:
         return []
     rows = np.flatnonzero(times.seconds < times.watermarks)
     if not len(rows):
         return []
     # Of the rows behind watermarks between the same two ends, only the first that has missed a window can need a cut.
-    bounds, interval = intervals(times.watermarks[rows], state.options.size.ends_around)
-    has_missed = times.seconds[rows] < np.array([ended for ended, _ in bounds])[interval]
-    rows = rows[has_missed][np.unique(interval[has_missed], return_index=True)[1]]
+    bounds, interval_of_row = intervals(times.watermarks[rows], state.options.size.ends_around)
+    last_ends = np.array([ended for ended, _ in bounds])
+    has_missed = times.seconds[rows] < last_ends[interval_of_row]
+    _, first_of_interval = np.unique(interval_of_row[has_missed], return_index=True)
+    rows = rows[has_missed][first_of_interval]
     return state.cuts(zip(rows.tolist(), times.seconds[rows].tolist(), times.watermarks[rows].tolist(), strict=True))
 
 
 def _take(state: SlicedState, columns: Columns, times: Times) -> None:
-    bounds, interval = intervals(times.seconds, state.grid.around)
+    """Take a batch within which no window has to be sent. Raises: NeedsRows."""
+    bounds, interval_of_row = intervals(times.seconds, state.grid.around)
     places = [state.place_of(start) for start, _ in bounds]
-    if any(place.windows for place in places):
+    if any(place.windows for place in places):  # windows that have panes of their own, as after they were sent
         raise NeedsRows("an item within allowed_lateness sends its windows again")
-    slices = [place.slice for place in places]
+    slices = [place.slice for place in places]  # None where the rows are late
     if None not in slices:
-        _add_to_slices(state, columns, interval, slices)
-    elif len(kept := np.flatnonzero(np.array([each is not None for each in slices])[interval])):
-        _add_to_slices(state, columns.at(kept), interval[kept], slices)
-    for own, count in zip(slices, np.bincount(interval).tolist(), strict=True):
-        if own is not None:
-            own.held += count
-            state.node.holds += count
+        _add_to_slices(state, columns, interval_of_row, slices)
+    else:
+        has_slice = np.array([each is not None for each in slices])
+        kept = np.flatnonzero(has_slice[interval_of_row])
+        if len(kept):
+            _add_to_slices(state, columns.at(kept), interval_of_row[kept], slices)
+    for time_slice, count in zip(slices, np.bincount(interval_of_row).tolist(), strict=True):
+        if time_slice is not None:
+            time_slice.item_count += count
+            state.node.holds += count  # the items that wait in the node
     is_partly_late = [place.misses_some and place.slice is not None for place in places]
-    report_late(state, columns, times, interval, is_partly_late, [each is None for each in slices])
+    report_late(state, columns, times, interval_of_row, partly=is_partly_late, wholly=[each is None for each in slices])
 
 
-def _add_to_slices(state: SlicedState, columns: Columns, interval: Any, slices: list[Any]) -> None:
+def _add_to_slices(state: SlicedState, columns: Columns, interval_of_row: Any, slices: list[Any]) -> None:
     """Add each row to the pane of its key, in the slice of its interval. Raises: NeedsRows."""
-    groups = Groups.of_codes(interval, len(slices))
+    groups = Groups.of_codes(interval_of_row, len(slices))
     keys: list[Any] = [None] * len(groups.first_rows)
-    if (key := expression_of(state.options.key)) is not None:
-        groups, keys = by_key(groups, key, columns)
-    owners: list[Slice] = [slices[index] for index in interval[groups.first_rows].tolist()]
-    entries = [own.panes.get(each) for own, each in zip(owners, keys, strict=True)]
-    initial, copy = state.initial, state.merging.copy
-    if copy is None:
+    if (key_expression := expression_of(state.options.key)) is not None:  # None if the Window has no key
+        groups, keys = by_key(groups, key_expression, columns)
+    slice_of_group: list[Slice] = [slices[index] for index in interval_of_row[groups.first_rows].tolist()]
+    entries = [time_slice.panes.get(key) for time_slice, key in zip(slice_of_group, keys, strict=True)]
+    initial = state.initial  # gives a fresh initial accumulator for any key
+    copy = state.merging.copy
+    if copy is None:  # accumulators never change in place
         before = [state.fold.initial if entry is None else entry[1] for entry in entries]
-    else:  # nothing may change before the check
+    else:  # work on copies, because `_check_kinds` may still refuse the batch
         before = [initial[None] if entry is None else copy(entry[1]) for entry in entries]
     after = folded(state.fold, before, groups, columns)
     _check_kinds(state, keys, after)
-    arrivals, newest = state.arrivals, state.newest
-    for own, each, entry, seen in zip(owners, keys, entries, after, strict=True):
+    arrivals = state.arrivals
+    newest = state.newest  # for each key, the slice in which it got an entry last
+    for time_slice, key, entry, accumulator in zip(slice_of_group, keys, entries, after, strict=True):
         if entry is None:
-            own.panes[each] = next(arrivals), seen
-            newest[each] = own
+            time_slice.panes[key] = next(arrivals), accumulator
+            newest[key] = time_slice
         else:
-            own.panes[each] = entry[0], seen
-        if own.table is not None:
-            own.table.touch((each,))
+            time_slice.panes[key] = entry[0], accumulator
+        if time_slice.table is not None:
+            time_slice.table.touch((key,))  # marks the key as changed for the next checkpoint
     if state.options.early:
-        for own, each in zip(owners, keys, strict=True):
-            state.note_change(own, each)
+        for time_slice, key in zip(slice_of_group, keys, strict=True):
+            state.note_change(time_slice, key)
 
 
 def _check_kinds(state: SlicedState, keys: list[Any], after: list[Any]) -> None:
-    """Raise NeedsRows unless the values of each key go with those of earlier batches. In one batch they are alike."""
+    """Raise NeedsRows if a key's new accumulator cannot be merged with its last one, as with text after numbers.
+
+    One check for each key is enough, because within a batch a column has one type.
+    """
     if (check := state.merging.check) is None:
         return
     try:
-        for key, seen in dict(zip(reversed(keys), reversed(after), strict=True)).items():
+        first_by_key = dict(zip(reversed(keys), reversed(after), strict=True))  # reversed, so that the first wins
+        for key, accumulator in first_by_key.items():
             if (other := state.newest.get(key)) is not None:
-                check(other.panes[key][1], seen)
+                check(other.panes[key][1], accumulator)
     except user_failure():
         raise NeedsRows("the kind of values in a column has changed") from None

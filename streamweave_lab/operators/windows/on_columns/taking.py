@@ -1,4 +1,9 @@
-"""Give a batch of columns to the code for its kind of window."""
+"""Give a batch of columns (NumPy arrays instead of a list of rows) to the code for its kind of window.
+
+The Window node first asks `quicker_as_rows`, and otherwise calls `take_columns`. `state` has the node's open windows,
+and `times` the event time of each row. If columns cannot give exactly the result of rows, `NeedsRows` is raised before
+any row is taken, and the engine tries again with smaller batches or with rows.
+"""
 
 from __future__ import annotations
 
@@ -17,19 +22,20 @@ from streamweave_lab.operators.windows.window_state import WindowState
 
 
 def quicker_as_rows(state: WindowState, columns: Columns, times: Times | None) -> Batch | None:
-    """Return the batch as rows if it has too few of them to gain from columns, and else None."""
+    """Return the batch as rows if it is too small for sliding windows to gain from columns; else None."""
     if times is None or not isinstance(state, SlidingState) or not are_few(state, len(columns)):
         return None
     return Batch(rows_for(state, columns), times.tolist())
 
 
 def take_columns(state: WindowState, columns: Columns, times: Times | None) -> None:
-    """Do what `state.take` does with the rows. Raises: NeedsRows."""
-    if times is not None and isinstance(state, TumblingState):
-        take_tumbling(state, columns, times)
-    elif times is not None and isinstance(state, SlicedState):
-        take_sliced(state, columns, times)
-    elif times is not None and isinstance(state, SlidingState):
-        take_sliding(state, columns, times)
-    else:
+    """Add each row to its windows, with the same result as `state.take` has for rows. Raises: NeedsRows."""
+    if times is None:
         raise NeedsRows("its items have no event time")
+    if isinstance(state, TumblingState):
+        take_tumbling(state, columns, times)
+    elif isinstance(state, SlicedState):  # before SlidingState, of which it is a subclass
+        take_sliced(state, columns, times)
+    else:
+        assert isinstance(state, SlidingState)  # noqa: S101 - other kinds of windows never ask for columns
+        take_sliding(state, columns, times)

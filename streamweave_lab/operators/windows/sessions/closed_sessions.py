@@ -1,4 +1,12 @@
-"""ClosedSessions: tells whether an item belongs to a session that was sent and accepts no more items."""
+"""ClosedSessions: tells whether an item should have been in a session that was sent and accepts no more items.
+
+A session groups the items of a key until a gap. Suppose that the gap is 10 s, and the session from 0 to 10 has closed.
+An item of time 8 can still open a session from 8 to 18, but the two should have been one. `SessionState` reports such
+an item as partly late, and asks this class to recognise it.
+
+The end of each key's last closed session is kept only for a while, so that memory does not grow with every key ever
+seen. For forgotten keys the answer is a guess, by the latest end that was forgotten.
+"""
 
 from __future__ import annotations
 
@@ -10,13 +18,16 @@ from streamweave_lab.operators.windows.key_memory import KeyMemory
 
 
 class ClosedSessions(KeyMemory):
-    """Has the end of each key's last closed session for a while. `time` is the latest end that it has forgotten."""
+    """The ends of closed sessions. The base class saves both attributes in checkpoints.
+
+    `table` has the end of each key's last closed session, and `time` is the latest end that was forgotten.
+    """
 
     saved_as = "closed"
 
     @staticmethod
-    def time_of_all(times: Sequence[float]) -> float:
-        """Return the latest, because a shard may get keys that another one has forgotten."""
+    def combined_time(times: Sequence[float]) -> float:
+        """Return the `time` for a resume on other shards: the latest, as a shard may get keys that another forgot."""
         return max(times)
 
     def note(self, key: Any, end: float) -> None:
@@ -24,15 +35,17 @@ class ClosedSessions(KeyMemory):
         self.table.set(key, end)
 
     def may_have_had(self, key: Any, time: float, *, is_earliest: bool) -> bool:
-        """Return whether an item may belong to a closed session. It `is_earliest` if its open session begins with it.
+        """Return whether an item, which is in an open session now, may belong to a closed one too.
 
-        An open session reaches back to a forgotten one only through such an item.
+        `is_earliest` says whether the key's first open session begins with this item. Only then can the item reach back
+        to a session that was forgotten.
         """
-        end: float = self.table.values.get(key, self.time if is_earliest else -inf)
+        end_if_forgotten = self.time if is_earliest else -inf
+        end: float = self.table.values.get(key, end_if_forgotten)
         return time < end
 
     def forgetting(self, until: float) -> Iterator[None]:
-        """Forget the sessions that ended by `until`, and yield after each key."""
+        """Forget the sessions that ended by `until`. Yield after each key, so that the engine can pause."""
         ends = self.table.values
         for key in list(ends):
             if ends[key] <= until:

@@ -1,4 +1,10 @@
-"""Folds for sessions that can always be merged, because they keep items with their numbers."""
+"""Folds for session windows whose own aggregate cannot merge two accumulators.
+
+A fold aggregates item by item: `accumulator = step(accumulator, item)`. An item may bridge the gap between two
+sessions, which then become one. If the fold has no `merge`, as `sw.first` has not, the items must be folded again in
+the order in which they arrived. So `SessionState` gives the folds here pairs `(arrival number, item)`, and they keep
+them: merging `[(0, a), (3, c)]` with `[(1, b)]` folds a, b, c.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +18,10 @@ from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.window_state import loader
 
 _Numbered = list[tuple[int, Any]]
+"""Items with their arrival numbers, in that order."""
+
+_WithItems = tuple[Any, _Numbered]
+"""The accumulator of the user's fold, and the items that went into it."""
 
 
 def _append(kept: _Numbered, pair: tuple[int, Any]) -> _Numbered:
@@ -24,32 +34,39 @@ def _in_order(one: _Numbered, other: _Numbered) -> _Numbered:
 
 
 KEEP_NUMBERED: Fold[Any, Any] = Fold([], _append, merge=_in_order, save=list, load=list)
-"""The fold for a function of a Pane."""
+"""The fold that only keeps the items, for a user's function that is given all items of a session (a Pane)."""
 
 
 def mergeable(fold: Fold[Any, Any]) -> Fold[Any, Any]:
-    """Return a fold that also keeps the items. To merge two values, it goes through the items of both again."""
+    """Return a fold like `fold` that also keeps the items. To merge two sessions, it folds the items of both again."""
 
-    def step(seen: tuple[Any, _Numbered], pair: tuple[int, Any]) -> tuple[Any, _Numbered]:
-        value, kept = fold.step(seen[0], pair[1]), seen[1]
+    def step(session: _WithItems, pair: tuple[int, Any]) -> _WithItems:
+        accumulator, kept = session
+        _, item = pair
+        accumulator = fold.step(accumulator, item)  # first, so that an item on which it raises is not kept
         kept.append(pair)
-        return value, kept
+        return accumulator, kept
 
-    def merge(one: tuple[Any, Any], other: tuple[Any, Any]) -> tuple[Any, Any]:
-        kept, value = _in_order(one[1], other[1]), deepcopy(fold.initial)
+    def merge(one: _WithItems, other: _WithItems) -> _WithItems:
+        kept = _in_order(one[1], other[1])
+        accumulator = deepcopy(fold.initial)
         for _, item in kept:
-            value = fold.step(value, item)
-        return value, kept
+            accumulator = fold.step(accumulator, item)
+        return accumulator, kept
 
-    def save(seen: tuple[Any, Any]) -> tuple[Any, Any]:
-        return seen[0] if fold.save is None else fold.save(seen[0]), list(seen[1])
+    def save(session: _WithItems) -> _WithItems:
+        accumulator, kept = session
+        saved = accumulator if fold.save is None else fold.save(accumulator)
+        return saved, list(kept)
 
-    def load(saved: tuple[Any, Any]) -> tuple[Any, Any]:
-        return loader(fold)(saved[0]), list(saved[1])
+    def load(saved_session: _WithItems) -> _WithItems:
+        saved, kept = saved_session
+        return loader(fold)(saved), list(kept)
 
-    def result(seen: tuple[Any, Any]) -> Any:
-        if type(seen[0]) is CoroutineType:
-            raise not_awaited_error("how=", seen[0])
-        return seen[0] if fold.result is None else fold.result(seen[0])
+    def result(session: _WithItems) -> Any:
+        accumulator, _ = session
+        if type(accumulator) is CoroutineType:  # the user's step is an async function
+            raise not_awaited_error("how=", accumulator)
+        return accumulator if fold.result is None else fold.result(accumulator)
 
-    return Fold((fold.initial, []), step, result, merge, save, load)
+    return Fold(initial=(fold.initial, []), step=step, result=result, merge=merge, save=save, load=load)

@@ -1,4 +1,16 @@
-"""Session windows: the items of a key, grouped until a gap. An item can merge two sessions."""
+"""SessionState: the session windows of a Window node, which group the items of a key until a gap.
+
+Each item covers the time from its event time to a gap later, and overlapping ones form a session. With a gap of 10,
+items at 0 and 15 give the sessions 0-10 and 15-25; an item at 8 then merges them into 0-25. A session is a tuple
+(`OpenSession`) with the accumulator of a fold, the aggregate that is updated with each item.
+
+The frontier is the event time before which no more items are expected. A session is due, and is sent, when the frontier
+passes its end. It closes `allowed_lateness` later; until then each new item sends it again. A heap has the next such
+deadline of each key. An item is late if it overlaps no open session and its own would be closed already.
+
+The base class makes and sends the results. Generators yield None where the engine may pause them. To "touch" a key
+marks it as changed for the next checkpoint, and `node.holds` counts the items that were not sent yet.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +36,16 @@ from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.late_rule import report_partly_late
 from streamweave_lab.operators.windows.sessions.closed_sessions import ClosedSessions
 from streamweave_lab.operators.windows.sessions.folds import KEEP_NUMBERED, mergeable
-from streamweave_lab.operators.windows.sessions.session_list import OpenSession, SessionList
+from streamweave_lab.operators.windows.sessions.session_list import (
+    ACCUMULATOR,
+    END,
+    IS_SENT,
+    SERIAL,
+    START,
+    UNSENT_ITEMS,
+    OpenSession,
+    SessionList,
+)
 from streamweave_lab.operators.windows.sizes import Session, Tumbling
 from streamweave_lab.operators.windows.window_state import (
     DuePane,
@@ -38,10 +59,11 @@ from streamweave_lab.operators.windows.window_state import (
     touching,
 )
 
-FEW = 16
+MAX_IN_TUPLE = 16
 """How many sessions of a key are kept in a tuple, which is small and fast. More are kept in a SessionList."""
 
 _SORTED_AT_ONCE = 1000
+"""How many due sessions are sorted between two pauses."""
 
 _Sessions = tuple[OpenSession, ...] | SessionList
 """The sessions of one key, the earliest first."""
@@ -60,28 +82,34 @@ class SessionState(WindowState):
     dealt = staticmethod(dealing.sessions)
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
-        self._numbered = False
-        """Whether the fold takes items with their numbers."""
+        self._numbers_items = False
+        """Whether the fold takes `(arrival number, item)`. The base constructor sets it, through `choose_fold`."""
         super().__init__(node, options)
         size: Session = options.size
-        self._gap, self._multiples = size.gap, Tumbling(seconds=size.gap)
+        self._gap = size.gap
+        self._multiples = Tumbling(seconds=size.gap)
+        """Its bounds are the exact multiples of the gap."""
         self._initial = Accumulators(self.fold.initial)
-        """Stays empty, and gives each session an initial value of its own."""
+        """A dict that stays empty: looking up any key gives a fresh initial accumulator."""
         self._begin_empty()
-        self._number = 0
-        """The number of the next session, or of the next item if the fold takes these."""
+        self._next_arrival = 0
+        """The arrival number of the next item. A new session takes that of its first item as its serial number."""
         self._passed = -inf
         """The last multiple of the gap that the frontier has passed."""
-        self._closed = -inf
+        self._closed_until = -inf
         """Sessions that end by then accept no more items."""
-        self.memory = self._earlier = ClosedSessions()
+        self._closed_sessions = ClosedSessions()
+        self.key_memory = self._closed_sessions  # so that the Window saves it
         self._watches_order = bool(folds_by_arrival(options.how))
+        """Whether to warn of an item out of time order, because `sw.first` or `sw.last` goes by arrival."""
         self._promised = -inf
-        self._changes: list[tuple[float, int, Any]] = []
-        """When the sessions of each key change next: a heap. Entries that are not in `_next_change` are outdated."""
-        self._next_change: dict[Any, float] = {}
+        """After a resume, the frontier that the earlier run had promised downstream."""
+        self._deadlines: list[tuple[float, int, Any]] = []
+        """A heap of `(deadline, serial number, key)`. Entries that differ from `_deadline_by_key` are outdated."""
+        self._deadline_by_key: dict[Any, float] = {}
+        """For each key, when one of its sessions next becomes due or closes."""
         self._changed: dict[int, Any] = {}
-        """The numbers and keys of sessions that have changed since the last early results."""
+        """By serial number, the keys of the sessions that have changed since the last early results."""
 
     def _begin_empty(self) -> None:
         save = self.fold.save
@@ -92,12 +120,12 @@ class SessionState(WindowState):
         """Return the fold and what makes the results. Without `merge`, the fold must keep numbered items as well."""
         if isinstance(how, Fold) and how.merge is not None:
             return super().choose_fold(how)
-        self._numbered = True
+        self._numbers_items = True
         if not isinstance(how, Fold):
             return KEEP_NUMBERED, lambda key, start, end, kept: how(Pane(key, start, end, [item for _, item in kept]))
         fold = mergeable(how)
-        if rows := self.rows:
-            return fold, lambda key, start, end, seen: rows.make(key, start, end, seen[0])
+        if row_maker := self.row_maker:  # the accumulator of `fold` is a pair: that of `how`, and the items
+            return fold, lambda key, start, end, pair: row_maker.make(key, start, end, pair[0])
         return fold, fold_result(fold, self.options.resends)
 
     def take(self, batch: Batch) -> None:
@@ -107,13 +135,14 @@ class SessionState(WindowState):
             return
         late: list[tuple[Any, float]] = []
         partly_late: list[tuple[Any, float]] = []
-        key_of, closed = touching(self._table, self.options.key), self._closed
+        key_of = touching(self._table, self.options.key)
+        closed_until = self._closed_until
         for item, time in zip(batch.items, batch.times, strict=True):
             try:
                 key = key_of(item)
                 if not self._put(key, item, time):
                     late.append((item, time))
-                elif time < closed and self._has_missed_a_session(key, time):
+                elif time < closed_until and self._has_missed_a_session(key, time):
                     partly_late.append((item, time))
             except user_failure() as error:
                 self.reject(item, error, time)
@@ -124,53 +153,61 @@ class SessionState(WindowState):
 
     def _has_missed_a_session(self, key: Any, time: float) -> bool:
         """Return whether an item that is now in an open session may belong to a closed one too."""
-        first_start = next(iter(self._sessions[key]))[1]
-        return self._earlier.may_have_had(key, time, is_earliest=time <= first_start)
+        first_start = next(iter(self._sessions[key]))[START]
+        return self._closed_sessions.may_have_had(key, time, is_earliest=time <= first_start)
 
     def _put(self, key: Any, item: Any, time: float) -> bool:
         """Put one item into its session. Return False if it is late. If this raises, nothing has changed."""
         end = plus(time, self._gap)
-        if end - self._gap != time:  # the last instant of another window counts as its end, here as in `end`
+        # `plus` adds exact decimals: it reads 59.999…, the time of an earlier window's result, as 60. If it has rounded
+        # `end`, round the start in the same way.
+        if end - self._gap != time:
             time = plus(time, 0.0)
         start = time
         if not start < end < inf:
             raise ValueError(f"the event time {time} belongs to no session; it must be finite")
-        mine = self._sessions.get(key, ())
-        if not mine:
+        of_key = self._sessions.get(key, ())
+        if not of_key:
             check_key(key)
+        # Find the sessions that the item overlaps. In a tuple they are those from index `low` to before `high`.
         low = high = 0
-        if isinstance(mine, SessionList):
-            touched = tuple(takewhile(lambda session: session[1] < end, mine.after(time)))
+        if isinstance(of_key, SessionList):
+            overlapped = tuple(takewhile(lambda session: session[START] < end, of_key.after(time)))
         else:
-            low = high = _first_after(mine, time)
-            while high < len(mine) and mine[high][1] < end:
+            low = high = _first_after(of_key, time)
+            while high < len(of_key) and of_key[high][START] < end:
                 high += 1
-            touched = mine[low:high]
-        if not touched and (end <= self._closed or end <= self._promised):
+            overlapped = of_key[low:high]
+        if not overlapped and (end <= self._closed_until or end <= self._promised):
             return False
-        value = self._value(touched, item)
-        number, held = self._number, 0
-        if touched:
-            number, start, held = touched[0][0], min(start, touched[0][1]), sum([s[4] for s in touched])
-            if end < touched[-1][2]:
-                end = touched[-1][2]
+        accumulator = self._accumulate(overlapped, item)
+        serial = self._next_arrival
+        unsent_items = 0
+        if overlapped:
+            serial = overlapped[0][SERIAL]
+            start = min(start, overlapped[0][START])
+            unsent_items = sum([session[UNSENT_ITEMS] for session in overlapped])
+            if end < overlapped[-1][END]:
+                end = overlapped[-1][END]
                 self._note_disorder()
-        sent = end <= self._passed
-        session = (number, start, end, sent, held + (not sent), value)
-        self._number += 1
-        if isinstance(mine, SessionList):
-            mine.replace(touched, session)
-        elif len(mine) <= 1 and high - low == len(mine):
+        sent = end <= self._passed  # then the item is a correction, which is sent below
+        if not sent:
+            unsent_items += 1
+        session = (serial, start, end, sent, unsent_items, accumulator)
+        self._next_arrival += 1
+        if isinstance(of_key, SessionList):
+            of_key.replace(overlapped, session)
+        elif len(of_key) <= 1 and high - low == len(of_key):  # a shortcut for the usual case: the key has no other
             self._sessions[key] = (session,)
         else:
-            self._keep(key, (*mine[:low], session, *mine[high:]))
-        self._watch(key, session)
+            self._store(key, (*of_key[:low], session, *of_key[high:]))
+        self._schedule(key, session)
         if sent:
             self.send([_due_pane(key, session)])
         else:
             self.node.holds += 1
             if self.options.early:
-                self._changed[number] = key
+                self._changed[serial] = key
         return True
 
     def _note_disorder(self) -> None:
@@ -178,27 +215,28 @@ class SessionState(WindowState):
             self._watches_order = False
             warn_of_arrival_order(self.node, self.options.how)
 
-    def _keep(self, key: Any, mine: tuple[OpenSession, ...]) -> None:
+    def _store(self, key: Any, of_key: tuple[OpenSession, ...]) -> None:
         """Store the sessions of a key in the container that suits their number."""
-        if len(mine) > FEW:
-            self._sessions[key] = SessionList(mine)
+        if len(of_key) > MAX_IN_TUPLE:
+            self._sessions[key] = SessionList(of_key)
             self._table.save = self._table.save or tuple  # a SessionList is not plain data
         else:
-            self._sessions[key] = mine
+            self._sessions[key] = of_key
 
-    def _value(self, touched: tuple[OpenSession, ...], item: Any) -> Any:
+    def _accumulate(self, overlapped: tuple[OpenSession, ...], item: Any) -> Any:
         """Return the accumulator of these sessions and the item together."""
-        fold, given = self.fold, (self._number, item) if self._numbered else item
-        if len(touched) == 1:
-            return fold.step(touched[0][5], given)
-        value = fold.step(self._initial[None], given)
-        if not touched:
-            return value
+        fold = self.fold
+        fold_input = (self._next_arrival, item) if self._numbers_items else item
+        if len(overlapped) == 1:
+            return fold.step(overlapped[0][ACCUMULATOR], fold_input)
+        accumulator = fold.step(self._initial[None], fold_input)
+        if not overlapped:
+            return accumulator
         assert fold.merge is not None  # noqa: S101 - `choose_fold` has seen to it
-        merged = touched[0][5]
-        for session in touched[1:]:
-            merged = fold.merge(merged, session[5])
-        return fold.merge(merged, value)
+        merged = overlapped[0][ACCUMULATOR]
+        for session in overlapped[1:]:
+            merged = fold.merge(merged, session[ACCUMULATOR])
+        return fold.merge(merged, accumulator)
 
     def reached(self, frontier: float) -> float:
         """Count the frontier only up to the last multiple of the gap that it has passed."""
@@ -207,85 +245,94 @@ class SessionState(WindowState):
     def advanced(self, frontier: float) -> None:
         """Send the sessions that end by `frontier`."""
         if frontier > self._passed:
-            before, self._passed = self._passed, frontier
-            self._closed = plus(frontier, -self.options.allowed_lateness)
-            if self._earlier.table or (self._changes and self._changes[0][0] <= frontier):
+            passed_before = self._passed
+            self._passed = frontier
+            self._closed_until = plus(frontier, -self.options.allowed_lateness)
+            has_deadline = bool(self._deadlines) and self._deadlines[0][0] <= frontier
+            if has_deadline or self._closed_sessions.table:
                 # An item of a session that ended a gap ago is late, unless an open session reaches back to it.
-                forgetting = self._earlier.forgetting(plus(self._closed, -self._gap))
-                self.send_in_turns(chain(self._sending_due(self._all_due(before)), forgetting))
+                forgetting = self._closed_sessions.forgetting(plus(self._closed_until, -self._gap))
+                self.send_in_turns(chain(self._sending_due(self._all_due(passed_before)), forgetting))
 
-    def _all_due(self, before: float) -> Iterator[_KeySession | None]:
-        """Yield the sessions that are due now and were not at `before`, and None after each key."""
-        touch = self._table.toucher()
-        while self._changes and self._changes[0][0] <= self._passed:
-            when, _, key = heappop(self._changes)
-            if self._next_change.get(key) == when:
-                del self._next_change[key]
+    def _all_due(self, passed_before: float) -> Iterator[_KeySession | None]:
+        """Yield the sessions that are due now and were not at `passed_before`, and None after each key."""
+        touch = self._table.toucher()  # None if no checkpoint tracks changes
+        while self._deadlines and self._deadlines[0][0] <= self._passed:
+            deadline, _, key = heappop(self._deadlines)
+            if self._deadline_by_key.get(key) == deadline:
+                del self._deadline_by_key[key]
                 if touch:
                     touch(key)
-                mine = self._sessions[key]
-                if isinstance(mine, SessionList):
-                    yield from self._due_of_many(key, mine, before)
+                of_key = self._sessions[key]
+                if isinstance(of_key, SessionList):
+                    yield from self._due_of_many(key, of_key, passed_before)
                 else:
-                    yield from self._due_of_few(key, mine)
+                    yield from self._due_of_few(key, of_key)
             yield None
 
-    def _due_of_few(self, key: Any, mine: tuple[OpenSession, ...]) -> list[_KeySession]:
+    def _due_of_few(self, key: Any, of_key: tuple[OpenSession, ...]) -> list[_KeySession]:
         """Return the sessions of a key that are due, and forget those that accept no more items."""
-        passed, closed = self._passed, self._closed
-        due = [(key, session) for session in mine if session[2] <= passed and not session[3]]
-        for session in mine:
-            if session[2] <= closed:
-                self._earlier.note(key, session[2])
-        if mine[-1][2] <= closed:
+        passed, closed_until = self._passed, self._closed_until
+        due = [(key, session) for session in of_key if session[END] <= passed and not session[IS_SENT]]
+        for session in of_key:
+            if session[END] <= closed_until:
+                self._closed_sessions.note(key, session[END])
+        if of_key[-1][END] <= closed_until:
             del self._sessions[key]
             return due
-        still = [_as_sent(session) if session[2] <= passed else session for session in mine if session[2] > closed]
-        self._sessions[key] = tuple(still)
-        for session in still:
-            self._watch(key, session)
+        still_open = [
+            _as_sent(session) if session[END] <= passed else session
+            for session in of_key
+            if session[END] > closed_until
+        ]
+        self._sessions[key] = tuple(still_open)
+        for session in still_open:
+            self._schedule(key, session)
         return due
 
-    def _due_of_many(self, key: Any, mine: SessionList, before: float) -> Iterator[_KeySession]:
-        """Do the same for a key with many sessions, without looking at most of them."""
-        passed, closed = self._passed, self._closed
-        over = tuple(takewhile(lambda session: session[2] <= closed, mine))
-        due = tuple(takewhile(lambda session: session[2] <= passed, mine.after(before)))
-        for session in over:
-            mine.remove(session)
-            self._earlier.note(key, session[2])
+    def _due_of_many(self, key: Any, of_key: SessionList, passed_before: float) -> Iterator[_KeySession]:
+        """Do what `_due_of_few` does for a key with many sessions, without looking at most of them."""
+        passed, closed_until = self._passed, self._closed_until
+        closing = tuple(takewhile(lambda session: session[END] <= closed_until, of_key))
+        due = tuple(takewhile(lambda session: session[END] <= passed, of_key.after(passed_before)))
+        for session in closing:
+            of_key.remove(session)
+            self._closed_sessions.note(key, session[END])
         for session in due:
-            if session[2] > closed:
-                mine.replace((session,), _as_sent(session))
-        if len(mine) <= FEW // 2:
-            self._keep(key, tuple(mine))
-        yield from ((key, session) for session in due if not session[3])
-        self._watch_next(key, passed)
+            if session[END] > closed_until:
+                of_key.replace((session,), _as_sent(session))
+        if len(of_key) <= MAX_IN_TUPLE // 2:  # not at the limit, so that it does not change back and forth
+            self._store(key, tuple(of_key))
+        yield from ((key, session) for session in due if not session[IS_SENT])
+        self._schedule_next(key, passed)
 
-    def _watch_next(self, key: Any, passed: float) -> None:
-        """Watch the next of a key's many sessions to change, which is the first one or the first that was not sent."""
-        mine = self._sessions[key]
-        if not mine:
+    def _schedule_next(self, key: Any, passed: float) -> None:
+        """Note the next deadline of a key's many sessions: that of the first one, or of the first that was not sent."""
+        of_key = self._sessions[key]
+        if not of_key:
             del self._sessions[key]
             return
-        later = mine.after(passed) if isinstance(mine, SessionList) else mine
-        unsent = (session for session in later if not session[3])  # a shard that was ahead may have sent some
-        for first in (next(iter(mine)), next(unsent, None)):
+        later = of_key.after(passed) if isinstance(of_key, SessionList) else of_key
+        # After a resume from several shards, one with a later frontier may have sent some of these.
+        unsent = (session for session in later if not session[IS_SENT])
+        for first in (next(iter(of_key)), next(unsent, None)):
             if first is not None:
-                self._watch(key, first)
+                self._schedule(key, first)
 
-    def _watch(self, key: Any, session: OpenSession) -> None:
-        when = plus(session[2], self.options.allowed_lateness) if session[3] else session[2]
-        if when < self._next_change.get(key, inf):
-            self._next_change[key] = when
-            heappush(self._changes, (when, session[0], key))
+    def _schedule(self, key: Any, session: OpenSession) -> None:
+        """Note when a session becomes due, or closes if it was sent, unless its key has an earlier deadline."""
+        deadline = plus(session[END], self.options.allowed_lateness) if session[IS_SENT] else session[END]
+        if deadline < self._deadline_by_key.get(key, inf):
+            self._deadline_by_key[key] = deadline
+            heappush(self._deadlines, (deadline, session[SERIAL], key))
 
     def finished(self) -> None:
         """Send every session that was not sent yet."""
-        sessions, next_change, changes = self._sessions, self._next_change, self._changes
-        self._next_change, self._changes = {}, []
+        sessions, deadline_by_key, deadlines = self._sessions, self._deadline_by_key, self._deadlines
+        self._deadline_by_key = {}
+        self._deadlines = []
         self._begin_empty()
-        self.send_in_turns(chain(self._sending_due(_unsent(sessions)), free(next_change, changes)), len(sessions))
+        self.send_in_turns(chain(self._sending_due(_unsent(sessions)), free(deadline_by_key, deadlines)), len(sessions))
 
     def open_panes(self) -> int:
         """Return how many keys have sessions. Most have one."""
@@ -297,21 +344,29 @@ class SessionState(WindowState):
             if row is None:
                 yield None
                 continue
-            yield _due_pane(*row)
-            self.node.holds -= row[1][4]
-            self._changed.pop(row[1][0], None)
+            key, session = row
+            yield _due_pane(key, session)
+            self.node.holds -= session[UNSENT_ITEMS]
+            self._changed.pop(session[SERIAL], None)
 
     def frontier_out(self, frontier: float) -> float:
         """Return the last passed multiple of the gap, less the allowed lateness. No open session ends before that."""
-        return min(frontier, self._closed)
+        return min(frontier, self._closed_until)
 
     def send_early(self) -> None:
         """Send the sessions that have changed."""
-        changed, self._changed = self._changed, {}
+        changed = self._changed
+        self._changed = {}
         self._table.touch(changed.values())  # a fold's `result` may change an accumulator
-        every = ((key, s) for key in dict.fromkeys(changed.values()) for s in self._sessions.get(key, ()))
-        rows = ((key, s) if s[0] in changed and not s[3] else None for key, s in every)
-        self.send_in_turns(row and _due_pane(*row) for row in _by_end(rows))
+        rows = _by_end(self._unsent_among(changed))
+        self.send_in_turns(None if row is None else _due_pane(*row) for row in rows)
+
+    def _unsent_among(self, keys_by_serial: dict[int, Any]) -> Iterator[_KeySession | None]:
+        """Yield the sessions with these serial numbers that were not sent yet, and None for others of their keys."""
+        for key in dict.fromkeys(keys_by_serial.values()):
+            for session in self._sessions.get(key, ()):
+                is_wanted = session[SERIAL] in keys_by_serial and not session[IS_SENT]
+                yield (key, session) if is_wanted else None
 
     def is_empty(self) -> bool:
         """Return whether no session is open."""
@@ -326,67 +381,74 @@ class SessionState(WindowState):
         return [SeveralView(self._sessions, self._describe_session)]
 
     def _describe_session(self, session: OpenSession) -> Held:
-        _, start, end, _, unsent, seen = session
+        _, start, end, _, unsent, accumulator = session
         if not isinstance(self.options.how, Fold):
-            return Held(Items("in", (item for _, item in seen)), (start, end), len(seen))
-        if self._numbered:
-            return self.describe((start, end), seen[0])._replace(items=len(seen[1]))
-        held = self.describe((start, end), seen)
-        return held if self.options.allowed_lateness else held._replace(items=unsent)  # else some may have been sent
+            return Held(Items("in", (item for _, item in accumulator)), (start, end), len(accumulator))
+        if self._numbers_items:
+            own_accumulator, kept_items = accumulator
+            return self.describe((start, end), own_accumulator)._replace(items=len(kept_items))
+        description = self.describe((start, end), accumulator)
+        if self.options.allowed_lateness:  # some items may have been sent, so their number is not known
+            return description
+        return description._replace(items=unsent)
 
     def snapshot(self) -> Any:
         """Return how far the frontier counts, and the sessions."""
-        return self._number, self._passed, self._table
+        return self._next_arrival, self._passed, self._table
 
     def restore(self, state: Any) -> None:
         """Continue with these sessions."""
-        self._number, self._passed, sessions = state
-        self._closed = plus(self._passed, -self.options.allowed_lateness)
+        self._next_arrival, self._passed, sessions = state
+        self._closed_until = plus(self._passed, -self.options.allowed_lateness)
         load = loader(self.fold)
         for key, saved in sessions.items():
-            mine = _converted(load, saved)
-            self._keep(key, mine)
-            for session in mine:
-                self._watch(key, session)
-                self.node.holds += session[4]
+            of_key = _converted(load, saved)
+            self._store(key, of_key)
+            for session in of_key:
+                self._schedule(key, session)
+                self.node.holds += session[UNSENT_ITEMS]
                 if self.options.early:
-                    self._changed[session[0]] = key
+                    self._changed[session[SERIAL]] = key
 
     def keep_closed(self, promised: float) -> None:
         """Keep the sessions closed that ended by `promised`, even if more lateness is allowed now."""
         self._promised = promised
 
 
-def _first_after(mine: tuple[OpenSession, ...], time: float) -> int:
+def _first_after(of_key: tuple[OpenSession, ...], time: float) -> int:
     """Return the index of a key's first session that ends after `time`. It is usually one of the last."""
-    index = len(mine)
-    while index and time < mine[index - 1][2]:
+    index = len(of_key)
+    while index and time < of_key[index - 1][END]:
         index -= 1
     return index
 
 
-def _converted(convert: Callable[[Any], Any], mine: _Sessions) -> tuple[OpenSession, ...]:
+def _converted(convert: Callable[[Any], Any], of_key: _Sessions) -> tuple[OpenSession, ...]:
     """Return these sessions with converted accumulators."""
-    return tuple([(*session[:5], convert(session[5])) for session in mine])
+    return tuple([(*session[:ACCUMULATOR], convert(session[ACCUMULATOR])) for session in of_key])
 
 
 def _as_sent(session: OpenSession) -> OpenSession:
-    return (*session[:3], True, 0, session[5])
+    """Return the session marked as sent, with no unsent items."""
+    serial, start, end, _, _, accumulator = session
+    return serial, start, end, True, 0, accumulator
 
 
 def _due_pane(key: Any, session: OpenSession) -> DuePane:
-    return key, session[1], session[2], session[5], last_instant(session[2])
+    """Return a session as a pane to send: key, start, end, accumulator, and the event time of the result."""
+    return key, session[START], session[END], session[ACCUMULATOR], last_instant(session[END])
 
 
 def _unsent(sessions: dict[Any, _Sessions]) -> Iterator[_KeySession | None]:
+    """Empty `sessions`, and yield those that were not sent yet."""
     while sessions:  # there may be many, so they are freed one by one
-        key, mine = sessions.popitem()
-        yield from ((key, session) for session in mine if not session[3])
+        key, of_key = sessions.popitem()
+        yield from ((key, session) for session in of_key if not session[IS_SENT])
         yield None
 
 
 def _by_end(rows: Iterable[_KeySession | None]) -> Iterator[_KeySession | None]:
-    """Sort any number of sessions a few at a time. At None the caller may pause."""
+    """Yield the sessions sorted by their ends. They are sorted in runs that are then merged, with None for pauses."""
     parts: list[list[_KeySession]] = [[]]
     for row in rows:
         if row is not None:
@@ -396,13 +458,16 @@ def _by_end(rows: Iterable[_KeySession | None]) -> Iterator[_KeySession | None]:
                 parts.append([])
         yield None
     parts[-1].sort(key=_order)
-    yield from _emptying(parts[0]) if len(parts) == 1 else merge(*map(_emptying, parts), key=_order)
+    if len(parts) == 1:
+        yield from _emptying(parts[0])
+    else:
+        yield from merge(*map(_emptying, parts), key=_order)
 
 
 def _order(row: _KeySession) -> tuple[float, float, int]:
     """Sort by end, then by start, then by number."""
-    number, start, end, *_ = row[1]
-    return end, start, number
+    serial, start, end, *_ = row[1]
+    return end, start, serial
 
 
 def _emptying(rows: list[_KeySession]) -> Iterator[_KeySession]:

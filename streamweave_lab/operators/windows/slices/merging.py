@@ -1,4 +1,16 @@
-"""Merge the accumulators of slices without changing them, because each slice is in many windows."""
+"""Merge the accumulators of two slices of time without changing them, because each slice is in many sliding windows.
+
+A fold is an aggregate, such as `sw.mean`, with an accumulator that each item updates. `merges_slices` says whether
+sliding windows can be merged from slices for a fold, and `merging_of` makes the functions for that. They work on an
+Entry, `(arrival number of the key, accumulator)`.
+
+The functions are generated as source, with one variable for each aggregate, because a loop over the aggregates is much
+slower. For `{"n": sw.count(), "d": sw.std("x")}`, the core of `merge(one, other)` is:
+
+    m, (a0, a1) = one
+    n, (b0, b1) = other
+    return m if m < n else n, (merge0(a0, b0), merge1(a1, b1))
+"""
 
 from __future__ import annotations
 
@@ -13,7 +25,7 @@ from streamweave_lab.operators.windows.folds.several import compiled, listed
 from streamweave_lab.operators.windows.slices.slice import Entry
 
 FAILED = -1
-"""Stands for the number in an Entry whose accumulators could not be merged. The error stands for the accumulator."""
+"""If a merge raises, its Entry is `(FAILED, error)`. Later merges pass that on, and the key's result fails."""
 
 _MAY_CLASH = ("min", "max", "sum", "mean", "first_by", "last_by")
 """The folds that take values of several kinds, but not together: numbers and text, or floats and decimals."""
@@ -24,7 +36,10 @@ _INLINE = {
     "min": "({b} if {b} < {a} else {a}) if type({a}) is type({b}) is float",
     "sum": "{a} + {b} if type({a}) is type({b}) is float",
 }
-"""What the `merge` of these folds does with floats. Without the calls, a job with many results is a tenth faster."""
+"""Source for what the `merge` of these folds does with floats. `_merge_source` adds the `else` for other types.
+
+Without the calls, a job with many results is a tenth faster.
+"""
 
 
 def merges_slices(how: object) -> bool:
@@ -39,7 +54,10 @@ def merges_slices(how: object) -> bool:
 
 
 def _can_be_sliced(part: Fold[Any, Any]) -> bool:
-    if part.name not in ("", "fold"):
+    """Return whether one aggregate, which has a `merge`, gains from slices and gives the same results with them."""
+    is_built_in = part.name not in ("", "fold")  # these are the names of sw.Fold(…) and sw.fold(…)
+    if is_built_in:
+        # A `plain` accumulator never changes in place. Those that do, sets and sketches, have a `check`.
         return part.plain or part.check is not None or _are_numbers(part.initial)
     if part.merge is None or not _are_numbers(part.initial):
         return False
@@ -63,14 +81,17 @@ class Merging(NamedTuple):
 def merging_of(fold: Fold[Any, Any]) -> Merging:
     """Return the Merging of a fold for which `merges_slices` is true."""
     parts = _parts(fold)
-    names: dict[str, Any] = {"user_failure": user_failure}
+    namespace: dict[str, Any] = {"user_failure": user_failure}
     for n, part in enumerate(parts):
-        names[f"merge{n}"], names[f"copy{n}"] = _without_changes(part)
+        namespace[f"merge{n}"], namespace[f"copy{n}"] = _without_changes(part)
     numbers = range(len(parts))
-    if fold.parts is None:
-        ones, others, shape = "a0", "b0", "{}"
-    else:
-        ones, others, shape = listed("a", len(parts)), listed("b", len(parts)), "({},)"
+    # `ones` and `others` are the variables that the two accumulators are unpacked into, and `shape` packs the result.
+    if fold.parts is None:  # a single aggregate
+        ones, others = "a0", "b0"
+        shape = "{}"
+    else:  # several, whose accumulator is a tuple
+        ones, others = listed("a", len(parts)), listed("b", len(parts))
+        shape = "({},)"
     merged = shape.format(", ".join(_merge_source(n, part) for n, part in enumerate(parts)))
     copied = shape.format(", ".join(f"copy{n}(a{n})" for n in numbers))
     checks = [f"merge{n}(a{n}, b{n})" for n in numbers if parts[n].name in _MAY_CLASH]
@@ -82,18 +103,19 @@ def merging_of(fold: Fold[Any, Any]) -> Merging:
         f"try: return m if m < n else n, {merged}",
         f"except user_failure() as error: return {FAILED}, error",
     ]
-    return Merging(
-        compiled("one, other", lines, names),
-        None if fold.plain else compiled("one", [f"{ones} = one", f"return {copied}"], names),
-        compiled("one, other", [f"{ones} = one", f"{others} = other", *checks], names) if checks else None,
-    )
+    merge = compiled("one, other", lines, namespace)
+    copy = None if fold.plain else compiled("one", [f"{ones} = one", f"return {copied}"], namespace)
+    check = compiled("one, other", [f"{ones} = one", f"{others} = other", *checks], namespace) if checks else None
+    return Merging(merge, copy, check)
 
 
 def _parts(fold: Fold[Any, Any]) -> list[Fold[Any, Any]]:
+    """Return the aggregates of a fold that stands for several, or else the fold itself."""
     return [fold] if fold.parts is None else list(fold.parts.values())
 
 
 def _merge_source(n: int, part: Fold[Any, Any]) -> str:
+    """Return the source of an expression that merges the accumulators of aggregate number `n`."""
     call = f"merge{n}(a{n}, b{n})"
     if part.name not in _INLINE:
         return call
@@ -109,15 +131,15 @@ def _are_numbers(value: object) -> bool:
 def _without_changes(part: Fold[Any, Any]) -> tuple[Callable[[Any, Any], Any], Callable[[Any], Any]]:
     """Return a merge that changes neither accumulator, and a function that copies one."""
     merge = part.merge
-    assert merge is not None  # noqa: S101 - see `merges_slices`
+    assert merge is not None  # noqa: S101 - `merges_slices` has checked it
     if part.plain:
-        return merge, lambda seen: seen
+        return merge, lambda accumulator: accumulator
     if part.name == "count_distinct":
         return _union, _as_set
     return lambda one, other: merge(deepcopy(one), deepcopy(other)), deepcopy
 
 
-class _FirstValues(NamedTuple):
+class _SharedPrefix(NamedTuple):
     """The distinct values of some slices: the first `size` keys of `shared`.
 
     The unions of ever more slices share one dict. With a set for each, every value would be kept once for each window.
@@ -127,20 +149,29 @@ class _FirstValues(NamedTuple):
     size: int
 
 
-def _union(one: set[Any] | _FirstValues, other: set[Any] | _FirstValues) -> set[Any] | _FirstValues:
-    """Return the values of both. Unions that were made of the same `_FirstValues` before become invalid."""
-    if isinstance(one, _FirstValues):
-        return _extended(one, other) if isinstance(other, set) else _as_set(one) | _as_set(other)
-    return _extended(other if isinstance(other, _FirstValues) else _FirstValues(dict.fromkeys(other), len(other)), one)
+def _union(one: set[Any] | _SharedPrefix, other: set[Any] | _SharedPrefix) -> set[Any] | _SharedPrefix:
+    """Return the values of both, for `sw.count_distinct`.
+
+    Extending a `_SharedPrefix` invalidates the unions that were made of it before. That is safe because slices are
+    merged on stacks: those unions have been popped by then.
+    """
+    if isinstance(one, _SharedPrefix):
+        if isinstance(other, set):
+            return _extended(one, other)
+        return _as_set(one) | _as_set(other)
+    if not isinstance(other, _SharedPrefix):
+        other = _SharedPrefix(dict.fromkeys(other), len(other))
+    return _extended(other, one)
 
 
-def _extended(known: _FirstValues, values: set[Any]) -> _FirstValues:
+def _extended(known: _SharedPrefix, values: set[Any]) -> _SharedPrefix:
+    """Return `known` with more values. Whatever was added to the shared dict after `known` is discarded first."""
     shared = known.shared
     while len(shared) > known.size:
         shared.popitem()
     shared.update(dict.fromkeys(values))
-    return _FirstValues(shared, len(shared))
+    return _SharedPrefix(shared, len(shared))
 
 
-def _as_set(values: set[Any] | _FirstValues) -> set[Any]:
-    return set(islice(values.shared, values.size) if isinstance(values, _FirstValues) else values)
+def _as_set(values: set[Any] | _SharedPrefix) -> set[Any]:
+    return set(islice(values.shared, values.size) if isinstance(values, _SharedPrefix) else values)

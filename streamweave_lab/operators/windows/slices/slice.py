@@ -1,4 +1,16 @@
-"""Slices: the intervals of event time between the starts and ends of sliding windows."""
+"""Slices: the intervals of event time between the starts and ends of sliding windows.
+
+Time is cut wherever a window starts or ends, so each window is a run of whole slices. `SlicedState` adds an item only
+to its slice, and merges slices to get a window. Windows of 50 s that begin every 20 s give:
+
+    time       0    10   20   30   40   50   60   70
+    slice      | 0  | 1  | 2  | 3  | 4  | 5  | 6  |
+    window 0   |------------------------|              width = 5 slices
+    window 1             |------------------------|    stride = 2 slices
+
+If the length is a multiple of the step, windows end where others start, and the stride is 1. `SliceGrid` calculates
+these numbers, a `Slice` has the accumulators of its items by key (its "panes"), and `Slices` keeps those in use.
+"""
 
 from __future__ import annotations
 
@@ -11,25 +23,34 @@ from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.windows.sizes import Sliding
 
 Entry = tuple[int, Any]
-"""A number that says when a key's first item arrived, compared with other keys; and the accumulator of its items."""
+"""`(arrival number, accumulator)` of a key. The number orders the keys by the arrival of their first items."""
 
 
 class SliceGrid:
     """Numbers the windows of a size, and their slices. Window 0 begins with slice 0."""
 
     def __init__(self, size: Sliding) -> None:
-        self._length, self._step = size._in_grains
-        self._at, self._cell = size._grid.at, size._cell_number
-        steps, self._rest = divmod(self._length, self._step)
-        self.stride = 2 if self._rest else 1
-        """The slices from one start to the next. They are two if a window ends in between."""
-        self.width = steps * self.stride + bool(self._rest)
-        """The slices of a window."""
+        # Lengths here are whole numbers of cells. A cell is the greatest common divisor of a window's length and step.
+        self._length, self._step = size._in_cells
+        self._time_of_cell = size._grid.at
+        """Returns the time at which a cell starts."""
+        self._cell_at = size._cell_number
+        """Returns the number of the cell of a time."""
+        steps = self._length // self._step
+        self._end_offset = self._length % self._step
+        """How many cells after the start of a window another one ends; 0 if they coincide."""
+        self.stride = 2 if self._end_offset else 1
+        """The number of slices from one start to the next: two if a window ends in between."""
+        self.width = steps * self.stride + (1 if self._end_offset else 0)
+        """The number of slices in a window."""
 
     def slice_at(self, time: float) -> int:
         """Return the slice of an instant. Raises: ValueError if that is not finite."""
-        steps, into = divmod(self._cell(time), self._step)
-        return steps * self.stride + (0 < self._rest <= into)
+        steps, cells_into_step = divmod(self._cell_at(time), self._step)
+        first = steps * self.stride
+        return (
+            first + 1 if 0 < self._end_offset <= cells_into_step else first
+        )  # the second slice of a step begins at a window's end
 
     def slice_bounds(self, number: int) -> tuple[float, float]:
         """Return the start and the end of a slice."""
@@ -50,34 +71,37 @@ class SliceGrid:
     def window_bounds(self, window: int) -> tuple[float, float]:
         """Return the start and the end of a window."""
         start = window * self._step
-        return self._at(start), self._at(start + self._length)
+        return self._time_of_cell(start), self._time_of_cell(start + self._length)
 
     def first_after(self, time: float) -> float:
         """Return the first window that ends after `time`; an infinite number if the time is infinite."""
-        return (self._cell(time) - self._length) // self._step + 1 if isfinite(time) else time
+        if not isfinite(time):
+            return time
+        return (self._cell_at(time) - self._length) // self._step + 1
 
     def _start_of(self, number: int) -> float:
         steps, is_second = divmod(number, self.stride)
-        return self._at(steps * self._step + is_second * self._rest)
+        cell = steps * self._step
+        return self._time_of_cell(cell + self._end_offset if is_second else cell)
 
 
 class Slice:
     """The items of one slice of time."""
 
-    __slots__ = ("held", "number", "panes", "table")
+    __slots__ = ("item_count", "number", "panes", "table")
 
     def __init__(self, number: int, panes: dict[Any, Entry] | None = None) -> None:
         self.number = number
         self.panes = {} if panes is None else panes
-        self.held = 0
-        """How many items it has."""
+        self.item_count = 0
         self.table: KeyedTable | None = None
-        """The table of the panes, once a snapshot has needed it."""
+        """Tracks the changed panes for checkpoints; None until one needs it."""
 
     def as_table(self, save: Callable[[Any], Any] | None) -> KeyedTable:
-        """Return the table of the panes. `save` is that of the fold."""
+        """Return the table of the panes. `save` turns an accumulator into plain data, if that is needed."""
         if self.table is None:
-            self.table = KeyedTable(self.panes, save=save and (lambda entry: (entry[0], save(entry[1]))))
+            save_entry = None if save is None else lambda entry: (entry[0], save(entry[1]))
+            self.table = KeyedTable(self.panes, save=save_entry)
         return self.table
 
 
@@ -88,18 +112,20 @@ class Slices:
         self.grid = grid
         self._by_number: dict[int, Slice] = {}
         self._numbers: list[int] = []
+        """The keys of `_by_number`, sorted."""
 
     def open(self, number: int) -> Slice:
         """Return a slice, and make it if necessary."""
-        found = self._by_number.get(number)
-        if found is None:
-            found = self._by_number[number] = Slice(number)
+        time_slice = self._by_number.get(number)
+        if time_slice is None:
+            time_slice = self._by_number[number] = Slice(number)
             insort(self._numbers, number)
-        return found
+        return time_slice
 
     def all(self) -> list[Slice]:
         """Return the slices that are not empty. From any thread."""
-        return [each for each in map(self._by_number.get, self._numbers.copy()) if each is not None and each.panes]
+        slices = map(self._by_number.get, self._numbers.copy())  # None for one that the node removes meanwhile
+        return [each for each in slices if each is not None and each.panes]
 
     def between(self, low: int, high: int) -> list[Slice]:
         """Return the slices from number `low` to before `high`."""
@@ -116,6 +142,7 @@ class Slices:
     def windows(self, first: float, until: float = inf) -> Iterator[int]:
         """Yield the windows from `first` to before `until` that have a slice. Slices may be removed meanwhile."""
         grid, numbers = self.grid, self._numbers
+        # Find the next slice from the start of window `first` on, and skip to the first window that has it.
         while (index := bisect_left(numbers, first * grid.stride)) < len(numbers):
             window = int(max(first, grid.first_window(numbers[index])))
             if window >= until:
@@ -123,10 +150,10 @@ class Slices:
             yield window
             first = window + 1
 
-    def copy(self, keep: Callable[[dict[Any, Entry]], dict[Any, Entry]]) -> Slices:
-        """Return slices with what `keep` makes of the panes of each. From any thread."""
+    def copy(self, select: Callable[[dict[Any, Entry]], dict[Any, Entry]]) -> Slices:
+        """Return slices with what `select` makes of the panes of each. From any thread."""
         copied = Slices(self.grid)
         for each in self.all():
-            if panes := keep(each.panes):
+            if panes := select(each.panes):
                 copied.open(each.number).panes = panes
         return copied

@@ -1,7 +1,14 @@
-"""Merge slices into windows with about three merges for each result, however many slices a window has.
+"""Merge slices into sliding windows with about three merges for each result, however many slices a window has.
 
-Time is divided into blocks as long as a window. So a window is the end of one block and the beginning of the next. Each
-of these parts is a stack of slices, which grows or shrinks by a slice from one window to the next (van Herk 1992).
+A slice is a short interval of time with an Entry, `(arrival number, accumulator)`, for each key. A window is `width`
+consecutive slices, and the next one begins `stride` slices later. The slices are divided into blocks as long as a
+window, so a window is the end of one block and the beginning of the next (van Herk 1992). With a width of 4:
+
+    window 1 = slices 1 2 3 | 4       front stack: 3 2 1    back stack: 4
+    window 2 = slices   2 3 | 4 5     front stack: 3 2      back stack: 4 5
+
+Each stack knows the merge of its slices. From one window to the next, the front pops a slice, the back pushes one, and
+one more merge joins the two. At the next block both are rebuilt.
 
 The blocks are fixed. So the order of the merges, and with it the rounding of floats, depends only on the window: not on
 batches, shards or a resume.
@@ -18,21 +25,23 @@ from streamweave_lab.operators.windows.slices.slice import Entry, Slice, Slices
 T = TypeVar("T")
 Merge = Callable[[Entry, Entry], Entry]
 
-_PIECE = 128
+_KEYS_PER_CHUNK = 128
 """How many keys to handle between two pauses."""
 
 
 class Stacks:
     """Merges the windows of some slices. That is quick if each window is next to the one before.
 
-    Its generators yield after each piece of the work.
+    Its generators yield after each chunk of keys, so that the engine can pause them.
     """
 
     def __init__(self, slices: Slices, merge: Merge) -> None:
-        self._slices, self._merge = slices, merge
-        self._front, self._back = _Stack(merge, is_front=True), _Stack(merge, is_front=False)
+        self._slices = slices
+        self._merge = merge
+        self._front = _Stack(merge, is_front=True)
+        self._back = _Stack(merge, is_front=False)
         self._border: int | None = None
-        """The first slice of the later block."""
+        """The first slice of the later block; None before the first window."""
         self.changed: set[int] = set()
         """The slices that have got items after a window with them was merged. The caller must add these."""
 
@@ -40,12 +49,15 @@ class Stacks:
         """Return the keys of a window in the order in which they arrived, each with its Entry. Do not change these."""
         grid, front, back = self._slices.grid, self._front, self._back
         low = window * grid.stride
-        high, border = low + grid.width, low + -low % grid.width
+        high = low + grid.width  # the window has the slices from `low` to before `high`
+        border = low + (-low) % grid.width  # `low`, rounded up to the start of a block
         if border != self._border:
             self._border = border
             yield from front.clearing()
             yield from back.clearing()
-        valid_from, valid_until = low, high
+        # Pop the slices outside the window. A slice that has changed must go too, with all that lie on top of it.
+        valid_from = low
+        valid_until = high
         if self.changed:
             valid_from = max([low, *(number + 1 for number in self.changed if number < border)])
             valid_until = min([high, *(number for number in self.changed if number >= border)])
@@ -54,12 +66,16 @@ class Stacks:
             yield from front.popping()
         while back.numbers and back.numbers[-1] >= valid_until:
             yield from back.popping()
-        for each in reversed(self._slices.between(low, front.numbers[-1] if front.numbers else border)):
+        # Push what is missing. Both stacks grow away from the border.
+        front_start = front.numbers[-1] if front.numbers else border
+        for each in reversed(self._slices.between(low, front_start)):
             yield from front.pushing(each)
-        for each in self._slices.between(back.numbers[-1] + 1 if back.numbers else border, high):
+        back_end = back.numbers[-1] + 1 if back.numbers else border
+        for each in self._slices.between(back_end, high):
             yield from back.pushing(each)
-        merge, merged = self._merge, front.merged.copy()
-        for pairs in in_pieces(back.merged.items()):
+        merge = self._merge
+        merged = front.merged.copy()
+        for pairs in in_chunks(back.merged.items()):
             for key, later in pairs:
                 earlier = merged.get(key)
                 merged[key] = later if earlier is None else merge(earlier, later)
@@ -68,35 +84,41 @@ class Stacks:
 
 
 class _Stack:
-    """The merged entries of slices, of which the one that was added last can be taken away. Nothing is subtracted."""
+    """A stack of slices, and their merged entries by key.
+
+    Popping a slice puts back the entries from before its push, because a maximum, say, cannot be subtracted.
+    """
 
     def __init__(self, merge: Merge, *, is_front: bool) -> None:
-        self._merge, self._is_front = merge, is_front
+        self._merge = merge
+        self._is_front = is_front
+        """Whether a slice that is pushed is earlier than the others. `merge` takes the earlier Entry first."""
         self.merged: dict[Any, Entry] = {}
         self.numbers: list[int] = []
+        """The numbers of its slices; the top is last."""
         self._replaced: list[dict[Any, Entry | None]] = []
-        """For each slice: what `merged` had for its keys before."""
+        """For each slice: what `merged` had for its keys before; None for a key that was new."""
 
     def pushing(self, added: Slice) -> Iterator[None]:
         merge, merged, is_front = self._merge, self.merged, self._is_front
         replaced: dict[Any, Entry | None] = {}
         self.numbers.append(added.number)
         self._replaced.append(replaced)
-        for pairs in in_pieces(added.panes.items()):
+        for pairs in in_chunks(added.panes.items()):
             for key, entry in pairs:
-                known = replaced[key] = merged.get(key)
-                if known is None:
+                previous = replaced[key] = merged.get(key)
+                if previous is None:
                     merged[key] = entry
                 elif is_front:
-                    merged[key] = merge(entry, known)
+                    merged[key] = merge(entry, previous)
                 else:
-                    merged[key] = merge(known, entry)
+                    merged[key] = merge(previous, entry)
             yield
 
     def popping(self) -> Iterator[None]:
         merged = self.merged
         self.numbers.pop()
-        for pairs in in_pieces(self._replaced.pop().items()):
+        for pairs in in_chunks(self._replaced.pop().items()):
             for key, entry in pairs:
                 if entry is None:
                     del merged[key]
@@ -105,19 +127,21 @@ class _Stack:
             yield
 
     def clearing(self) -> Iterator[None]:
-        self.merged, self.numbers = {}, []
-        while self._replaced:
+        self.merged = {}
+        self.numbers = []
+        while self._replaced:  # one by one, because freeing them all at once could block the event loop
             self._replaced.pop()
             yield
 
 
-def in_pieces(values: Collection[T]) -> Iterable[Iterable[T]]:
-    """Return the values in pieces, each of which is a short piece of work."""
-    if len(values) <= _PIECE:
+def in_chunks(values: Collection[T]) -> Iterable[Iterable[T]]:
+    """Return the values in chunks, each of which is short work."""
+    if len(values) <= _KEYS_PER_CHUNK:
         return (values,)
-    rest = iter(values)
-    return iter(lambda: list(islice(rest, _PIECE)), [])
+    remaining = iter(values)
+    return iter(lambda: list(islice(remaining, _KEYS_PER_CHUNK)), [])  # until a chunk is empty
 
 
 def _arrival(pair: tuple[Any, Entry]) -> int:
-    return pair[1][0]
+    _key, (arrival, _accumulator) = pair
+    return arrival

@@ -1,4 +1,18 @@
-"""SlicedState: sliding windows in which an item costs the same, however many windows it belongs to."""
+"""SlicedState: sliding windows in which an item costs the same, however many windows it belongs to.
+
+With windows of an hour that begin every minute, an item belongs to 60 windows. Here it is added only to its slice, the
+minute that it is in. When the frontier (the event time before which no more items are expected) reaches the end of a
+window, `Stacks` merges its 60 slices, and slices that no later window needs are dropped. Windows and slices have
+consecutive numbers, which `grid` converts to times. A slice has an Entry for each key: `(arrival number, accumulator)`,
+where the number keeps the keys of a result in the order in which they arrived.
+
+Some windows are "whole" instead: they have an accumulator (a pane) of their own for each key, and the base class keeps
+them in `self.windows`. These are the windows that were sent and still allow late items, and those that a checkpoint had
+in this form. All windows from number `first_sliced` on exist only as slices.
+
+Generators yield None where the engine may pause them. To "touch" a key marks it as changed for the next checkpoint, and
+`node.holds` counts the items that wait in the node.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +33,7 @@ from streamweave_lab.operators.values.exact_time import last_instant
 from streamweave_lab.operators.windows.open_windows import OpenWindow
 from streamweave_lab.operators.windows.slices.merging import FAILED, merging_of
 from streamweave_lab.operators.windows.slices.slice import Entry, Slice, SliceGrid, Slices
-from streamweave_lab.operators.windows.slices.stacks import Stacks, in_pieces
+from streamweave_lab.operators.windows.slices.stacks import Stacks, in_chunks
 from streamweave_lab.operators.windows.slices.state_view import SlicesView
 from streamweave_lab.operators.windows.sliding import SlidingState
 from streamweave_lab.operators.windows.window_state import DuePane, Pane, WindowOptions, free, loader
@@ -42,19 +56,21 @@ class Place(NamedTuple):
 
 
 class SlicedState(SlidingState):
-    """Puts each item into one slice, and merges a window from its slices when it is due.
-
-    The windows before `first_sliced` are whole: they have panes of their own, as in a SlidingState. These are the
-    windows that were sent and allow late items, and those that a resume has brought whole.
-    """
+    """Puts each item into one slice, and into its whole windows if any. Merges a window when it is due."""
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
         super().__init__(node, options)
-        self.grid, self.merging = SliceGrid(options.size), merging_of(self.fold)
+        self.grid = SliceGrid(options.size)
+        self.merging = merging_of(self.fold)
+        """The functions that merge, copy and check the accumulators of this fold."""
         self.initial = Accumulators(self.fold.initial)
         """Gives a new accumulator for any valid key."""
         self.first_sliced: float = -inf
-        self.arrivals, self._change_numbers = count(), count()
+        """The number of the first window that exists only as slices."""
+        self.arrivals = count()
+        """Gives the arrival number of each new Entry."""
+        self._change_numbers = count()
+        """The same for the entries in `_changes`."""
         self._begin_without_slices()
 
     def _begin_without_slices(self) -> None:
@@ -63,7 +79,7 @@ class SlicedState(SlidingState):
         self.newest: dict[Any, Slice] = {}
         """For each key, the slice in which it has got a pane last."""
         self._changes = Slices(self.grid)
-        """For early results: the keys that have got items since the last ones."""
+        """For early results: the keys that have got items since the last ones, in entries without accumulators."""
 
     # Taking items
 
@@ -72,25 +88,30 @@ class SlicedState(SlidingState):
         items, times = batch.items, batch.times
         if times is None:
             self.reject_timeless(items)
-        elif self.node._outbox_for("take").rows_behind and (cuts := self.cuts(_behind(times))):
+            return
+        may_be_behind = self.node._outbox_for("take").rows_behind  # whether the engine may give a BehindTime
+        if may_be_behind and (cuts := self.cuts(_behind(times))):
             self.take_between(cuts, len(items), lambda part: self.take_rows(items[part], times[part]))
         else:
             self.take_rows(items, times)
 
     def cuts(self, behind: Iterable[tuple[int, float, float]]) -> list[Cut]:
-        """Return where windows must be sent within a batch, because they had ended when an item for them came.
+        """Return where to interrupt a batch to send windows, because they had ended when an item for them came.
 
-        `behind` has the index, the time and the watermark of items that were behind their source's watermark.
+        A source sends its watermark (its promise that no earlier item follows) only between batches here. An item that
+        was already behind it must miss the windows that had ended, however the batches fall. `behind` has the index,
+        the time and the watermark of each such item.
         """
         cuts: list[Cut] = []
-        size, ended, next_end = self.options.size, -inf, -inf
-        sent = self.windows.frontier
+        size = self.options.size
+        ended = next_end = -inf  # the ends of windows just before and after the watermark
+        sent_until = self.windows.frontier
         for index, time, watermark in behind:
             if watermark >= next_end:
                 ended, next_end = size.ends_around(watermark)
-            if time < ended and sent < ended:
+            if time < ended and sent_until < ended:
                 cuts.append((index, watermark))
-                sent = ended
+                sent_until = ended
         return cuts
 
     def take_between(self, cuts: list[Cut], length: int, take: Callable[[slice], None]) -> None:
@@ -102,7 +123,7 @@ class SlicedState(SlidingState):
                 take(slice(start, end))
             yield
 
-        self.node.holds += length
+        self.node.holds += length  # the parts wait in the node until their turn
         start = 0
         for end, watermark in cuts:
             do_in_turns(self.node, taking(start, end))
@@ -117,88 +138,100 @@ class SlicedState(SlidingState):
         start, end = grid.slice_bounds(number)
         if first >= self.first_sliced:
             return Place(start, end, self._slices.open(number))
+        # The windows from `first` to before `until` are whole or closed. Skip those that are surely closed, but look at
+        # one more, in case the subtraction has rounded.
         until = int(min(last + 1, self.first_sliced))
-        closed_until = grid.first_after(self.windows.frontier - self.options.allowed_lateness) - 1  # for rounding
+        closed_until = grid.first_after(self.windows.frontier - self.options.allowed_lateness) - 1
         maybe_open = range(int(min(until, max(first, closed_until))), until)
-        windows = self.windows.among(map(grid.window_bounds, maybe_open))
-        own = None
+        windows = self.windows.open_accepting(map(grid.window_bounds, maybe_open))
+        time_slice = None
         if last >= self.first_sliced:
-            own = self._slices.open(number)
-            self._stacks.changed.add(number)
-        return Place(start, end, own, windows, len(windows) < until - first)
+            time_slice = self._slices.open(number)
+            self._stacks.changed.add(number)  # it may be in the stacks already, from an earlier window
+        return Place(start, end, time_slice, windows, misses_some=len(windows) < until - first)
 
     def take_rows(self, items: list[Any], times: list[float]) -> None:
         """Put each item into its slice. No window is sent meanwhile."""
-        key, step, is_early = self.options.key, self.fold.step, self.options.early
-        grain, places = self.options.size.cell_seconds, dict[float, Place]()
+        key = self.options.key
+        step = self.fold.step
+        sends_early = self.options.early
+        cell_seconds = self.options.size.cell_seconds
+        places: dict[float, Place] = {}  # a cache by `time // cell_seconds`; that may round, so the bounds are checked
         late: list[tuple[Any, float]] = []
-        partly: list[tuple[Any, float]] = []
-        start, end, own, windows, misses_some = Place(inf, -inf, None)
+        partly_late: list[tuple[Any, float]] = []
+        start, end, time_slice, windows, misses_some = Place(inf, -inf, None)  # no time is within these bounds
         for item, time in zip(items, times, strict=True):
             try:
                 if not (start <= time and time < end):
-                    place = places.get(time // grain)
+                    place = places.get(time // cell_seconds)
                     if place is None or not place.start <= time < place.end:
-                        place = places[time // grain] = self.place_of(time)
-                    start, end, own, windows, misses_some = place
-                if own is None and not windows:
+                        place = places[time // cell_seconds] = self.place_of(time)
+                    start, end, time_slice, windows, misses_some = place
+                if time_slice is None and not windows:
                     late.append((item, time))
                     continue
                 k = key(item)
                 # Calculate all values before storing any, because an item that fails for one window must be in none.
                 values = self._stepped(windows, k, item) if windows else ()
-                if own is not None:
-                    entry = own.panes.get(k)
-                    if own.table is not None:
-                        own.table.touch((k,))
+                if time_slice is not None:
+                    entry = time_slice.panes.get(k)
+                    if time_slice.table is not None:
+                        time_slice.table.touch((k,))
                     if entry is None:
-                        self._add_pane(own, k, step(self.initial[k], item))
+                        self._add_pane(time_slice, k, step(self.initial[k], item))
                     else:
-                        own.panes[k] = entry[0], step(entry[1], item)
+                        time_slice.panes[k] = entry[0], step(entry[1], item)
             except user_failure() as error:
                 self.reject(item, error, time)
                 continue
-            if own is not None:
-                own.held += 1
+            if time_slice is not None:
+                time_slice.item_count += 1
                 self.node.holds += 1
-                if is_early:
-                    self.note_change(own, k)
+                if sends_early:
+                    self.note_change(time_slice, k)
             if windows:
-                self._store(windows, k, values, is_held=own is not None)
+                self._store(windows, k, values, is_in_slice=time_slice is not None)
             if misses_some:
-                partly.append((item, time))
-        if partly:
-            self.note_partly_late([item for item, _ in partly], [time for _, time in partly])
+                partly_late.append((item, time))
+        if partly_late:
+            self.note_partly_late([item for item, _ in partly_late], [time for _, time in partly_late])
         self.send_late(late)
 
-    def _add_pane(self, own: Slice, key: Any, seen: Any) -> None:
-        """Give a slice the first item of a key. Raises if its value does not go with those before it in a window."""
-        other, check = self.newest.get(key), self.merging.check
-        if other is not None and check is not None:
-            earlier, later = sorted((own.number, other.number))
-            if max(self.first_sliced, self.grid.first_window(later)) <= self.grid.last_window(earlier):
-                check(other.panes[key][1], seen)
-        own.panes[key] = next(self.arrivals), seen
-        self.newest[key] = own
+    def _add_pane(self, time_slice: Slice, key: Any, accumulator: Any) -> None:
+        """Give a slice the first item of a key.
 
-    def note_change(self, own: Slice, key: Any) -> None:
+        This raises if the value cannot be merged with that of the key's newest slice and the two share a window, as
+        with text after numbers. So the one item is rejected now, and not the whole window later.
+        """
+        other = self.newest.get(key)
+        check = self.merging.check
+        if other is not None and check is not None:
+            earlier, later = sorted((time_slice.number, other.number))
+            if max(self.first_sliced, self.grid.first_window(later)) <= self.grid.last_window(earlier):
+                check(other.panes[key][1], accumulator)
+        time_slice.panes[key] = next(self.arrivals), accumulator
+        self.newest[key] = time_slice
+
+    def note_change(self, time_slice: Slice, key: Any) -> None:
         """Note for early results that a key has got items in a slice."""
-        changed = self._changes.open(own.number).panes
+        changed = self._changes.open(time_slice.number).panes
         if key not in changed:
             changed[key] = next(self._change_numbers), None
 
     def _stepped(self, windows: Sequence[OpenWindow], key: Any, item: Any) -> Sequence[Any]:
+        """Return the accumulator of a key in each whole window after this item, without storing it."""
         for window in windows:
             window.touch((key,))
         return [self.fold.step(window.panes[key], item) for window in windows]
 
-    def _store(self, windows: Sequence[OpenWindow], key: Any, values: Sequence[Any], *, is_held: bool) -> None:
+    def _store(self, windows: Sequence[OpenWindow], key: Any, values: Sequence[Any], *, is_in_slice: bool) -> None:
+        """Store accumulators in whole windows, and correct those that were sent. Count the item unless a slice has."""
         for window, value in zip(windows, values, strict=True):
             window.panes[key] = value
             if window.sent:
                 self.resend(window, [key])
-        if not is_held and not windows[-1].sent:
-            windows[-1].held += 1
+        if not is_in_slice and not windows[-1].sent:
+            windows[-1].item_count += 1
             self.node.holds += 1
 
     # Sending windows
@@ -212,47 +245,53 @@ class SlicedState(SlidingState):
         self.send_in_turns(self._finishing())
 
     def _advancing(self, frontier: float) -> Iterator[DuePane | None]:
+        """Yield the panes that are due at `frontier`: those of whole windows, and then those merged from slices."""
         yield from self._closing_whole(self.windows.advance(frontier))
         until = self.grid.first_after(self.windows.frontier)
         for number in self._slices.windows(self.first_sliced, until):
-            window = yield from self._merging(number)
-            yield from self._counted(window)
+            window = yield from self._merging_window(number)
+            yield from self._sending_merged(window)
             if self.options.allowed_lateness:
                 self.windows.add(window)
             yield from free(window.panes)
         self.first_sliced = max(self.first_sliced, until)
 
     def _finishing(self) -> Iterator[DuePane | None]:
+        """Yield the panes of all windows that were not sent yet."""
         yield from self._closing_whole(self.windows.close())
         for number in self._slices.windows(self.first_sliced):
-            window = yield from self._merging(number)
-            yield from self._counted(window)
+            window = yield from self._merging_window(number)
+            yield from self._sending_merged(window)
             yield from free(window.panes)
         self._begin_without_slices()
         self.first_sliced = self.grid.first_after(self.windows.frontier)
 
     def _closing_whole(self, due: list[OpenWindow]) -> Iterator[DuePane | None]:
-        self.due += sum([len(window.panes) for window in due])
+        """Return the panes of whole windows that are due, and count them as being sent."""
+        self.panes_to_send += sum([len(window.panes) for window in due])
         return self._closing(due)
 
-    def _counted(self, window: OpenWindow) -> Iterator[DuePane]:
-        self.due += len(window.panes)
+    def _sending_merged(self, window: OpenWindow) -> Iterator[DuePane]:
+        """Return the panes of a window that was just merged, and count them as being sent."""
+        self.panes_to_send += len(window.panes)
         if not window.panes:  # all were rejected
-            self.node.holds -= window.held
-        return self.counting_down(window.panes, window.start, window.end, last_instant(window.end), window.held)
+            self.node.holds -= window.item_count
+        return self.counting_down(window.panes, window.start, window.end, last_instant(window.end), window.item_count)
 
-    def _merging(self, number: int) -> Generator[None, None, OpenWindow]:
-        """Return a window whole, and forget the slices that are in no later one."""
-        window = OpenWindow(*self.grid.window_bounds(number), False, {})
+    def _merging_window(self, number: int) -> Generator[None, None, OpenWindow]:
+        """Merge window `number` from its slices and return it. Forget the slices that are in no later window."""
+        window = OpenWindow(*self.grid.window_bounds(number), sent=False, panes={})
         pairs = yield from self._stacks.merging(number)
-        for some in in_pieces(pairs):
-            window.panes.update(self._accumulators(some, window.start, window.end))
+        for chunk in in_chunks(pairs):
+            window.panes.update(self._accumulators(chunk, window.start, window.end))
             yield
-        self.first_sliced, newest = number + 1, self.newest
-        self._changes.remove_before((number + 1) * self.grid.stride)
-        for gone in self._slices.remove_before((number + 1) * self.grid.stride):
-            window.held += gone.held
-            for keys in in_pieces(gone.panes):
+        self.first_sliced = number + 1
+        first_needed_slice = (number + 1) * self.grid.stride
+        newest = self.newest
+        self._changes.remove_before(first_needed_slice)
+        for gone in self._slices.remove_before(first_needed_slice):
+            window.item_count += gone.item_count
+            for keys in in_chunks(gone.panes):
                 for key in keys:
                     if newest.get(key) is gone:
                         del newest[key]
@@ -261,13 +300,14 @@ class SlicedState(SlidingState):
 
     def _accumulators(self, pairs: Iterable[tuple[Any, Entry]], start: float, end: float) -> dict[Any, Any]:
         """Return accumulators that may be changed, by key. Reject the panes whose slices could not be merged."""
-        found, copy = {}, self.merging.copy
-        for key, (number, seen) in pairs:
-            if number == FAILED:
-                self.node.reject(Pane(key, start, end, []), seen, last_instant(end))
+        by_key = {}
+        copy = self.merging.copy
+        for key, (arrival, accumulator) in pairs:
+            if arrival == FAILED:  # then the error is in the place of the accumulator
+                self.node.reject(Pane(key, start, end, []), accumulator, last_instant(end))
             else:
-                found[key] = seen if copy is None else copy(seen)
-        return found
+                by_key[key] = accumulator if copy is None else copy(accumulator)
+        return by_key
 
     def send_early(self) -> None:
         """Send the panes that have changed, of windows that were not sent yet."""
@@ -275,27 +315,35 @@ class SlicedState(SlidingState):
         self.send_in_turns(self._early_panes())
 
     def _early_panes(self) -> Iterator[DuePane | None]:
-        changes, self._changes = self._changes, Slices(self.grid)
+        """Yield the panes that have changed since the last early results. They are merged from copies of slices."""
+        changes = self._changes
+        self._changes = Slices(self.grid)
         keys = {key for each in changes.all() for key in each.panes}
         slices = self._slices.copy(lambda panes: {key: panes[key] for key in panes.keys() & keys})
-        stacks, orders = Stacks(slices, self.merging.merge), Stacks(changes, min)
+        stacks = Stacks(slices, self.merging.merge)
+        orders = Stacks(changes, min)  # gives the changed keys of a window, in the order of their first change
         for number in changes.windows(self.first_sliced):
             start, end = self.grid.window_bounds(number)
             entries = dict((yield from stacks.merging(number)))
             changed = yield from orders.merging(number)
-            pairs = ((key, entries[key]) for key, _ in changed if entries[key][0] != FAILED)  # rejected when due
+            # A pane whose merge has failed is left out here, and rejected once, when it is due.
+            pairs = ((key, entries[key]) for key, _ in changed if entries[key][0] != FAILED)
             panes = self._accumulators(pairs, start, end)
-            self.due += len(panes)
-            yield from ((key, start, end, seen, last_instant(end)) for key, seen in panes.items())
+            self.panes_to_send += len(panes)
+            yield from ((key, start, end, accumulator, last_instant(end)) for key, accumulator in panes.items())
 
-    # Looking and saving
+    # Showing and saving
 
     def open_panes(self) -> int:
         """Return about how many panes were not sent yet."""
-        grid, windows, pairs, counted_until = self.grid, 0, 0, self.first_sliced
-        first_sliced = counted_until
+        grid = self.grid
+        first_sliced = counted_until = self.first_sliced
+        # Two upper bounds: each key of each slice in each of its windows, and all keys in all windows.
+        pairs = 0
+        windows = 0
         for each in self._slices.all():
-            first, until = max(first_sliced, grid.first_window(each.number)), grid.last_window(each.number) + 1
+            first = max(first_sliced, grid.first_window(each.number))
+            until = grid.last_window(each.number) + 1
             pairs += len(each.panes) * max(0, int(until - first))
             windows += max(0, int(until - max(first, counted_until)))
             counted_until = until
@@ -314,9 +362,12 @@ class SlicedState(SlidingState):
         return [*super().state_views(), SlicesView(self._slices, self.first_sliced, self.merging, self.describe)]
 
     def snapshot(self) -> Any:
-        """Return the frontier, the whole windows, and the slices if there are any: see `dealing.sliding_windows`."""
+        """Return `(frontier, whole windows)`, and if there are slices, a third member: `[(first_sliced, slices)]`.
+
+        That is a list because a resume on other shards gives a shard one such group from each old shard.
+        """
         whole = super().snapshot()
-        slices = [(each.number, each.held, each.as_table(self.fold.save)) for each in self._slices.all()]
+        slices = [(each.number, each.item_count, each.as_table(self.fold.save)) for each in self._slices.all()]
         return (*whole, [(self.first_sliced, slices)]) if slices else whole
 
     def restore(self, state: Any) -> None:
@@ -326,6 +377,7 @@ class SlicedState(SlidingState):
         after_whole = [self.grid.first_after(window.end) for window in self.windows.all()]
         after_sent = self.grid.first_after(self.windows.frontier)
         first_sliced = max([after_sent, *after_whole, *(first for first, _ in groups)])
+        # The groups may have come to different windows. Bring each to the latest, by making earlier windows whole.
         kept: list[Slice] = []
         for first, saved in groups:
             self._begin_without_slices()
@@ -343,34 +395,40 @@ class SlicedState(SlidingState):
         super().keep_closed(promised)
 
     def _load(self, saved: list[tuple[int, int, dict[Any, Entry]]]) -> None:
+        """Add saved slices, each `(number, item count, panes)`."""
         load = loader(self.fold)
-        for number, held, panes in saved:
-            own = self._slices.open(number)
-            own.panes.update({key: (arrival, load(seen)) for key, (arrival, seen) in panes.items()})
-            own.held = held
-            self.node.holds += held
+        for number, item_count, panes in saved:
+            time_slice = self._slices.open(number)
+            time_slice.panes.update(
+                {key: (arrival, load(accumulator)) for key, (arrival, accumulator) in panes.items()}
+            )
+            time_slice.item_count = item_count
+            self.node.holds += item_count
 
     def _adopt(self, slices: list[Slice]) -> None:
         """Continue with these slices, of which those with the same number have different keys."""
         last_arrivals: dict[Any, int] = {}
         for each in slices:
-            own = self._slices.open(each.number)
-            own.panes.update(each.panes)
-            own.held += each.held
+            time_slice = self._slices.open(each.number)
+            time_slice.panes.update(each.panes)
+            time_slice.item_count += each.item_count
             for key, (arrival, _) in each.panes.items():
                 if arrival >= last_arrivals.get(key, 0):
-                    last_arrivals[key], self.newest[key] = arrival, own
-        following = max(last_arrivals.values(), default=-1) + 1
-        self.arrivals, self._change_numbers = count(following), count(following)
+                    last_arrivals[key] = arrival
+                    self.newest[key] = time_slice
+        next_arrival = max(last_arrivals.values(), default=-1) + 1
+        self.arrivals = count(next_arrival)
+        self._change_numbers = count(next_arrival)
         if self.options.early:
             self._changes = self._slices.copy(lambda panes: {key: (entry[0], None) for key, entry in panes.items()})
 
     def _make_whole(self, until: float) -> None:
         """Give the windows before this one panes of their own."""
         for number in self._slices.windows(self.first_sliced, until):
-            self.windows.add(at_once(self._merging(number)))
+            self.windows.add(at_once(self._merging_window(number)))
         self.first_sliced = max(self.first_sliced, until)
 
 
 def _behind(times: list[float]) -> Iterator[tuple[int, float, float]]:
+    """Yield index, time and watermark of the items that were behind their source's watermark."""
     return ((index, time, time.watermark) for index, time in enumerate(times) if type(time) is BehindTime)

@@ -1,4 +1,12 @@
-"""Show slices as the windows that they will become."""
+"""SlicesView: shows the state of sliding windows to the user as windows, although it is stored as slices.
+
+A slice has the accumulators, by key, of a short interval of event time, and a window is merged from consecutive slices
+only when it is sent. The table of a node in a notebook should still have a row for each key and open window: an item in
+one slice of 1 min appears in 60 windows of an hour. So this view merges copies of the slices when it is read. Like
+every `StateView`, it changes nothing and may be read from any thread.
+
+The rows are pairs `(key, (window bounds, Entry))`, where an Entry is `(arrival number, accumulator)`.
+"""
 
 from __future__ import annotations
 
@@ -12,61 +20,77 @@ from streamweave_lab.operators.contents.state_views import StateView
 from streamweave_lab.operators.values.copies import at_once
 from streamweave_lab.operators.windows.slices.merging import FAILED, Merging
 from streamweave_lab.operators.windows.slices.slice import Entry, Slices
-from streamweave_lab.operators.windows.slices.stacks import Stacks, in_pieces
+from streamweave_lab.operators.windows.slices.stacks import Stacks, in_chunks
 
 _Bounds = tuple[float, float]
 
 
 class SlicesView(StateView):
-    """The windows from number `first` on. They are merged from copies when they are read."""
+    """The windows from number `first` on. `describe` turns bounds and an accumulator into a value to show."""
 
     def __init__(
         self, slices: Slices, first: float, merging: Merging, describe: Callable[[_Bounds, Any], Held]
     ) -> None:
-        super().__init__({}, self._described)
-        self._slices, self._first, self._merging, self._describe = slices, first, merging, describe
+        super().__init__(by_key={}, describe=self._described)  # no dict has the rows; the methods below make them
+        self._slices = slices
+        self._first_window = first
+        self._merging = merging
+        self._describe = describe
 
     def is_empty(self) -> bool:
-        """See `StateView`."""
+        """Return whether no slice has items."""
         return not self._slices.all()
 
     def parts(self) -> Iterable[StateView]:
-        """See `StateView`."""
-        return [StateView(each.panes) for each in self._slices.all()]
+        """Return a plain view of each slice, from which the size of the state is estimated without merging."""
+        return [StateView(time_slice.panes) for time_slice in self._slices.all()]
 
     def count(self) -> int:
-        """See `StateView`."""
-        grid, count, counted_until = self._slices.grid, 0, dict[Any, float]()
-        for each in self._slices.all():
-            first, until = max(self._first, grid.first_window(each.number)), grid.last_window(each.number) + 1
-            for key in [*each.panes]:
-                count += max(0, int(until - max(first, counted_until.get(key, -inf))))
+        """Return the number of rows, without merging: for each key, the windows that contain one of its slices."""
+        grid = self._slices.grid
+        count = 0
+        counted_until: dict[Any, float] = {}  # by key, the first window that was not counted yet
+        for time_slice in self._slices.all():
+            first = max(self._first_window, grid.first_window(time_slice.number))
+            until = grid.last_window(time_slice.number) + 1
+            for key in [*time_slice.panes]:  # a copy, as the node may add keys meanwhile
+                first_uncounted = max(first, counted_until.get(key, -inf))
+                count += max(0, int(until - first_uncounted))
                 counted_until[key] = until
         return count
 
     def slices(self, *, backwards: bool = False) -> Iterator[Pairs]:
-        """See `StateView`."""
-        for pairs in self._windows(self._slices.copy(dict.copy), backwards=backwards):
-            yield from map(list, in_pieces(pairs[::-1] if backwards else pairs))
+        """Yield the rows in short lists. The name is inherited, and does not mean slices of time."""
+        for pairs in self._rows_by_window(self._slices.copy(dict.copy), backwards=backwards):
+            yield from map(list, in_chunks(pairs[::-1] if backwards else pairs))
 
     def look_up(self, key: Any) -> Iterator[Held]:
-        """See `StateView`."""
-        own = self._slices.copy(lambda panes: {key: entry} if (entry := panes.get(key)) else {})
-        return (self.describe(stored) for pairs in self._windows(own) for _, stored in pairs)
+        """Yield the value of a key in each window that has items of it."""
+        slices_of_key = self._slices.copy(lambda panes: {key: entry} if (entry := panes.get(key)) else {})
+        return (self.describe(stored) for pairs in self._rows_by_window(slices_of_key) for _, stored in pairs)
 
-    def _windows(self, slices: Slices, *, backwards: bool = False) -> Iterator[Pairs]:
-        stacks, windows = Stacks(slices, self._merging.merge), slices.windows(self._first)
-        for window in reversed([*windows]) if backwards else windows:
+    def _rows_by_window(self, slices: Slices, *, backwards: bool = False) -> Iterator[Pairs]:
+        """Merge `slices`, and yield the rows of each window."""
+        stacks = Stacks(slices, self._merging.merge)  # reuses merges from one window to the next
+        windows = slices.windows(self._first_window)
+        if backwards:
+            windows = reversed([*windows])
+        for window in windows:
             bounds = slices.grid.window_bounds(window)
-            yield [(key, (bounds, self._kept(entry))) for key, entry in at_once(stacks.merging(window))]
+            entries = at_once(stacks.merging(window))  # runs the generator without its pauses
+            yield [(key, (bounds, self._detached(entry))) for key, entry in entries]
 
-    def _kept(self, entry: Entry) -> Entry:
+    def _detached(self, entry: Entry) -> Entry:
         """Return an Entry that stays as it is while other windows are merged."""
         copy = self._merging.copy
-        return entry if copy is None or entry[0] == FAILED else (entry[0], copy(entry[1]))
+        arrival, accumulator = entry
+        if copy is None or arrival == FAILED:  # it never changes in place, or it has an error for an accumulator
+            return entry
+        return arrival, copy(accumulator)
 
     def _described(self, stored: tuple[_Bounds, Entry]) -> Held:
-        bounds, (number, seen) = stored
-        if number == FAILED:
-            return Held(Remark(f"<the fold raised {type(seen).__name__}>"), bounds)
-        return self._describe(bounds, seen)
+        """Return the value to show for a row."""
+        bounds, (arrival, accumulator) = stored
+        if arrival == FAILED:
+            return Held(Remark(f"<the fold raised {type(accumulator).__name__}>"), bounds)
+        return self._describe(bounds, accumulator)
