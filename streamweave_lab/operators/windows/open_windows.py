@@ -183,7 +183,7 @@ class OpenWindow:
         self.table: KeyedTable | None = None
         """Tracks the changed panes for checkpoints. None until one needs it, as many windows close before that."""
 
-    def at_hand(self) -> tuple[float, float, dict[Any, Any], Callable[[Any], Any]]:
+    def bounds_and_panes(self) -> tuple[float, float, dict[Any, Any], Callable[[Any], Any]]:
         """Return for one batch: start, end, panes, and a function that touches a key and returns its accumulator."""
         pane = self.panes.__getitem__
         if self.table is None or (touch := self.table.toucher()) is None:
@@ -202,7 +202,7 @@ class OpenWindow:
         return self.table
 
     @classmethod
-    def nowhere(cls) -> OpenWindow:
+    def placeholder(cls) -> OpenWindow:
         """Return a window that no instant belongs to."""
         return cls(math.inf, -math.inf, sent=True, panes={})
 

@@ -76,6 +76,10 @@ class Tumbling(_WithUnits):
     ones grow. `start` and `end` are still seconds since 1970-01-01 UTC. For weeks from Monday, months and years, see
     `Calendar`.
 
+    When the clocks jump over the start of a window, it begins at the jump. Where a historic zone was not a multiple of
+    15 minutes from UTC, the instant from which items are late may depend on the size of batches. A resume with another
+    zone or offset is refused; by a `WindowJoin` only if that moves an open window.
+
     Raises: ValueError unless `seconds` is a finite number and more than 0, and `offset` is finite; if the zone is
     unknown, or is given with fractions of a second.
     """

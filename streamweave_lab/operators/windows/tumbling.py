@@ -103,9 +103,9 @@ class TumblingState(EventTimeState):
         keeps_items = self.keeps_items  # whether panes are plain lists of items
         minus_inf = -inf
         on_time = windows.on_time  # the start of the earliest window that is not due
-        current = previous = OpenWindow.nowhere()
+        current = previous = OpenWindow.placeholder()  # no time is within its bounds
         # `get_pane(k)` is `panes[k]`, but faster with a subclass of dict.
-        start, end, panes, get_pane = current.at_hand()
+        start, end, panes, get_pane = current.bounds_and_panes()
         previous_start, previous_end, previous_panes, get_previous_pane = start, end, panes, get_pane
         behind: list[Any] = []
         behind_times: list[float] = []
@@ -138,7 +138,7 @@ class TumblingState(EventTimeState):
                     uncounted = left
                     in_previous = 0
                     previous_start, previous_end, previous_panes, get_previous_pane = start, end, panes, get_pane
-                    start, end, panes, get_pane = current.at_hand()
+                    start, end, panes, get_pane = current.bounds_and_panes()
                 k = key(item)
                 if keeps_items:
                     get_pane(k).append(item)

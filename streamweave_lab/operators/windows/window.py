@@ -119,7 +119,9 @@ class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divi
 
     `empty_for="1h"` also sends the empty panes of a key that has gone quiet, until an hour after the end of its last
     window with items. Their count and sum are 0, and their mean is None. When the input ends, a key gets none for a
-    window that ends after both the newest event time and its own last window. Sessions have no empty panes.
+    window that ends after both the newest event time and its own last window. Sessions have no empty panes. When the
+    hour is over, the key is forgotten until its next item. A late item within `allowed_lateness` corrects an empty
+    window, but adds no empty windows for the past.
 
     An item on which `key` or the fold raises leaves by `error`, and so does one that needs an event time and has none;
     its pane stays as it was, in all aggregates. A pane whose result cannot be made leaves by `error` as a whole.

@@ -248,6 +248,9 @@ def first(f: Callable[[S], V] | Names, *, by: Callable[[S], Any] | str | None = 
     arrive in time order. Items whose `by` is missing are skipped.
     Missing values of a field are skipped, and the first of none is None. An item for which a function gives NaN or None
     leaves by `error`. Without `by`, sessions keep their items, to know the order when two of them become one.
+
+    Without `by`, the source's lag does not change which item is the first, and a window warns once if the items of a
+    pane arrive out of time order.
     """
     if by is not None:
         return _in_order("first", f, by)
@@ -257,7 +260,9 @@ def first(f: Callable[[S], V] | Names, *, by: Callable[[S], Any] | str | None = 
 def last(f: Callable[[S], V] | Names, *, by: Callable[[S], Any] | str | None = None) -> Fold[S, V]:
     """Keep the value of a field, or `f(item)`, that arrived last; with `by`, that of the item with the greatest `by`.
 
-    Of items with equal `by`, the later one stays. The other rules are those of `sw.first`.
+    Of items with equal `by`, the later one stays. Without `by`, the source's lag does not change which item is the
+    last, and a window warns once if the items of a pane arrive out of time order. The other rules are those of
+    `sw.first`.
     """
     if by is not None:
         return _in_order("last", f, by)

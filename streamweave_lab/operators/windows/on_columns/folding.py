@@ -80,7 +80,9 @@ class _Values:
             missing = skipped if missing is None else missing | skipped
         if missing is not None and missing.any():
             present = np.flatnonzero(~missing)
-            vector, of_row, columns = vector.at(present), of_row[present], columns.at(present)
+            vector = vector.at(present)
+            of_row = of_row[present]
+            columns = columns.at(present)
         self.expression = expression
         self.vector = vector
         """The values, as an array with their kind. Texts and the like are codes into `vector.labels`."""

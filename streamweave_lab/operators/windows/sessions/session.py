@@ -211,6 +211,7 @@ class SessionState(WindowState):
         return True
 
     def _note_disorder(self) -> None:
+        """Warn, once and only for `sw.first` or `sw.last`, that an item has arrived out of time order."""
         if self._watches_order:
             self._watches_order = False
             warn_of_arrival_order(self.node, self.options.how)
