@@ -20,7 +20,7 @@ class Checkpoints:
         """Return the state as a resume would get it."""
         with (
             mock.patch.object(state_log, "SMALL_STATE", -1),
-            mock.patch.object(state_log._Log, "is_worn", return_value=False),
+            mock.patch.object(state_log._Log, "should_be_replaced", return_value=False),
         ):
             logged = at_once(self.log.taking())
         encoded = logged.encoded({}, 1)
