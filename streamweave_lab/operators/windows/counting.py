@@ -227,4 +227,5 @@ class CountingState(WindowState):
 
 def _converted(convert: Callable[[Any], Any], pane: _OpenPane) -> _OpenPane:
     """Return a pane with its accumulator converted, to save or to load it."""
-    return (*pane[:_ACCUMULATOR], convert(pane[_ACCUMULATOR]))
+    serial, count, first, earliest, latest, accumulator = pane
+    return serial, count, first, earliest, latest, convert(accumulator)
