@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class AnyRun(Asking):
-    """The base of every kind of run in this package."""
+    """The base of every kind of run in this package. Asking adds the public questions, such as `state_of`."""
 
     def _tell(self, event: str, message: str, level: str = "info") -> None:
         """Add an event to a run of this process. From any thread."""
@@ -27,13 +27,18 @@ class AnyRun(Asking):
         """Keep the run's last ten minutes in memory from now on, because a console may attach later."""
 
     def _may_have_past(self) -> bool:
-        """Return whether a console should ask for `_past`."""
+        """Return whether a console should ask for `_fetch_past`."""
         return False
 
-    async def _past(self) -> Past:
+    async def _fetch_past(self) -> Past:
         """Return the recorded history: earlier runs in the same store, and the last minutes of this one."""
         return Past()
 
     def _next_process(self, last: Status) -> Awaitable[Run | None] | None:
         """For an attached run that has ended with `last`: return the wait for the next run at the same address."""
         return None
+
+
+def internals_of(run: object) -> AnyRun:
+    """Return `run`, or a stand-in that does nothing if it is a user's own implementation of `sw.Run`."""
+    return run if isinstance(run, AnyRun) else AnyRun()

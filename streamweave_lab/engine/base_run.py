@@ -415,7 +415,7 @@ class OwnRun(AnyRun, Run):
     def _may_have_past(self) -> bool:
         return self.status().checkpoint is not None
 
-    async def _past(self) -> Past:
+    async def _fetch_past(self) -> Past:
         return await asyncio.to_thread(self._read_past)
 
     def _read_past(self) -> Past:

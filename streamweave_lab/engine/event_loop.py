@@ -3,6 +3,8 @@
 Each loop has one Scheduler. When a run has work, its core (the synchronous part that moves items between nodes) wakes
 the scheduler. That gives all runs on the loop turns within one *slice* of 2 ms. If work is left, it lets the loop go
 round a few times for other callbacks, and then takes the next slice. A scheduler without work schedules nothing.
+
+A core returns *facts*, such as "all nodes have ended", and the scheduler passes them to its run.
 """
 
 from __future__ import annotations
@@ -121,7 +123,7 @@ class Scheduler:
             if len(self.runs) == 1:  # the common case, without the cost of sharing
                 (core,) = self.runs
                 self._take_turns(core, now, now + self.slice_seconds)
-                has_more_work = core.runnable > 0 and not core.paused
+                has_more_work = core.runnable > 0 and not core.paused  # a bit for each node that can run
             else:
                 has_more_work = self._share_slice(now)
         finally:
@@ -135,7 +137,7 @@ class Scheduler:
 
     def _take_turns(self, core: Core, now: float, until: float) -> None:
         """Let the nodes of one run work until the clock passes `until`, and have the run act on what happened."""
-        if self.is_guarded:
+        if self.is_guarded:  # the Guard turns an interrupt into a failure of the run whose node blocks the kernel
             Guard(core, "").call(self._take_turns_and_act, core, now, until)
             if core.halted and core in self.runs:  # the guard has failed the run
                 self.runs[core].act(core.take_facts())

@@ -501,9 +501,6 @@ class Execution:
 
     # TRANSITION
     ending_for = barrier_pending_for
-    awaited = pending_barrier
-    ending = pending_barrier
-    suspending = is_suspend_requested
     # END TRANSITION
 
 

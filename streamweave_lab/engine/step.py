@@ -26,10 +26,10 @@ from streamweave_lab.engine.core.runners.paced_source import PacedAsyncRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.event_loop import KERNEL_TURNS_BETWEEN, SLICE_SECONDS
-from streamweave_lab.engine.events.event_log import reading
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.readings.build_status import document
+from streamweave_lab.engine.readings.node_counts import reading
+from streamweave_lab.engine.readings.unvalidated import document
 from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.status.document import PauseStatus
 

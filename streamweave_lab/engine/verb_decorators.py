@@ -72,6 +72,7 @@ def on_own_loop(
     @wraps(verb)
     async def call_on_loop(run: SomeRun, /, *args: P.args, **kwargs: P.kwargs) -> R:
         coroutine = _coroutine_of(verb, run, *args, **kwargs)
+        # A run that has ended (`settled`) answers at once, and its loop may be closed.
         if run.loop is None or run.settled or run.loop is asyncio.get_running_loop():
             return await coroutine
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(coroutine, run.loop))

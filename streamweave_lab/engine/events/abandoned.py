@@ -14,7 +14,7 @@ from typing import Any
 
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.event_loop import in_kernel
-from streamweave_lab.engine.events.event_log import reading
+from streamweave_lab.engine.readings.node_counts import reading
 from streamweave_lab.showing import how_many, printable
 
 

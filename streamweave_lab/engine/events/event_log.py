@@ -23,11 +23,9 @@ from streamweave_lab.engine.core.failures.interrupts import callback_failure
 from streamweave_lab.engine.core.interfaces import NO_ITEM, ItemsRefused
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.engine.events.refused_items import RefusalExamples
-from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.checks.user_functions import kind_of
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item
-from streamweave_lab.graph.node import Node
-from streamweave_lab.showing import printable, show, show_text, show_traceback
+from streamweave_lab.showing import printable, show_text, show_traceback
 from streamweave_lab.status.document import EndCause, EventStatus
 from streamweave_lab.status.losses import LOSS_WARNINGS, Loss, by_the_end, losses_text
 
@@ -297,28 +295,3 @@ class Events:
             observing.call(entry)
         real_time = SYSTEM_CLOCK.wall() if isinstance(self._clock, VirtualClock) else None
         announce(self._run_name, entry, real_time)
-
-
-_LARGEST_COUNT = 2**63 - 1
-"""The largest number that JSON readers, databases and metrics accept."""
-
-
-def reading(node: Node, name: str) -> int | None:
-    """Return the attribute `name` of a node if it is a whole number; None if there is none or it cannot be read.
-
-    If a property raises or returns something else, a warning says so once, and the Status can still be made. From any
-    thread.
-    """
-    try:
-        value = getattr(node, name)
-        if value is None or (type(value) is int and abs(value) <= _LARGEST_COUNT):
-            return value
-        if isinstance(value, int):
-            return int(value) if abs(value) <= _LARGEST_COUNT else None
-        raise TypeError(f"it must be a whole number or None, not {show(value)}")
-    except user_failure() as error:
-        warned: set[str] = node.__dict__.setdefault("_unreadable", set())
-        if name not in warned:
-            warned.add(name)
-            warn_of(f"{node.name}.{name}", error)
-        return None

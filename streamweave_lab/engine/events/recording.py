@@ -256,11 +256,6 @@ class Recording:
 
 
 # TRANSITION
-def keep_recent(run: Any) -> None:
-    """Have a run of this process keep its last ten minutes in memory."""
-    getattr(run, "_keep_recent", int)()
-
-
 def past_of(run: Any) -> Record | None:
     """Return the earlier runs in the store, and the last ten minutes of this run."""
     recording: Recording | None = getattr(run, "_recording", None)

@@ -81,7 +81,7 @@ class RefusalExamples:
                     kind=name, place=place, count=count, traceback=samples.traceback, examples=samples.examples
                 )
             )
-        return merged(statuses)
+        return merged(statuses)  # joins those with the same class and place, and sorts them
 
     def _as_example(self, failure: Failure[Any]) -> RefusedItem:
         return RefusedItem(

@@ -39,8 +39,6 @@ from streamweave_lab.status.document import (
     Status,
 )
 
-__all__ = ["build_status", "config_status", "document", "read_summary", "why_not_ready"]
-
 _ESTIMATE_SECONDS = 0.9
 """For how long `read_summary` reuses its estimates, so that the console makes them only at every fourth reading."""
 

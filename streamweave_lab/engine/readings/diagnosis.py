@@ -25,7 +25,7 @@ from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.turns import Core
-from streamweave_lab.engine.events.event_log import reading
+from streamweave_lab.engine.readings.node_counts import reading
 from streamweave_lab.engine.readings.read_in_flight import workloads
 from streamweave_lab.status.diagnosis.bottleneck import Bottleneck, EdgeUse, NodeUse, find_bottleneck
 from streamweave_lab.status.diagnosis.in_flight import work_ahead

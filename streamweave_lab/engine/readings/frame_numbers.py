@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from streamweave_lab.engine.core.interfaces import BLOCKED
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.engine.events.event_log import reading
+from streamweave_lab.engine.readings.node_counts import reading
 from streamweave_lab.engine.readings.read_splits import newest_of
 from streamweave_lab.errors import user_failure
 

@@ -17,8 +17,8 @@ from streamweave_lab.engine.core.recent_counters import Reading
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.turns import Core
-from streamweave_lab.engine.events.event_log import reading
 from streamweave_lab.engine.queue import Queue
+from streamweave_lab.engine.readings.node_counts import reading
 from streamweave_lab.graph.batch import Barrier, Batch
 from streamweave_lab.operators.clocked.batches import Batches
 from streamweave_lab.operators.clocked.delay import Delay, PostponingStep

@@ -16,9 +16,9 @@ from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.engine.events.event_log import reading
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.readings.diagnosis import Diagnosis
+from streamweave_lab.engine.readings.node_counts import reading
 from streamweave_lab.engine.readings.read_in_flight import items_owed, seconds_each
 from streamweave_lab.engine.readings.read_splits import newest_of
 from streamweave_lab.engine.readings.summary import Summary

@@ -18,7 +18,7 @@ from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.turns import Core
-from streamweave_lab.engine.events.event_log import reading
+from streamweave_lab.engine.readings.node_counts import reading
 from streamweave_lab.operators.clocked.delay import WaitingStep
 from streamweave_lab.operators.combining.merge import Merge, Zip
 from streamweave_lab.status.document import ProgressStatus

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import weakref
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
@@ -17,9 +17,9 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.history import History
 from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.engine.base_run import OwnRun
 from streamweave_lab.engine.protocol import Verb, check_verb
-from streamweave_lab.engine.questions.asking import Asking
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
@@ -123,7 +123,7 @@ async def _connect(
         raise
 
 
-class RemoteRun(Asking):
+class RemoteRun(AnyRun):
     """A run of another process. Made by `streamweave_lab.attach(url)`.
 
     `status()` returns the latest Status at once. While the process does not answer, that Status gets stale: it says so
@@ -146,7 +146,7 @@ class RemoteRun(Asking):
         self._caller = VerbCaller(self.name, http, self._poller)
         self._new_rows = partial(RemoteRows, http=http, poller=self._poller, loop=loop)
         self._rows: dict[str, RemoteRows] = {}
-        self._sequel = partial(_sequel, http, weakref.ref(self))
+        self._sequel = partial(_find_next_run, http, weakref.ref(self))  # TRANSITION
         weakref.finalize(self, self._poller.close).atexit = False
 
     def __repr__(self) -> str:
@@ -339,9 +339,25 @@ class RemoteRun(Asking):
         self.raise_failure()
         return self._poller.last
 
-    async def _past(self) -> Past:
-        """Ask the process for what a console shows of the time before it. Call this on `loop`."""
-        return decoding.past(await self._http.get("/past", seconds=_PAST_SECONDS))
+    def _may_have_past(self) -> bool:
+        return True
+
+    async def _fetch_past(self) -> Past:
+        """Ask the process for what a console shows of the time before it."""
+
+        async def request() -> Past:
+            return decoding.past(await self._http.get("/past", seconds=_PAST_SECONDS))
+
+        return await self._on_own_loop(request())
+
+    _past = _fetch_past  # TRANSITION
+
+    def _next_process(self, last: Status) -> Awaitable[RemoteRun | None]:
+        return self._on_own_loop(_find_next_run(self._http, weakref.ref(self), last))
+
+    def _on_own_loop(self, work: Coroutine[Any, Any, T]) -> Awaitable[T]:
+        """Begin `work` on the loop that sends all requests. The caller awaits the result on its own loop."""
+        return asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, self.loop))
 
     async def _settings(self) -> tuple[Form | None, History]:
         """Ask the process for what the console and reports show of its settings. Call this on `loop`."""
@@ -357,7 +373,7 @@ class RemoteRun(Asking):
         return report
 
 
-async def _sequel(http: HttpClient, ended: weakref.ref[RemoteRun], last: Status) -> RemoteRun | None:
+async def _find_next_run(http: HttpClient, ended: weakref.ref[RemoteRun], last: Status) -> RemoteRun | None:
     """Return the next run of the graph at the address of an ended one, if one comes soon. Call this on its loop."""
     http, until, found = http.another(), SYSTEM_CLOCK.now() + _SEQUEL_SECONDS, None
     try:

@@ -32,6 +32,7 @@ from streamweave_lab.http.server.event_stream import Feed
 from streamweave_lab.http.server.operations import Operation, Operations, ServableRun
 from streamweave_lab.http.server.table_threads import Reading
 from streamweave_lab.ops.metrics import prometheus
+from streamweave_lab.recording.past import Past
 from streamweave_lab.status import health
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.shards.problems import health_text
@@ -40,8 +41,12 @@ from streamweave_lab.status.shards.problems import health_text
 class Api:
     """What the endpoints of one server share."""
 
-    def __init__(self, run: ServableRun, token: Token, limits: Limits, verify: float = 0.0) -> None:
+    def __init__(
+        self, run: ServableRun, token: Token, limits: Limits, verify: float, fetch_past: Callable[[], Awaitable[Past]]
+    ) -> None:
         self.run, self.token, self.limits, self.verify = run, token, limits, verify
+        self.fetch_past = fetch_past
+        """Returns the recorded history of the run, for GET /past."""
         self.registry: CollectorRegistry = prometheus.registry(lambda: run.status())
         self.operations = Operations(run, limits.running)
         self.feed = Feed(run)

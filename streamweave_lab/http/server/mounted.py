@@ -6,7 +6,6 @@ import asyncio
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
 
 from streamweave_lab.durations import Duration, seconds_if_duration
@@ -69,11 +68,10 @@ class Endpoints:
         Raises: ValueError for an unknown `end`, for "suspend" without a store, or if another run is being served.
         At the end: RunFailedError if the run has failed; StreamweaveError if it has dropped items or was not saved.
         """
-        from streamweave_lab.engine.events.recording import keep_recent
+        from streamweave_lab.engine.any_run import internals_of
         from streamweave_lab.http.server.endpoints import Api
         from streamweave_lab.http.server.routes import application
         from streamweave_lab.http.server.server import check_regularly
-        from streamweave_lab.ops.events import emit_event
         from streamweave_lab.ops.metrics.series_limit import port_limit, report_folded
 
         timeout = seconds_if_duration("serving", "timeout", timeout)
@@ -83,11 +81,12 @@ class Endpoints:
             raise ValueError(f'end="suspend" needs a store; pass store= to the start of {run.name!r}')
         if self._app is not None:
             raise ValueError("these Endpoints already serve a run; mount one Endpoints for each run")
-        report_folded(run, run.status(), port_limit())
-        keep_recent(run)
-        api = Api(run, self._token, self._limits, self._verify)
+        internals = internals_of(run)
+        report_folded(internals, run.status(), port_limit())
+        internals._keep_recent()
+        api = Api(run, self._token, self._limits, self._verify, internals._fetch_past)
         api.loop, api.stream_seconds = asyncio.get_running_loop(), STREAM_SECONDS
-        self._token.emit_event = partial(emit_event, run)
+        self._token.emit_event = internals._tell
         self._app = application(api, self._hosts, exposed=True)
         checking = asyncio.create_task(check_regularly([self._token.check_file] if self._token.is_from_file else []))
         try:

@@ -9,27 +9,25 @@ from typing import Any
 from starlette.requests import Request
 from starlette.responses import Response
 
-from streamweave_lab.engine.events.recording import past_of
 from streamweave_lab.engine.questions.base import Question, adapter
 from streamweave_lab.engine.questions.routing import insight_into
 from streamweave_lab.http.problems import Problem, to_json
 from streamweave_lab.http.server.endpoints import LOOP_SECONDS, Answer, Api
-from streamweave_lab.recording.past import Past, recent_past_in
+from streamweave_lab.recording.past import Past
 
 
 async def past(api: Api, _: Request) -> Response:
     """GET /past."""
     async with api.reading_past:  # one at a time, because each reads the whole record
-        body = await asyncio.to_thread(_past_as_json, api.run)
+        body = await asyncio.to_thread(_past_as_json, await api.fetch_past())
     return Response(body, media_type="application/json")
 
 
-def _past_as_json(run: object) -> bytes:
-    found = recent_past_in(past_of(run))
+def _past_as_json(past: Past) -> bytes:
     try:
-        return adapter(Past).dump_json(found)
+        return adapter(Past).dump_json(past)
     except ValueError:  # it has text that cannot be encoded, such as half a surrogate pair in an event
-        return to_json(found)
+        return to_json(past)
 
 
 def question(kind: type[Question[Any]]) -> Answer:

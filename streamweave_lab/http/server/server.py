@@ -14,7 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.engine.events.recording import keep_recent
+from streamweave_lab.engine.any_run import internals_of
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.extras import needing
 
@@ -34,11 +34,12 @@ with needing("run.serve()", "ops"):
     from streamweave_lab.http.server.endpoints import Api
     from streamweave_lab.http.server.operations import ServableRun
     from streamweave_lab.http.server.routes import application
-    from streamweave_lab.ops.events import emit_event
     from streamweave_lab.ops.metrics.series_limit import port_limit, report_folded
 
 if TYPE_CHECKING:
     from types import TracebackType
+
+    from streamweave_lab.recording.past import Past
 
 _EXPOSED = (
     "other machines can reach this address, and there is no token; give token_file= (or set STREAMWEAVE_TOKEN_FILE), "
@@ -98,8 +99,9 @@ def serve(
         earlier.close(CLOSE_SECONDS)
     allowed = {*map(bracketed, hosts), *LOOPBACK, bracketed(host)} if hosts or loopback else {ANY}
     listening = _listen(host, port)
-    report_folded(run, run.status(), port_limit())
-    keep_recent(run)
+    internals = internals_of(run)
+    report_folded(internals, run.status(), port_limit())
+    internals._keep_recent()
     thread = _ServerThread(
         run, listening, found, not loopback, frozenset(allowed), certificate, limits or Limits(), verify
     )
@@ -184,9 +186,10 @@ class _ServerThread:
         self.name, self.port = run.name, int(listening.getsockname()[1])
         self.token, self._certificate = token, certificate
         self._listener = BoundedListener(listening, limits.arriving)
-        self._run: ServableRun = cast("ServableRun", RunLink(run))
+        self._link = RunLink(run)
+        self._run = cast("ServableRun", self._link)
         files = certificate.files if certificate is not None else (None, None)
-        self._api = Api(self._run, token, limits, verify)
+        self._api = Api(self._run, token, limits, verify, self._link._fetch_past)
         self._uvicorn = uvicorn.Server(
             uvicorn.Config(
                 application(self._api, hosts, exposed=exposed),
@@ -234,7 +237,7 @@ class _ServerThread:
     async def _answer(self) -> None:
         config, certificate = self._uvicorn.config, self._certificate
         config.load()
-        emit = partial(emit_event, self._run)
+        emit = self._link._tell
         checks: list[Callable[[], None]] = []
         if certificate is not None and config.ssl is not None:
             certificate.use_in(config.ssl)
@@ -289,13 +292,23 @@ class RunLink:
         run.on_end(self._release)
 
     def __getattr__(self, name: str) -> Any:
+        return getattr(self._linked_run(), name)
+
+    def _linked_run(self) -> Any:
         run = self._run()
         if run is None:
             raise ReferenceError("the run has ended, and nothing refers to it any more")
-        return getattr(run, name)
+        return run
 
     def __getitem__(self, name: str) -> Any:
         return self.__getattr__("__getitem__")(name)
+
+    def _tell(self, event: str, message: str, level: str = "info") -> None:
+        """Add an event to the run, or do nothing if it is gone."""
+        internals_of(self._run())._tell(event, message, level)
+
+    async def _fetch_past(self) -> Past:
+        return await internals_of(self._linked_run())._fetch_past()
 
     def _release(self) -> None:
         self._running = None

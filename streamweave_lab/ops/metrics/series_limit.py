@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any
 from weakref import WeakSet
 
+from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.lag import OTHERS
@@ -49,7 +49,7 @@ def measured(status: Status, limit: int = PORTS) -> Iterator[tuple[Family, Serie
 _REPORTED: WeakSet[object] = WeakSet()
 
 
-def report_folded(run: Any, status: Status, limit: int) -> None:
+def report_folded(run: AnyRun, status: Status, limit: int) -> None:
     """Emit one event for a run if some of its nodes are combined in the metrics."""
     folded = _folded_nodes(status, limit)
     if folded and run not in _REPORTED:
