@@ -1,4 +1,11 @@
-"""ClusterRun: a graph that runs on several workers, watched and controlled like a run of this process."""
+"""ClusterRun: a graph that runs on several workers, watched and controlled like a run of this process.
+
+The graph runs as shards, which each handle a part of the keys. This class is the user's handle: its methods tell the
+`Coordinator` (`self._cluster`) which state is wanted, and wait until the shards have reached it. Methods marked
+`@on_own_loop` can be awaited anywhere, and run on the coordinator's event loop, in a background thread.
+
+A new run replaces an earlier run of the same name in this process, but only after it has checked that it can start.
+"""
 
 from __future__ import annotations
 
@@ -48,6 +55,29 @@ class ClusterRun(OwnRun):
 
     It has the verbs of a LocalRun. `run.status()` has the sums over all shards, and the state of each in `shards`.
     `run["name"]` is a node with what all shards had gathered at their last commits.
+
+    Latency: items reach another shard only with a commit. A busy shard commits twice a second, or as rarely as every
+    5 seconds if commits are costly. With time to spare it commits as soon as items wait, unless `checkpoint_every=` is
+    given. Nodes that go by the clock, such as `Throttle`, therefore get items from other shards in bursts.
+
+    Failures appear as events:
+
+    - `worker.lost`, then `shard.taken_over`: other workers continue from the last commits. `workers=`, `dask worker`
+      and Kubernetes replace the process. After `worker.joined`, shards move one at a time (`shard.moved`);
+      `worker.refused` says why a worker cannot run the graph.
+    - `shard.missing`: its worker has not answered for 3 s. The shard starts elsewhere after 10 s, and `workers=` kills
+      and replaces that worker after 20 s. If it wakes up, its commits are refused (`shard.fenced`), and it gets shards
+      again. In PostgreSQL, its open commit holds up that shard for 10 s.
+    - `shard.waiting`: a shard that ends each worker that runs it, or whose sink fails, waits up to 60 s between its
+      starts, so that the others can work. Shards that have died with it may wait too at first.
+    - `scheduler.lost`: Dask's workers end with their scheduler. This process connects again by itself.
+
+    Starting the graph again first tries the state and copies of the nodes in this process, and only then ends the old
+    run. A source that needs a server, and with `cluster=` any node that fails to open, is found out only afterwards.
+
+    Each worker needs up to 4 connections to PostgreSQL for a graph, and this process 3. A `PostgresTable` has its own
+    on each shard. This process holds the whole state in memory when it moves state to other shards, resumes with
+    changed nodes, saves a savepoint, or replaces a run of its own.
     """
 
     detached = False
@@ -57,12 +87,14 @@ class ClusterRun(OwnRun):
     """The loop of the coordinator. Observers are called on it, in its thread."""
 
     def __init__(self, cluster: Coordinator, loop: asyncio.AbstractEventLoop, *, has_store: bool) -> None:
+        # A lambda, because the target and `changes` need each other.
         self._target = ShardsTarget(cluster, lambda number: changes.take_back(number))
         changes = Changes(cluster.plan.graph, cluster, self._target, SYSTEM_CLOCK)
         super().__init__(cluster.plan.graph, loop, cluster, changes, has_store=has_store)
         self.url = f"cluster://{self.name}"
         self._cluster = cluster
         self._earlier: OwnRun | None = None
+        """The run of the same name that this one is about to replace; None if there is none, or no longer."""
         self._over: Future[None] = Future()
 
     def __repr__(self) -> str:
@@ -71,33 +103,41 @@ class ClusterRun(OwnRun):
     def __getitem__(self, name: str) -> Any:
         """Return a node with what all shards had gathered at their last commits.
 
+        The node is read from the store, so the items of a sink must be plain data.
+
         Raises: NotHereError for sources and sinks that do not define `gathered`: opening them here could change files.
         """
-        node, cluster = self.graph[name], self._cluster
+        node = self.graph[name]
+        cluster = self._cluster
         if isinstance(node, Source | Sink) and type(node).gathered in (Node.gathered, Source.gathered):
             raise NotHereError(self.name, name)
         states = cluster.log.states(cluster.run_number, name) if cluster.orders.is_begun else []
-        parts = [copy(node) for _ in range(len(states) or 1)]
+        parts = [copy(node) for _ in range(len(states) or 1)]  # one for each shard, or an empty one before any commit
         for part in parts:
             part.opened()
         for part, stored in zip(parts, states, strict=False):
             if (state := stored.value(pickled=node.pickled_state)["state"]) is not None:
-                part.restore(part.brought_up(state, stored.version))
+                part.restore(part.brought_up(state, stored.version))  # migrated to the node's present version
         whole = parts[0].gathered(parts) if len(parts) > 1 else parts[0]
+        # This lets tables and charts of the node know their run, its secrets and its troubles.
         return from_run(whole, self, cluster.secrets, lambda: trouble_of(self), copied=True, parts=parts)
 
     async def _live(self) -> None:
-        await self._cluster.live(self._make_room)
-        if (earlier := next((each for each in self._all_earlier() if not each.settled), None)) is not None:
+        """Run the coordinator to its end. If this run could not start, the one that it was to replace continues."""
+        await self._cluster.live(self._end_earlier_runs)
+        earlier = next((each for each in self._earlier_runs() if not each.settled), None)
+        if earlier is not None:
             registry.put_back(self, earlier)
             if not self._cluster.events.replaced_by:
                 why = self.status().events[0].message
-                said = f"a newer run of {self.name!r} could not start, and this one continues: {why}"
-                earlier._tell("run.not_replaced", said, "warning")
+                message = f"a newer run of {self.name!r} could not start, and this one continues: {why}"
+                earlier._tell("run.not_replaced", message, "warning")
         else:
             self._earlier = None
         self._write_record(lambda _: error_of(self.status()))
-        over, self._over = self._over, Future()  # a future keeps its callbacks, and with them consoles and servers
+        # A future keeps its callbacks, and with them consoles and servers. So keep only a new one without any.
+        over = self._over
+        self._over = Future()
         self._over.set_result(None)
         over.set_result(None)
 
@@ -136,7 +176,9 @@ class ClusterRun(OwnRun):
 
     def heartbeat(self) -> float:
         """Return when the coordinator last asked the workers, in seconds of the system's monotonic clock."""
-        return SYSTEM_CLOCK.now() if self._cluster.lifecycle.state is State.STARTING else self._cluster.round_at
+        if self._cluster.lifecycle.state is State.STARTING:
+            return SYSTEM_CLOCK.now()
+        return self._cluster.last_round_at
 
     def tell(self, event: str, message: str, level: str = "info") -> None:
         """Add an event about the run. From any thread."""
@@ -166,21 +208,22 @@ class ClusterRun(OwnRun):
         if the store cannot be used; RunFailedError if a node has failed.
         """
         with self._awaited():
-            await self._state()
+            await self._state_after_start()
             self._raise(self._cluster.error or self.failure)
 
     @on_own_loop
     async def drain(self, timeout: Duration = 30.0) -> Drained:
         """Take in nothing new, finish everything on all shards, and stop. The report is one account for all."""
         timeout = seconds_if_duration("drain", "timeout", timeout)
-        cluster, began = self._cluster, SYSTEM_CLOCK.now()
-        state = await self._state(timeout)
+        cluster = self._cluster
+        began = SYSTEM_CLOCK.now()
+        state = await self._state_after_start(timeout)
         if state in (State.RUNNING, State.PAUSED) and cluster.orders.wanted != "stop":
-            self._move(State.DRAINING, "drain", "run.draining", f"draining, at most {timeout:g} s")
+            self._change_state(State.DRAINING, "drain", "run.draining", f"draining, at most {timeout:g} s")
             cluster.want("drain", timeout)
         elif state is State.SUSPENDING and cluster.orders.wanted != "stop":
             cluster.want("suspend", timeout)
-        elif not self.settled:
+        elif not self.settled:  # it has not started in time, or is ending already: only set the time limit
             cluster.want("stop" if state is State.STARTING else cluster.orders.wanted, timeout)
         await self.over()
         report = account.drained(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
@@ -190,17 +233,20 @@ class ClusterRun(OwnRun):
     async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:
         """Save the state of all shards, and stop. `start(…, resume=True)` continues from there.
 
-        Items between shards are finished first, so that the state can be resumed on any number of shards.
+        Items between shards are finished first, so that the state can be resumed on any number of shards, or
+        without workers. Each key then moves with its windows and timers, and the output of sinks stays. The state of a
+        node with another `state_version` or key function is divided anew too; its `migrate` sees all keys at once.
 
         Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
         """
         timeout = seconds_if_duration("suspend", "timeout", timeout)
-        cluster, began = self._cluster, SYSTEM_CLOCK.now()
+        cluster = self._cluster
+        began = SYSTEM_CLOCK.now()
         if not self._has_store:
             raise StateError(f"run {self.name!r} cannot suspend: it was started without a store; pass store= to start")
-        await self._state()
+        await self._state_after_start()
         if cluster.lifecycle.state is not State.SUSPENDING and cluster.orders.wanted != "suspend":
-            self._move(State.SUSPENDING, "suspend", "run.suspending", f"suspending, at most {timeout:g} s")
+            self._change_state(State.SUSPENDING, "suspend", "run.suspending", f"suspending, at most {timeout:g} s")
             cluster.begin_chore("suspend", lambda: settling.suspend(cluster, timeout))
         await self.over()
         return account.suspended(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
@@ -233,15 +279,15 @@ class ClusterRun(OwnRun):
                 f"run {self.name!r} cannot savepoint: it was started without a store; pass store= to start"
             )
         check_name(name)
-        if (state := await self._state()) not in (State.RUNNING, State.PAUSED):
+        if (state := await self._state_after_start()) not in (State.RUNNING, State.PAUSED):
             raise IllegalMoveError(self.name, "savepoint", state.value)
         return await asyncio.shield(asyncio.ensure_future(savepoints.save(self._cluster, name)))
 
     @on_own_loop
     async def pause(self) -> None:
         """Pause all shards until `resume`. Raises: IllegalMoveError unless the run is running."""
-        await self._state()
-        self._move(State.PAUSED, "pause", "run.paused", "paused; no items flow until it is resumed")
+        await self._state_after_start()
+        self._change_state(State.PAUSED, "pause", "run.paused", "paused; no items flow until it is resumed")
         self._cluster.want("pause")
         await self._until_no_shard_is("running")
 
@@ -249,22 +295,22 @@ class ClusterRun(OwnRun):
     async def resume(self) -> None:
         """Continue after `pause`. Raises: IllegalMoveError unless the run is paused."""
         await self._require(State.PAUSED, "resume")
-        self._move(State.RUNNING, "resume", "run.resumed", "resumed")
+        self._change_state(State.RUNNING, "resume", "run.resumed", "resumed")
         self._cluster.want("run")
         await self._until_no_shard_is("paused")
 
     @on_own_loop
     async def step(self, items: int | None = None, *, until: float | None = None, timeout: Duration = 30.0) -> Stepped:
-        """While the run is paused, bring in items and let them pass through all shards; see LocalRun."""
+        """While the run is paused, bring in `items` items, or all up to event time `until`, and let them pass."""
         timeout = seconds_if_duration("step", "timeout", timeout)
         await self._require(State.PAUSED, "step")
         return await shard_verbs.step(self._cluster, items, until, timeout)
 
     @on_own_loop
     async def tap(self, pattern: str, n: int = 10, seconds: Duration | None = None, every: int = 1) -> Tapped:
-        """Return a sample of the items that pass the matching ports on any shard; see LocalRun."""
+        """Return up to `n` items of each port that matches `pattern`, from any shard, as `LocalRun.tap` does."""
         seconds = seconds_if_duration("tap", "seconds", seconds)
-        await self._state()
+        await self._state_after_start()
         return await shard_verbs.tap(self._cluster, pattern, n, seconds, every)
 
     async def over(self) -> None:
@@ -275,10 +321,10 @@ class ClusterRun(OwnRun):
         """Raise RunFailedError if the run has failed. A shard whose last commit is not written fails it."""
         self._raise(self.failure)
 
-    # Inside
+    # --- Hooks of the base class OwnRun, and helpers ---
 
     async def _until_started(self) -> None:
-        await self._state()
+        await self._state_after_start()
 
     async def _until_over(self) -> None:
         await self.over()
@@ -295,16 +341,17 @@ class ClusterRun(OwnRun):
         # A drain would wait for the start, and then close the windows of the state that it has resumed.
         return await super()._give_way("stop" if self.lifecycle.state is State.STARTING else verb, seconds)
 
-    def _all_earlier(self) -> Iterator[OwnRun]:
+    def _earlier_runs(self) -> Iterator[OwnRun]:
         earlier = self._earlier
         while earlier is not None:
             yield earlier
             earlier = earlier._waits_for  # one that never began waits for a third run
 
-    async def _make_room(self) -> None:
-        for earlier in self._all_earlier():
+    async def _end_earlier_runs(self) -> None:
+        """End the runs that this one replaces, after a check that this one can start."""
+        for earlier in self._earlier_runs():
             if not earlier.settled and earlier.loop is not None and not earlier.loop.is_closed():
-                shares_store = any(_store_of(each) == _store_of(self) for each in self._all_earlier())
+                shares_store = any(_store_identity(each) == _store_identity(self) for each in self._earlier_runs())
                 await self._cluster.try_out(is_on_workers_machine=not self._outlives_process, shares_store=shares_store)
                 lost = losses_text(await earlier._give_way(), "0 items dropped")
                 self._cluster.events.add("run.replaced", f"replaced an earlier run of this name; {lost}")
@@ -313,17 +360,17 @@ class ClusterRun(OwnRun):
     def _insight(self) -> ClusterInsight:
         return ClusterInsight(self._cluster, self.loop)
 
-    async def _state(self, seconds: float | None = None) -> State:
+    async def _state_after_start(self, seconds: float | None = None) -> State:
         """Return the state of the run once it has started."""
         lifecycle = self._cluster.lifecycle
         await self._cluster.until(lambda: lifecycle.state is not State.STARTING, seconds)
         return lifecycle.state
 
     async def _require(self, state: State, verb: str) -> None:
-        if (found := await self._state()) is not state:
-            raise IllegalMoveError(self.name, verb, found.value)
+        if (actual := await self._state_after_start()) is not state:
+            raise IllegalMoveError(self.name, verb, actual.value)
 
-    def _move(self, state: State, verb: str, event: str, message: str) -> None:
+    def _change_state(self, state: State, verb: str, event: str, message: str) -> None:
         self._cluster.lifecycle.move(state, verb)
         self._cluster.events.add(event, message)
 
@@ -332,7 +379,7 @@ class ClusterRun(OwnRun):
         await self._cluster.until(lambda: all(shard.state != state for shard in shards), MARGIN_SECONDS)
 
 
-def _store_of(run: OwnRun) -> str:
+def _store_identity(run: OwnRun) -> str:
     """Return a text that is the same for two objects that stand for one store."""
     writer = run._cluster.log if isinstance(run, ClusterRun) else getattr(run, "checkpoints", None)
     return repr(getattr(writer, "store", None))

@@ -1,4 +1,9 @@
-"""The workers of a Dask cluster. The only file that imports Dask, apart from `local.py` and `owner_only.py`."""
+"""Reach the workers of a Dask cluster. The coordinator uses these classes through its `Workers` protocol.
+
+Each shard is one long-running Dask task (`submit`), which Dask starts elsewhere if its worker dies. Everything else,
+such as a heartbeat, is a direct call of a function in one worker (`call`). `DaskWorkers` serves `cluster=`, and
+`OwnWorkers` serves `workers=`. Only this file, local_workers.py and owner_only.py import Dask.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,7 @@ from uuid import uuid4
 import dask
 from distributed import Client, fire_and_forget, secede
 
-from streamweave_lab.cluster import owner_only  # noqa: F401 - it tells Dask of its addresses
+from streamweave_lab.cluster import owner_only  # noqa: F401 - the import registers streamweave:// addresses with Dask
 from streamweave_lab.cluster.local_workers import LocalWorkers
 from streamweave_lab.cluster.messages import PackedJob, pack, unpack
 from streamweave_lab.cluster.worker import PAUSED, run_shard
@@ -44,9 +49,11 @@ class DaskWorkers:
     """The workers of one cluster. Every method is called on the same event loop."""
 
     def __init__(self, address: str, security: Any = None) -> None:
-        self.address, self._security = address, security
+        self.address = address
+        self._security = security
         self._client: Any = None
         self._connection: object = None
+        """The client's connection as it was at `connect`, to notice when Dask has silently made a new one."""
         self._futures: dict[int, Any] = {}
         """By shard: the task that runs it."""
         self._calls: dict[asyncio.Timeout, str] = {}
@@ -54,7 +61,7 @@ class DaskWorkers:
 
     async def connect(self) -> None:
         """Connect to the scheduler. Raises: UnreachableError."""
-        await DaskWorkers.close(self)
+        await DaskWorkers.close(self)  # not `self.close`: that of OwnWorkers would end the workers
         try:
             self._client = await Client(
                 self.address,
@@ -85,7 +92,7 @@ class DaskWorkers:
             raise UnreachableError(f"the connection to the Dask scheduler at {self.address} was lost")
         for limit, worker in self._calls.items():
             if worker not in threads and not limit.expired():  # Dask would try to reach it for half a minute
-                limit.reschedule(0)
+                limit.reschedule(0)  # the call times out now
         return tuple(sorted(threads))
 
     async def submit(self, job: PackedJob, run: int, shard: int, worker: str) -> None:
@@ -98,7 +105,7 @@ class DaskWorkers:
                 future = self._client.submit(
                     _run, pack((job, run, shard)), key=key, workers=[worker], allow_other_workers=True, pure=False
                 )
-            fire_and_forget(future)
+            fire_and_forget(future)  # the shard continues if this process dies
         except Exception as error:  # Dask raises errors of many classes when its connection has broken
             raise UnreachableError(f"the Dask scheduler at {self.address} does not answer") from error
         self._futures[shard] = future
@@ -108,7 +115,7 @@ class DaskWorkers:
     ) -> Any:
         """Call a function in a worker process. Raises: UnreachableError without an answer; RemoteError if it fails."""
         try:
-            async with self._waiting_for(worker, seconds):
+            async with self._time_limit(worker, seconds):
                 answers = await self._client.run(
                     _call, pack((function, arguments)), workers=[worker], on_error="return"
                 )
@@ -122,7 +129,7 @@ class DaskWorkers:
         return unpack(answer)
 
     @asynccontextmanager
-    async def _waiting_for(self, worker: str, seconds: float) -> AsyncIterator[None]:
+    async def _time_limit(self, worker: str, seconds: float) -> AsyncIterator[None]:
         async with asyncio.timeout(seconds) as limit:
             self._calls[limit] = worker
             try:
@@ -148,20 +155,21 @@ class OwnWorkers(DaskWorkers):
 
     def __init__(self, number: int) -> None:
         super().__init__("")
-        self._number = number
+        self._worker_count = number
         self._processes: LocalWorkers | None = None
 
     async def connect(self) -> None:
         """Start the workers unless they are there, and connect to them. Raises: StreamweaveError."""
         if self._processes is None or not self._processes.is_alive:
             await self.close()
-            self._processes = LocalWorkers(self._number)
+            self._processes = LocalWorkers(self._worker_count)
         self.address = await asyncio.to_thread(self._processes.address)
         await super().connect()
 
     def kill(self, name: str) -> bool:
         """Kill a worker process that hangs, unless somebody else has added it. Another one takes its place."""
-        return self._processes is not None and self._processes.kill(int(name.rpartition(":")[2]))
+        process_id = name.rpartition(":")[2]  # the name is "host:123"
+        return self._processes is not None and self._processes.kill(int(process_id))
 
     async def close(self) -> None:
         """Close the connection, and end all worker processes."""
@@ -171,14 +179,18 @@ class OwnWorkers(DaskWorkers):
 
 
 def _run(arguments: bytes) -> None:
-    secede()  # a shard runs as long as its graph, and must not take the place of another one
+    """Run one shard, as a Dask task."""
+    secede()  # leave the worker's thread pool: a shard runs as long as its graph, and must not block another one
     run_shard(*unpack(arguments))
 
 
 async def _call(request: bytes, dask_worker: Any) -> bytes:
     """Carry out a call in a worker. Only bytes pass the scheduler, which may lack the user's classes."""
     logging.getLogger("distributed.worker").addFilter(_is_not_our_call)
-    (PAUSED.set if dask_worker.status.name == "paused" else PAUSED.clear)()
+    if dask_worker.status.name == "paused":  # for lack of memory; Dask passes `dask_worker` by this name
+        PAUSED.set()
+    else:
+        PAUSED.clear()
     function, arguments = unpack(request)
     result = function(*arguments)
     return pack(await result if isawaitable(result) else result)

@@ -1,12 +1,16 @@
-"""Find the Dask scheduler that `cluster=` names, and refuse one that anybody could use."""
+"""Find the Dask scheduler that the option `cluster=` names, and refuse one that anybody could use.
+
+The option takes an address, a client or a cluster object. These are recognised by their attributes, so that this file
+need not import Dask.
+"""
 
 from __future__ import annotations
 
 from typing import Any, NamedTuple, Protocol, TypeAlias
 from urllib.parse import urlsplit
 
-_ENCRYPTED = ("tls", "wss", "gateway")
-_PLAIN = ("tcp", "ws", "streamweave")
+_ENCRYPTED_SCHEMES = ("tls", "wss", "gateway")
+_PLAIN_SCHEMES = ("tcp", "ws", "streamweave")
 _THIS_MACHINE = ("localhost", "127.0.0.1", "::1")
 
 
@@ -49,16 +53,19 @@ def scheduler_in(cluster: Cluster) -> Scheduler:
 
 def _address_of(cluster: Any) -> str:
     kind = type(cluster).__name__
-    if isinstance(cluster, type) or not {"scheduler_address", "scheduler_info"} & {*dir(cluster)}:
-        given = f"the class {cluster.__name__}" if isinstance(cluster, type) else kind
+    has_scheduler = not {"scheduler_address", "scheduler_info"}.isdisjoint(dir(cluster))
+    if isinstance(cluster, type) or not has_scheduler:
+        shown = f"the class {cluster.__name__}" if isinstance(cluster, type) else kind
         raise TypeError(
             f"cluster= takes the address of a Dask scheduler, a distributed.Client, or a cluster object such as "
-            f"LocalCluster(), not {given}; for a number of processes on this machine, use workers="
+            f"LocalCluster(), not {shown}; for a number of processes on this machine, use workers="
         )
     status = getattr(cluster, "status", None)
-    if getattr(status, "name", status) in ("closing", "closed"):
+    if getattr(status, "name", status) in ("closing", "closed"):  # an enum for a cluster, a text for a client
         raise ValueError(f"cluster=: this {kind} is closed; make a new one")
-    address = getattr(cluster, "scheduler_address", None) or getattr(getattr(cluster, "scheduler", None), "address", "")
+    address = getattr(cluster, "scheduler_address", None)
+    if not address:  # a client has it here
+        address = getattr(getattr(cluster, "scheduler", None), "address", "")
     if not isinstance(address, str) or "://" not in address:
         raise ValueError(
             f"cluster=: this {kind} has no scheduler yet; start it first, with `await` if it is asynchronous"
@@ -66,18 +73,21 @@ def _address_of(cluster: Any) -> str:
     return address
 
 
-def _check_address(address: str, given: str) -> None:
-    """Raises: ValueError for a scheduler without TLS on another machine, because it executes whatever it is sent."""
+def _check_address(address: str, shown: str) -> None:
+    """Raise ValueError for an address that cannot be used. The message begins with `shown`.
+
+    A scheduler executes whatever it is sent, so on another machine it must have TLS.
+    """
     parts = urlsplit(address)
     if parts.scheme == "inproc":
         raise ValueError(
-            f"{given}: its workers are threads of one process, and shards need processes; leave out processes=False, "
+            f"{shown}: its workers are threads of one process, and shards need processes; leave out processes=False, "
             f"or use workers="
         )
-    if parts.scheme not in (*_ENCRYPTED, *_PLAIN) or not parts.hostname:
-        raise ValueError(f"{given} is not the address of a Dask scheduler, such as tls://scheduler:8786")
-    if parts.scheme in _PLAIN and parts.hostname not in _THIS_MACHINE:
+    if parts.scheme not in (*_ENCRYPTED_SCHEMES, *_PLAIN_SCHEMES) or not parts.hostname:
+        raise ValueError(f"{shown} is not the address of a Dask scheduler, such as tls://scheduler:8786")
+    if parts.scheme in _PLAIN_SCHEMES and parts.hostname not in _THIS_MACHINE:
         raise ValueError(
-            f"{given}: a scheduler without TLS lets anyone run code on its workers; start it "
+            f"{shown}: a scheduler without TLS lets anyone run code on its workers; start it "
             f"with --tls-ca-file, --tls-cert and --tls-key, and use tls://"
         )

@@ -1,7 +1,8 @@
-"""The worker processes of `graph.start(workers=n)`, in a process of their own.
+"""Start the Dask scheduler and the worker processes of `graph.start(workers=n)`.
 
-They are in a session of their own, so that interrupting a notebook does not end them. They end when the standard input
-of this process is closed, because then the program that started them is gone.
+`LocalWorkers`, in the user's process, runs this very module as a child process. There `main` starts a Dask cluster,
+prints its address, and waits. The cluster ends when the child's standard input is closed, which also happens if the
+user's process dies. The child has a session of its own, so that interrupting a notebook does not end the workers.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from pathlib import Path
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.operators.map_process import own_modules_first
 
-_PACKAGE = str(Path(__file__).parents[2])
+_PACKAGE_PARENT = str(Path(__file__).parents[2])
 """The folder that has this package."""
 _SETTINGS = {
     # Otherwise a worker that is still down 15 s after its death is never replaced.
@@ -40,7 +41,7 @@ class LocalWorkers:
         self._process = subprocess.Popen(  # noqa: S603 - this very module
             [
                 sys.executable,
-                "-P",
+                "-P",  # keeps the working directory out of sys.path
                 "-m",
                 __name__,
                 str(number),
@@ -52,7 +53,8 @@ class LocalWorkers:
             # Ctrl-C in the terminal must not reach the workers, which the drain needs.
             start_new_session=True,
             creationflags=getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0),
-            env=os.environ | {"PYTHONPATH": os.pathsep.join(filter(None, (_PACKAGE, os.environ.get("PYTHONPATH"))))},
+            env=os.environ
+            | {"PYTHONPATH": os.pathsep.join(filter(None, (_PACKAGE_PARENT, os.environ.get("PYTHONPATH"))))},
         )
         self._address = ""
 
@@ -91,8 +93,9 @@ class LocalWorkers:
 
 def main() -> None:
     """Run the workers until the standard input is closed."""
-    # Nobody reads the pipe after the address, so a node that prints would block on it.
-    answer = os.fdopen(os.dup(1), "w")
+    # Keep the pipe for the address, and send all other output to standard error. Nobody reads the pipe after the
+    # address, so a node that prints would block on it.
+    address_pipe = os.fdopen(os.dup(1), "w")
     os.dup2(2, 1)
     import dask
     from distributed import LocalCluster
@@ -116,8 +119,8 @@ def main() -> None:
         silence_logs=logging.CRITICAL,
         preload=["streamweave_lab.cluster.worker", owner_only.__name__],
     ) as cluster:
-        with suppress(BrokenPipeError), answer:
-            answer.write(f"{cluster.scheduler_address}\n")
+        with suppress(BrokenPipeError), address_pipe:
+            address_pipe.write(f"{cluster.scheduler_address}\n")
         sys.stdin.read()
 
 

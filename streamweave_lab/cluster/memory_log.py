@@ -1,4 +1,9 @@
-"""MemoryLog: stands for the store of shards that run in one process."""
+"""MemoryLog: stands in for the store when all shards run in one process, as in `run_to_end(shards=…)`.
+
+A shard commits the snapshots of its nodes together with its *blocks*, numbered groups of items for other shards. A
+block stays here until a commit of its receiver says that it was read. `commit` serves the shards' writers, and `new`
+their `Receive` nodes. On real workers, `ShardLog` and `BlockReader` do the same in a database.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,7 @@ class MemoryLog:
 
     def __init__(self) -> None:
         self.epochs: dict[int, int] = {}
-        """How often each shard was taken over."""
+        """By shard: how often it was taken over. Only a commit with the present epoch is accepted."""
         self.newest: dict[int, tuple[int, dict[str, NodeSnapshot]]] = {}
         """By shard: the number of its newest checkpoint, and the snapshots in it."""
         self.run = 1
@@ -34,9 +39,10 @@ class MemoryLog:
 
     @classmethod
     def continuing(cls, saved: SavedRun, run: int) -> MemoryLog:
-        """Return a log from which the run with this number resumes. `move_state` makes a state for its plan."""
+        """Return a log from which the run with this number resumes. `saved` must fit the plan of that run."""
         log = cls()
-        log.run, log.newest = run, {shard: (1, dict(each)) for shard, each in saved.snapshots.items()}
+        log.run = run
+        log.newest = {shard: (1, dict(snapshots)) for shard, snapshots in saved.snapshots.items()}
         for edge, sender, receiver, block in saved.blocks:
             log._blocks.setdefault((edge, sender), {}).setdefault(receiver, []).append(block)
         return log
@@ -46,68 +52,80 @@ class MemoryLog:
         blocks = [
             UnreadBlock(edge, sender, receiver, block)
             for (edge, sender), unread in self._blocks.items()
-            for receiver, some in unread.items()
-            for block in some
+            for receiver, pending in unread.items()
+            for block in pending
         ]
         return SavedRun(layout_of(plan), plan.shards, {shard: each for shard, (_, each) in self.newest.items()}, blocks)
 
     def take_over(self, shard: int) -> int:
         """Begin a new epoch of a shard: earlier runs of it can commit nothing any more."""
-        self.epochs[shard] = epoch = self.epochs.get(shard, 0) + 1
-        return epoch
+        self.epochs[shard] = self.epochs.get(shard, 0) + 1
+        return self.epochs[shard]
 
     def commit(self, shard: int, epoch: int, commit: Commit) -> tuple[Info, dict[str, Reading]]:
-        """Keep the snapshots as they are, and publish the blocks; see `CommitLog`."""
-        cut = commit.cut
+        """Keep a shard's snapshots, publish its blocks, and delete those that it has read.
+
+        Returns: the checkpoint's entry, and the result of `readings`. Raises: StaleShardError after a takeover.
+        """
+        cut = commit.cut  # the snapshots of all nodes at one barrier
         if self.epochs[shard] != epoch:
             raise StaleShardError(cut.graph, shard)
-        number = self.newest.get(shard, (0, {}))[0] + 1
+        last_number, _ = self.newest.get(shard, (0, {}))
+        number = last_number + 1
         self.newest[shard] = number, dict(cut.snapshots)
-        for edge, receiver, block in commit.blocks:
+        for edge, receiver, block in commit.blocks:  # receivers take the entries as they are, so the bytes can go
             self._blocks.setdefault((edge, shard), {}).setdefault(receiver, []).append(block._replace(data=b""))
         for edge in commit.stopped:
             self._stopped.setdefault((self.run, edge), set()).add(shard)
-        for edge, sender, read in commit.read:
-            self._blocks.setdefault((edge, sender), {})[shard] = self._after(edge, sender, shard, read)
+        for edge, sender, last_read in commit.read:
+            self._blocks.setdefault((edge, sender), {})[shard] = self._blocks_after(edge, sender, shard, last_read)
         self.announce()
-        return Info(number, 0.0, 0, cut.reason, cut.epoch), self.readings(shard, commit.watched)
+        info = Info(id=number, taken_at=0.0, bytes=0, reason=cut.reason, epoch=cut.epoch)
+        return info, self.readings(shard, commit.watched)
 
     def readings(self, shard: int, watched: Collection[str]) -> dict[str, Reading]:
         """Return how far others have read what a shard has sent, and what all have sent on the `watched` edges."""
-        own = {edge for edge, sender in self._blocks if sender == shard}
-        stopped = {edge for run, edge in self._stopped if run == self.run}
-        found = {}
-        for edge in own | stopped | {*watched}:
+        own_edges = {edge for edge, sender in self._blocks if sender == shard}
+        stopped_edges = {edge for run, edge in self._stopped if run == self.run}
+        reading_by_edge = {}
+        for edge in own_edges | stopped_edges | {*watched}:
             unread = self.unread_blocks(edge).items()
             blocks = {sender: each for sender, each in unread if edge in watched or sender == shard}
             reading = replace(self.reading(edge, shard), blocks=blocks)
             if blocks or reading.stopped:
-                found[edge] = reading
-        return found
+                reading_by_edge[edge] = reading
+        return reading_by_edge
 
     def new(self, edge: str, receiver: int, after: Mapping[int, int]) -> Sequence[tuple[int, Block]]:
         """Return blocks with their senders, in order; `after` has the number of the last block read of each sender."""
         return [
-            (sender, block) for sender, number in after.items() for block in self._after(edge, sender, receiver, number)
+            (sender, block)
+            for sender, number in after.items()
+            for block in self._blocks_after(edge, sender, receiver, number)
         ]
 
     def reading(self, edge: str, sender: int) -> Reading:
         """Return how far the receivers of an edge have come with what `sender` has sent."""
         stopped = frozenset(self._stopped.get((self.run, edge), ()))
-        unread = [some for receiver, some in self._blocks.get((edge, sender), {}).items() if receiver not in stopped]
-        return Reading(sum(block.items for some in unread for block in some), stopped)
+        unread = [
+            pending for receiver, pending in self._blocks.get((edge, sender), {}).items() if receiver not in stopped
+        ]
+        return Reading(sum(block.items for pending in unread for block in pending), stopped)
 
     def unread_blocks(self, edge: str) -> dict[int, tuple[int, int]]:
-        """Return `Reading.blocks` for all senders on an edge."""
-        stopped, found = self._stopped.get((self.run, edge), ()), {}
+        """Return by sender the numbers of its oldest and newest unread block on an edge, if they have any items."""
+        stopped = self._stopped.get((self.run, edge), ())
+        numbers_by_sender = {}
         for (name, sender), unread in self._blocks.items():
             if name != edge:
                 continue
-            some = [each for to, each in unread.items() if each and to not in stopped]
-            if any(block.items for each in some for block in each):
-                found[sender] = min(each[0].number for each in some), max(each[-1].number for each in some)
-        return found
+            queues = [blocks for receiver, blocks in unread.items() if blocks and receiver not in stopped]
+            if any(block.items for blocks in queues for block in blocks):
+                oldest = min(blocks[0].number for blocks in queues)
+                newest = max(blocks[-1].number for blocks in queues)
+                numbers_by_sender[sender] = oldest, newest
+        return numbers_by_sender
 
-    def _after(self, edge: str, sender: int, receiver: int, number: int) -> list[Block]:
+    def _blocks_after(self, edge: str, sender: int, receiver: int, number: int) -> list[Block]:
         blocks = self._blocks.get((edge, sender), {}).get(receiver, [])
         return blocks[bisect_right(blocks, number, key=lambda block: block.number) :]

@@ -1,4 +1,11 @@
-"""The messages between the coordinator and its workers, and how they become bytes."""
+"""The messages between the coordinator (the process that has started a run) and its workers, and their pickled form.
+
+    once for each worker:   PackedJob  ->  Admission
+    with every heartbeat:   Orders     ->  WorkerAnswer, with a ShardAnswer for each of its shards
+
+None of them is stored. A worker of another release reads `PackedJob` and `Machine` to refuse the job, and answers with
+an `Admission`, so keep the fields of these three.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +20,7 @@ from typing import Any, NamedTuple
 from uuid import uuid4
 
 from streamweave_lab.cluster.coordinator.split_progress import Reaches
-from streamweave_lab.cluster.exchange.flow import Assured
+from streamweave_lab.cluster.exchange.flow import Credit
 from streamweave_lab.cluster.plan.hot_keys import Summary
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.shard.tables import Wanted
@@ -37,6 +44,7 @@ class Machine:
     python: str
     """Such as "3.11": functions can be sent only between equal minor versions."""
     package: str
+    """The version of streamweave_lab."""
 
     def __str__(self) -> str:
         return f"{self.host}:{self.process}"
@@ -57,10 +65,11 @@ class Job:
     config: Config | None
     store: TransactionalStore
     commit_every: float | None
-    """Seconds between two commits, with which items for other shards leave. None: as the `Pacer` sees fit."""
+    """The user's `checkpoint_every`: seconds between two commits of a shard. With None, the worker adapts them."""
     resume: bool = False
-    """Whether shards open their last commits, unless a moved state was staged for them."""
+    """Whether shards continue from their last commits, unless the coordinator has prepared another state for them."""
     allow_changed: bool = False
+    """Whether the state of a graph with other nodes is accepted."""
     has_temporary_store: bool = False
 
 
@@ -72,6 +81,7 @@ class PackedJob:
     graph: str
     coordinator: Machine
     needs_same_host: bool
+    """True with a SQLite store, which only workers on the coordinator's machine can open."""
     store: str
     """Where the state is, without a password."""
     data: bytes = field(repr=False)
@@ -82,11 +92,13 @@ class Admission(NamedTuple):
     """A worker's answer when it is asked to load a job."""
 
     name: str
+    """The worker's host and process id."""
     refusal: str | None
     """Why it cannot run the job."""
     is_paused: bool = False
+    """Whether Dask starts no tasks on this worker, because it lacks memory."""
     is_loaded: bool = False
-    """False without a refusal if an earlier run of the graph still needs other code there."""
+    """False without a refusal means "not yet": an earlier run of the graph still needs other code there."""
 
 
 @dataclass(frozen=True)
@@ -99,14 +111,17 @@ class Orders:
     seconds: float = 30.0
     """The time that is left for a drain or suspend."""
     config_version: int = 0
+    """0 as long as the configuration is that of the Job."""
     config: bytes = field(default=b"", repr=False)
+    """That version, pickled."""
     verify: float = 0.0
-    assured: Mapping[str, Assured] = field(default_factory=dict)
-    """By edge between shards: how many items each sender may safely have on their way."""
+    """For this many seconds, a shard that fails blames the new configuration and goes back to the old one."""
+    credits: Mapping[str, Credit] = field(default_factory=dict)
+    """By edge between shards: how many items each sender may safely have in flight."""
     is_begun: bool = False
-    """Whether every shard was prepared, and the store has made way for this run."""
+    """Whether every shard was prepared and the store was switched to this run, so that items may flow."""
     reaches: Reaches = field(default_factory=dict)
-    """How far each shard has come with the splits of its sources."""
+    """How far in event time each shard has read its splits (files, partitions) of each source."""
 
 
 @dataclass(frozen=True)
@@ -114,6 +129,7 @@ class ShardAnswer:
     """The state of one shard, as its worker knows it."""
 
     epoch: int
+    """Rises whenever a worker takes the shard over."""
     status: Status | None
     """None while the shard waits for its start."""
     problem: str | None = None
@@ -129,13 +145,13 @@ class ShardAnswer:
     is_prepared: bool = False
     """Whether its nodes are open, and its sinks have agreed to start."""
     reaches: Mapping[str, Reach] = field(default_factory=dict)
-    """How far it has come with the splits of each source."""
+    """By source: how far in event time it has read its splits."""
     store_problem: str | None = None
-    """Why it cannot read its blocks or its state."""
-    is_resting: bool = False
+    """Why it cannot read its state, or the items from other shards."""
+    is_idle: bool = False
     """Whether it has nothing to commit."""
     keys: Mapping[str, Summary] = field(default_factory=dict)
-    """Where the items went that it has lately sent by key."""
+    """By sending node: which shards and keys its recent items went to, to find overloaded shards."""
     misfit: str | None = None
     """Why its nodes have refused the state to resume from."""
 
@@ -148,6 +164,7 @@ class WorkerAnswer:
     events: tuple[EventStatus, ...]
     """Those that the coordinator does not have yet, oldest first."""
     event_count: int
+    """How many events the worker has had. The next heartbeat passes it back, to get only newer ones."""
     is_paused: bool = False
     """Whether Dask starts no tasks on this worker, because it lacks memory."""
 
@@ -171,8 +188,15 @@ def pack_job(job: Job) -> PackedJob:
             f"{culprit}graph {graph.name!r} cannot be sent to other processes: {error}; make files, connections, locks "
             f"and generators in a node's `opened`, not in `__init__` or in a notebook cell"
         ) from error
-    is_sqlite = isinstance(job.store, SqliteStore)
-    return PackedJob(uuid4().hex, graph.name, machine(), is_sqlite, job.store._where, data, code)
+    return PackedJob(
+        id=uuid4().hex,
+        graph=graph.name,
+        coordinator=machine(),
+        needs_same_host=isinstance(job.store, SqliteStore),
+        store=job.store._where,
+        data=data,
+        code=code,
+    )
 
 
 def _can_pack(value: object) -> bool:

@@ -1,8 +1,10 @@
 """Connections between Dask processes that only one user of the machine can make. For Linux.
 
-An address such as `streamweave://127.0.0.1:4711` names a Unix socket without a file, so a killed process leaves nothing
-behind. Both ends ask the system who owns the other end before they read anything. Dask finds this transport through an
-entry point, so the owner's `dask worker ADDRESS` and `Client(ADDRESS)` need no options.
+A Dask process runs any code that it is sent, and every user of a machine can reach a TCP port. So `workers=` uses this
+transport instead. An address such as `streamweave://127.0.0.1:4711` names a Unix socket without a file, so a killed
+process leaves nothing behind; its "port" is only a part of that name. Both ends ask the system who owns the other end
+before they read anything. Dask finds this transport through an entry point, so the owner's `dask worker ADDRESS` and
+`Client(ADDRESS)` need no options.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ from tornado.netutil import add_accept_handler
 SCHEME = "streamweave"
 IS_AVAILABLE = sys.platform == "linux"
 
-_HERE = f"{SCHEME}://127.0.0.1"
+_LOCAL_ADDRESS = f"{SCHEME}://127.0.0.1"
 _CREDENTIALS = struct.Struct("iII")
 """The process, user and group at the other end."""
 
@@ -36,21 +38,22 @@ _CREDENTIALS = struct.Struct("iII")
 class _UnixSocket(socket.socket):
     """Ignores the options of TCP, which Dask sets on every connection."""
 
-    def setsockopt(self, level: int, *rest: Any) -> None:
+    def setsockopt(self, level: int, *arguments: Any) -> None:
         if level != socket.IPPROTO_TCP:
-            super().setsockopt(level, *rest)
+            super().setsockopt(level, *arguments)
 
 
 class _Connector(Connector):
     async def connect(self, address: str, deserialize: bool = True, **_: Any) -> TCP:
         """Connect to a process of the same user. Raises: OSError."""
-        peer, connected = f"{SCHEME}://{address}", socket.socket(socket.AF_UNIX)
+        peer = f"{SCHEME}://{address}"
+        connected = socket.socket(socket.AF_UNIX)
         with connected:
             connected.setblocking(False)
             connected.connect(_socket_name(parse_host_port(address)[1]))  # a Unix socket answers at once
             if not _is_of_this_user(connected):
                 raise FatalCommClosedError(f"{peer} belongs to another user; start workers of your own")
-            return TCP(_as_stream(connected), f"{_HERE}:0", peer, deserialize)
+            return TCP(_as_stream(connected), f"{_LOCAL_ADDRESS}:0", peer, deserialize)
 
 
 class _Listener(BaseListener):
@@ -58,14 +61,16 @@ class _Listener(BaseListener):
 
     def __init__(self, address: str, handle: Any, deserialize: bool, allow_offload: bool = True, **_: Any) -> None:
         super().__init__()
-        self._number = parse_host_port(address, 0)[1]
-        self._handle, self._deserialize, self._allow_offload = handle, deserialize, allow_offload
+        self._port = parse_host_port(address, 0)[1]
+        self._handle = handle
+        self._deserialize = deserialize
+        self._allow_offload = allow_offload
         self._listening = ExitStack()
         self._is_stopped = False
 
     async def start(self) -> None:
-        """Listen at the number that was asked for, or at a free one."""
-        listening, self._number = _bound(self._number)
+        """Listen at the port that was asked for, or at a free one."""
+        listening, self._port = _bind_socket(self._port)
         self._listening.enter_context(listening)
         serve_later = partial(IOLoop.current().add_callback, self._serve)
         self._listening.callback(add_accept_handler(listening, serve_later))
@@ -77,12 +82,12 @@ class _Listener(BaseListener):
 
     def get_host_port(self) -> tuple[str, int]:
         """Return the two parts of the address."""
-        return "127.0.0.1", self._number
+        return "127.0.0.1", self._port
 
     @property
     def listen_address(self) -> str:
         """The address of the socket."""
-        return f"{_HERE}:{self._number}"
+        return f"{_LOCAL_ADDRESS}:{self._port}"
 
     @property
     def contact_address(self) -> str:
@@ -93,7 +98,7 @@ class _Listener(BaseListener):
         if self._is_stopped or not _is_of_this_user(connected):
             connected.close()
             return
-        connection = TCP(_as_stream(connected), self.listen_address, f"{_HERE}:0", self._deserialize)
+        connection = TCP(_as_stream(connected), self.listen_address, f"{_LOCAL_ADDRESS}:0", self._deserialize)
         connection.allow_offload = self._allow_offload
         try:
             await self.on_connection(connection)
@@ -113,24 +118,25 @@ class OwnerOnly(BaseTCPBackend):
         return "127.0.0.1"
 
 
-def _socket_name(number: int) -> str:
-    return f"\0{SCHEME}-{number}"
+def _socket_name(port: int) -> str:
+    return f"\0{SCHEME}-{port}"  # the leading zero byte puts it in Linux's abstract namespace, without a file
 
 
-def _bound(wanted: int) -> tuple[socket.socket, int]:
-    """Return a listening socket and its number; any free number if `wanted` is 0. Raises: OSError."""
+def _bind_socket(wanted_port: int) -> tuple[socket.socket, int]:
+    """Return a listening socket and its port; any free one if `wanted_port` is 0. Raises: OSError."""
     while True:
-        own, number = socket.socket(socket.AF_UNIX), wanted or 1024 + secrets.randbelow(65536 - 1024)
+        listening = socket.socket(socket.AF_UNIX)
+        port = wanted_port or 1024 + secrets.randbelow(65536 - 1024)
         try:
-            own.bind(_socket_name(number))
+            listening.bind(_socket_name(port))
         except OSError as error:
-            own.close()
-            if wanted or error.errno != errno.EADDRINUSE:
+            listening.close()
+            if wanted_port or error.errno != errno.EADDRINUSE:
                 raise
         else:
-            own.setblocking(False)
-            own.listen(socket.SOMAXCONN)
-            return own, number
+            listening.setblocking(False)
+            listening.listen(socket.SOMAXCONN)
+            return listening, port
 
 
 def _as_stream(connected: socket.socket) -> IOStream:

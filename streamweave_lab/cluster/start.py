@@ -1,4 +1,9 @@
-"""Start a graph on worker processes of this machine, or on a Dask cluster."""
+"""Start a graph on worker processes of this machine, or on a Dask cluster.
+
+`Graph.start(workers=… or cluster=…)` leads here. This file checks the options, divides the graph into shards (copies
+for a part of the keys), and hands that plan to a `Coordinator`. The coordinator does everything slow on a background
+event loop, so the start returns its `ClusterRun` at once.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +55,7 @@ def start_on_workers(
     allow_changed: bool = False,
     record: bool | int | str = True,
 ) -> ClusterRun:
-    """See `Graph.start`."""
+    """Start a graph and return its run at once. The options are those of `Graph.start`, which explains them."""
     with needing("running a graph on several workers", "cluster"):
         from streamweave_lab.cluster.dask import DaskWorkers, OwnWorkers
     scheduler = None if cluster is None else scheduler_in(cluster)
@@ -58,21 +63,30 @@ def start_on_workers(
     CheckpointOptions(store, resume=resume, record=record)  # raises for options that contradict each other
     if checkpoint_every is not None and not checkpoint_every > 0:
         raise StateError(f"checkpoint_every must be more than 0 seconds, not {checkpoint_every}")
-    renew_for_shards(graph)
+    renew_for_shards(graph)  # shards must not begin with what an earlier run has left in the nodes
     log = ShardLog(_temporary_store() if store is None else store, graph.name)
+    # The Beginning finds the state to resume from, and makes it fit the shards.
     beginning = Beginning(log, resume, shards, allow_changed=allow_changed, is_kept=store is not None)
-    plan = _planned(graph, beginning, shards)
-    job = Job(plan, config, log.store, checkpoint_every, resume is True, allow_changed, store is None)
+    plan = _plan_shards(graph, beginning, shards)
+    job = Job(
+        plan,
+        config,
+        log.store,
+        commit_every=checkpoint_every,
+        resume=resume is True,  # for a checkpoint or savepoint that is named, the coordinator prepares the state
+        allow_changed=allow_changed,
+        has_temporary_store=store is None,
+    )
     pool = OwnWorkers(workers or 1) if scheduler is None else DaskWorkers(*scheduler)
     coordinator = Coordinator(job, pool, beginning)
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))
     run = ClusterRun(coordinator, background_loop(), has_store=store is not None)
-    coordinator.keep_record(run.loop, 0 if store is None else record_bytes(record))
+    coordinator.keep_record(run.loop, limit=0 if store is None else record_bytes(record))
     run._outlives_process = cluster is not None
-    run._earlier = registry.enter(run)
-    hook_kernel()
+    run._earlier = registry.enter(run)  # the run of the same name that this one will replace, if any
+    hook_kernel()  # a notebook's kernel lists its runs, and ends them when it shuts down
     show_failure_if_unseen(run)
-    # An empty context, because the author of the start is not the author of everything that follows.
+    # An empty context: context variables name who has caused an action, and the caller has only caused the start.
     Context().run(asyncio.run_coroutine_threadsafe, run._live(), run.loop)
     with suppress(RuntimeError):  # no event loop is running here
         _keep_awake(asyncio.get_running_loop(), run)
@@ -81,12 +95,15 @@ def start_on_workers(
 
 def planned_shards(graph: Graph, store: Any, resume: ResumeChoice, shards: int | None) -> int:
     """Return among how many shards a start would divide a graph. Raises: StateError, GraphError."""
-    _check_request(1, None, store)
-    head = find_head(store, graph.name, resume) if resume else None
-    return plan_spread(graph, shards or (head and head.shards) or DEFAULT_SHARDS).shards
+    _check_request(workers=1, cluster=None, store=store)  # only the store matters here
+    if resume:
+        stored = find_head(store, graph.name, resume)  # describes the state, without reading it
+        if stored and not shards:
+            shards = stored.shards
+    return plan_spread(graph, shards or DEFAULT_SHARDS).shards
 
 
-def _planned(graph: Graph, beginning: Beginning, shards: int | None) -> SpreadPlan:
+def _plan_shards(graph: Graph, beginning: Beginning, shards: int | None) -> SpreadPlan:
     """Divide the graph, and check that the stored state fits. If the store is busy, the coordinator does it later."""
     try:
         with without_waiting():

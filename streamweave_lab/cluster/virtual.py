@@ -1,4 +1,10 @@
-"""Run all shards of a graph in one process and in virtual time, to teach and to test what a cluster does."""
+"""Run all shards of a graph in one process and in virtual time, to teach and to test what a cluster does.
+
+`run_to_end(shards=…)` leads to `run_shards_to_end`. As on workers, each shard is a `LocalRun` for a part of the keys,
+and its items reach other shards only when it commits a checkpoint. Here a `MemoryLog` replaces the store, and
+`VirtualShards` replaces the coordinator and the workers. In virtual time the clock jumps ahead whenever all tasks wait,
+so sleeping costs nothing.
+"""
 
 from __future__ import annotations
 
@@ -7,11 +13,11 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from streamweave_lab.cluster.coordinator.flow_limits import assured_items
+from streamweave_lab.cluster.coordinator.flow_limits import credits_by_edge
 from streamweave_lab.cluster.coordinator.split_progress import reaches_of
 from streamweave_lab.cluster.exchange import Outgoing, Send, wake_receives
 from streamweave_lab.cluster.exchange.blocks import encode_entries
-from streamweave_lab.cluster.exchange.flow import Assured
+from streamweave_lab.cluster.exchange.flow import Credit
 from streamweave_lab.cluster.memory_log import MemoryLog
 from streamweave_lab.cluster.moving import is_settled
 from streamweave_lab.cluster.plan.hot_keys import hot_shards, summaries_of
@@ -43,7 +49,7 @@ from streamweave_lab.status.shards.combined import combine, sum_counts
 _BATCH = 256
 _COMMIT_SECONDS = 0.5
 _EARLY_COMMIT_SECONDS = 0.1
-_ROUND_SECONDS = 0.25
+_CREDIT_INTERVAL_SECONDS = 0.25
 _SUSPEND_SECONDS = 3600.0
 
 
@@ -54,9 +60,13 @@ class ShardedRun:
     """Always None, because `run_to_end` raises a failure."""
 
     _has_warned = False
+    """Set once `run_to_end` has warned of the run's troubles, so that tables and charts do not warn again."""
 
     def __init__(self, plan: SpreadPlan, shards: Mapping[int, LocalRun]) -> None:
-        self.name, self.graph, self.spread, self.shards = plan.graph.name, plan.graph, plan, shards
+        self.name = plan.graph.name
+        self.graph = plan.graph
+        self.spread = plan
+        self.shards = shards
 
     def __repr__(self) -> str:
         return f"<Run of {self.name!r} on {self.spread.shards} shards>"
@@ -117,7 +127,7 @@ class _ShardHost:
     """Passes a shard's requests on to the scheduler, and notes that the shard has work."""
 
     occupied = 1
-    """So that awaited items wait for their turn, which costs no virtual time."""
+    """Nonzero tells a run that its host is busy. New items then wait for their turn, which costs no virtual time."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
@@ -154,20 +164,24 @@ class VirtualShards:
 
         With `adapts`, batches and the items in flight follow the speed of the nodes, as on workers.
         """
-        self.plan, self.log = plan, log or MemoryLog()
+        self.plan = plan
+        self.log = log or MemoryLog()
         self.runs: dict[int, LocalRun] = {}
         """The newest run of each shard that has something to do."""
-        self._config, self._every, self._adapts = config, every, adapts
-        self._working: dict[LocalRun, _ShardHost] = {}
-        """Also runs that were replaced and have not noticed it."""
+        self._config = config
+        self._every = every
+        self._adapts = adapts
+        self._hosts: dict[LocalRun, _ShardHost] = {}
+        """All runs that have not ended, also those that were replaced and have not noticed it."""
         self._one_has_ended = asyncio.Event()
         self._is_stopped = False
-        self._assured: dict[str, Assured] = {}
-        self.log.announce = self._announce
+        self._credits: dict[str, Credit] = {}
+        """By edge between shards: how many items each sender may have in flight."""
+        self.log.announce = self._wake_all_shards
 
     async def run(self) -> ShardedRun:
         """Run every shard to its end. If one fails, stop the others, which would wait for its items."""
-        coordinating = asyncio.create_task(self._coordinate())
+        coordinating = asyncio.create_task(self._update_credits())
         try:
             await self._start_all()
             while not self._is_over():
@@ -182,7 +196,7 @@ class VirtualShards:
 
     async def suspend(self, *, settle: bool = True) -> None:
         """Suspend all shards, so that `run` returns. With `settle` they first finish the items between them."""
-        while any(run.lifecycle.state is State.STARTING for run in self._working):  # noqa: ASYNC110 - virtual time
+        while any(run.lifecycle.state is State.STARTING for run in self._hosts):  # noqa: ASYNC110 - virtual time
             await asyncio.sleep(self._every)
         if settle:
             await self._settle()
@@ -190,9 +204,10 @@ class VirtualShards:
 
     async def _settle(self) -> None:
         """Let in no more items, and have all shards commit until none is between two of them."""
-        for source in (source for run in self._running() for source in run.core.sources):
-            if not source.source.gives_marks:
-                SourceGate(source)
+        for run in self._running():
+            for runner in run.core.sources:
+                if not runner.source.gives_marks:  # the sources that do are the ends of edges from other shards
+                    SourceGate(runner)  # making the gate closes it
         while not self._is_over():
             await asyncio.gather(*(run.checkpointer.take("demand") for run in self._running() if run.checkpointer))
             if is_settled(self.log.saved(self.plan)):
@@ -205,7 +220,7 @@ class VirtualShards:
     def stop(self) -> None:
         """Stop all shards now, so that `run` returns."""
         self._is_stopped = True
-        for run in tuple(self._working):
+        for run in tuple(self._hosts):
             run.execution.stop()
         self._one_has_ended.set()
 
@@ -216,7 +231,7 @@ class VirtualShards:
             self.start(shard, gate)
         await asyncio.sleep(0)
         while not self._is_over():
-            if all(run.checkpointer and run.checkpointer.is_prepared for run in self._working):
+            if all(run.checkpointer and run.checkpointer.is_prepared for run in self._hosts):
                 for gate in gates:
                     gate.set()
                 return
@@ -228,71 +243,83 @@ class VirtualShards:
         assert isinstance(loop, VirtualLoop)  # noqa: S101 - it is for that loop only
         # Items are encoded only to refuse those that could not be sent to a worker.
         outgoing = Outgoing(self.log.run, partial(encode_entries, any_class=True))
-        outgoing.assured = lambda: self._assured
-        outgoing.reaches = lambda: {number: reaches_of(run) for number, run in self.runs.items()}
+        outgoing.credits = lambda: self._credits
+        outgoing.reaches = lambda: {number: reaches_of(run) for number, run in self.runs.items()}  # in event time
         epoch = self.log.take_over(shard)
         graph = graph_of_shard(self.plan, shard, outgoing, self.log, epoch=epoch, adapts=self._adapts)
         if graph is None:
             return
         graph._has_temporary_store = True
         writer = ShardWriter(self.log, graph, shard, epoch, outgoing)
-        host, batch = _ShardHost(scheduler_of(loop, loop.clock)), None if self._adapts else _BATCH
-        resumed, observer = partial(self._resume, shard), partial(warn_if_unwatched, self.plan.graph.name)
+        host = _ShardHost(scheduler_of(loop, loop.clock))
         run = open_shard(
-            graph, self._config, writer, resumed, gate=gate, observer=observer, host=host, batch_size=batch
+            graph,
+            self._config,
+            writer,
+            partial(self._last_commit, shard),
+            gate=gate,
+            observer=partial(warn_if_unwatched, self.plan.graph.name),
+            host=host,
+            batch_size=None if self._adapts else _BATCH,
         )
-        self.runs[shard], self._working[run] = run, host
-        run.on_end(partial(self._ended, shard, run))
-        run.on_end(loop.create_task(self._commit(shard, run, host, outgoing)).cancel)
+        self.runs[shard] = run
+        self._hosts[run] = host
+        run.on_end(partial(self._on_shard_ended, shard, run))
+        committing = loop.create_task(self._commit_regularly(shard, run, host, outgoing))
+        run.on_end(committing.cancel)
 
-    async def _coordinate(self) -> None:
-        """Tell the shards the speed of all nodes, as a coordinator does."""
+    async def _update_credits(self) -> None:
+        """Tell the shards how many items they may have in flight, as a coordinator does."""
         while self._adapts:
-            await asyncio.sleep(_ROUND_SECONDS)
-            self._assured = assured_items(self.plan, ShardedRun(self.plan, self.runs).status())
+            await asyncio.sleep(_CREDIT_INTERVAL_SECONDS)
+            self._credits = credits_by_edge(self.plan, ShardedRun(self.plan, self.runs).status())
 
-    async def _commit(self, shard: int, run: LocalRun, host: _ShardHost, outgoing: Outgoing) -> None:
+    async def _commit_regularly(self, shard: int, run: LocalRun, host: _ShardHost, outgoing: Outgoing) -> None:
+        """Commit a shard's checkpoint a while after it has worked, if it or its receivers have come further."""
         assert run.checkpointer is not None  # noqa: S101 - it was made with checkpoints
-        committed = None
+        progress_at_commit = None
         while True:
             await host.has_worked.wait()
             is_urgent = outgoing.is_full or run.lifecycle.state is State.DRAINING
             await asyncio.sleep(min(self._every, _EARLY_COMMIT_SECONDS) if is_urgent else self._every)
             host.has_worked.clear()
             progress = [
-                (*state.items_in.values(), *state.items_out.values(), state.promised, state.idle, state.finished)
-                for state in run.core.runners
+                (*runner.items_in.values(), *runner.items_out.values(), runner.promised, runner.idle, runner.finished)
+                for runner in run.core.runners
             ]
-            has_news = progress != committed or self.log.readings(shard, outgoing.later_edges) != outgoing.readings
-            if has_news and run.lifecycle.state in (State.RUNNING, State.DRAINING):
+            has_changed = (
+                progress != progress_at_commit or self.log.readings(shard, outgoing.later_edges) != outgoing.readings
+            )
+            if has_changed and run.lifecycle.state in (State.RUNNING, State.DRAINING):
                 await run.checkpointer.take("interval")
-                committed = progress
-                for state in run.core.runners:  # if its source is quiet, nothing else would make it look
-                    if isinstance(state.node, Send) and state.node._is_unneeded():
-                        state.wake_now()
+                progress_at_commit = progress
+                # A Send whose receivers need no more items should stop its sources. Without items, it would not notice.
+                for runner in run.core.runners:
+                    if isinstance(runner.node, Send) and runner.node._is_unneeded():
+                        runner.wake_now()
 
     def _is_over(self) -> bool:
         ended = [run for run in self.runs.values() if run.settled and not _is_stale(run)]
         return self._is_stopped or len(ended) == len(self.runs) or any(run.failure for run in ended)
 
-    def _announce(self) -> None:
+    def _wake_all_shards(self) -> None:
         """Let every shard look at what was committed."""
-        for run, host in self._working.items():
+        for run, host in self._hosts.items():
             host.has_worked.set()
             wake_receives(run.core)
 
-    def _ended(self, shard: int, run: LocalRun) -> None:
-        del self._working[run]
+    def _on_shard_ended(self, shard: int, run: LocalRun) -> None:
+        del self._hosts[run]
         if run.failure is not None and run is self.runs[shard] and not _is_stale(run):
-            self._end_turns()
+            self._pause_all_cores()
         self._one_has_ended.set()
 
-    def _end_turns(self) -> None:
+    def _pause_all_cores(self) -> None:
         """Make busy shards return to the loop. In virtual time their time slice never ends."""
-        for run in tuple(self._working):
+        for run in tuple(self._hosts):
             run.core.paused = True
 
-    def _resume(self, shard: int) -> Resume | None:
+    def _last_commit(self, shard: int) -> Resume | None:
         if shard not in self.log.newest:
             return None
         number, snapshots = self.log.newest[shard]
@@ -300,6 +327,7 @@ class VirtualShards:
 
 
 def _is_stale(run: LocalRun) -> bool:
+    """Return whether a commit of this run was refused because a newer run has taken its shard over."""
     return run.checkpoints is not None and run.checkpoints.lost
 
 

@@ -1,6 +1,10 @@
-"""The functions that the coordinator calls in a worker process.
+"""The functions that the coordinator, the process that has started a run, calls in a Dask worker process.
 
-All shards of a worker share one event loop, in a thread of its own.
+A *job* is one start of a graph. A worker first loads it (`admit`), and then runs some of its shards (`run_shard`). The
+coordinator sends its orders with each `heartbeat`, and calls `forget` at the end.
+
+These functions are called in Dask's threads. All shards of a worker share one event loop in a thread of its own
+(`_loop`), so other threads copy a dictionary before they iterate over it.
 """
 
 from __future__ import annotations
@@ -32,13 +36,13 @@ from streamweave_lab.showing import show_error
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.shards.combined import RECEIVE, SEND
 
-_OF_COORDINATOR = ("run.", "config.", "checkpoint.", "node.failed")
+_COORDINATOR_EVENTS = ("run.", "config.", "checkpoint.", "node.failed")
 """The coordinator reports these events once for the whole graph."""
 _FORGET_SECONDS = 300.0
 """A job without shards is forgotten when its coordinator has been silent for this long."""
 _CONNECTIONS = 4
-"""To the store, for all shards of a job."""
-_WORKING_SECONDS = 10.0
+"""The number of connections to the store that all shards of a job share."""
+_ACTIVE_SECONDS = 10.0
 """For this long after a heartbeat, a job without shards keeps its version of the user's modules."""
 _THREADS = 128
 """Enough for every shard to wait for the store at the same time."""
@@ -50,32 +54,42 @@ class _HostedJob:
     def __init__(self, packed: PackedJob) -> None:
         job: Job = unpack(packed.data)
         self.packed = replace(packed, data=b"")
-        self.job, self.config, self.orders = job, job.config, Orders()
+        self.job = job
+        self.config = job.config
+        self.orders = Orders()
         self.store = job.store._pooled(_CONNECTIONS)
         self.reader = BlockReader(self.store, job.plan.graph.name)
         self.pacer = Pacer(self.store, job.plan.graph.name, self.reader, job.commit_every)
         self.shards: dict[int, HostedShard] = {}
-        self.lives: dict[int, asyncio.Task[None]] = {}
+        self.tasks: dict[int, asyncio.Task[None]] = {}
         self.events: deque[tuple[int, EventStatus]] = deque(maxlen=KEPT)
-        """With their numbers."""
+        """The newest events for the coordinator, numbered from 1."""
         self.heard_at = SYSTEM_CLOCK.now()
+        """When the last heartbeat came."""
 
     @property
-    def is_working(self) -> bool:
-        has_shards = not all(life.done() for life in self.lives.copy().values())
-        return has_shards or SYSTEM_CLOCK.now() - self.heard_at < _WORKING_SECONDS
+    def is_active(self) -> bool:
+        """Whether it has running shards, or has had a heartbeat lately."""
+        has_shards = not all(task.done() for task in self.tasks.copy().values())
+        return has_shards or SYSTEM_CLOCK.now() - self.heard_at < _ACTIVE_SECONDS
 
     def report(self, event: EventStatus) -> None:
+        """Keep an event of a shard for the next heartbeat, unless users should not see it from each shard."""
         if event.event.startswith("shard."):
             logging.getLogger("distributed.worker").warning("%s: %s", self.job.plan.graph.name, event.message)
-        is_of_coordinator = event.event.startswith(_OF_COORDINATOR) and event.event != "run.changed"
-        is_ours = is_of_coordinator or (event.node or "").endswith((SEND, RECEIVE))
-        last_number, last = self.events[-1] if self.events else (0, event)
-        is_echo = last_number and event.event == "loop.stalled" and last.message == event.message  # all share a loop
-        if not is_ours and not is_echo:
-            self.events.append((last_number + 1, event))
+        if event.event.startswith(_COORDINATOR_EVENTS) and event.event != "run.changed":
+            return
+        if (event.node or "").endswith((SEND, RECEIVE)):  # the hidden nodes at the ends of edges between shards
+            return
+        last_number = 0
+        if self.events:
+            last_number, last_event = self.events[-1]
+            if event.event == "loop.stalled" and last_event.message == event.message:  # each shard reports one stall
+                return
+        self.events.append((last_number + 1, event))
 
     def follow(self, orders: Orders) -> None:
+        """Adopt orders unless they are outdated, and wake the shards if they are new."""
         is_new = orders.number > self.orders.number
         if orders.config_version > self.orders.config_version:
             self.config = unpack(orders.config)
@@ -87,21 +101,22 @@ class _HostedJob:
                 shard.changed.set()
 
     async def run(self, run: int, number: int) -> None:
+        """Run shard `number` of the run with the number `run`, or wait for it if it is here already."""
         if number not in self.shards:
             self.shards[number] = HostedShard(self, run, number)
-            self.lives[number] = asyncio.create_task(self._live(number))
-        await self.lives[number]
+            self.tasks[number] = asyncio.create_task(self._run_and_remove(number))
+        await self.tasks[number]
 
-    async def _live(self, number: int) -> None:
+    async def _run_and_remove(self, number: int) -> None:
         try:
             await self.shards[number].live()
         finally:
-            if self.shards[number].last_status is None:
+            if self.shards[number].last_status is None:  # it has left; one that has ended stays, to report its end
                 del self.shards[number]
 
     async def close(self) -> None:
         self.follow(Orders(self.orders.number + 1, "stop"))
-        await asyncio.gather(*self.lives.values())
+        await asyncio.gather(*self.tasks.values())
         _MODULES.withdraw(self.packed.id)
         self.reader.close()
         await asyncio.to_thread(self.store.close)
@@ -109,7 +124,7 @@ class _HostedJob:
 
 _JOBS: dict[str, _HostedJob] = {}
 _MODULES = SentModules()
-_ADMITTING = threading.Lock()
+_ADMIT_LOCK = threading.Lock()
 PAUSED = threading.Event()
 """Set while Dask starts no tasks in this process. Shards that run already continue."""
 
@@ -125,9 +140,11 @@ def _loop() -> asyncio.AbstractEventLoop:
 def _admit(packed: PackedJob, *, has_store: bool = False) -> str | None:
     """Load a job. Return why this worker cannot run it, or None.
 
-    Until its run `has_store`, the job stays unloaded if an earlier run of the graph needs other code.
+    `has_store` says whether the job's run holds the store's lease. Until it does, an earlier run of the graph may go
+    on, so the job stays unloaded if that run needs other versions of the user's modules.
     """
-    here, there = machine(), packed.coordinator
+    here = machine()
+    there = packed.coordinator
     if (here.python, here.package) != (there.python, there.package):
         return (
             f"it has Python {here.python} and streamweave_lab {here.package}, but the graph was started with "
@@ -135,22 +152,25 @@ def _admit(packed: PackedJob, *, has_store: bool = False) -> str | None:
         )
     if packed.needs_same_host and here.host != there.host:
         return "it is on another machine, where it cannot use a SQLite store; use sw.PostgresStore(url)"
-    with _ADMITTING:
-        _loop()
+    with _ADMIT_LOCK:
+        _loop()  # start it under the lock, so that there is only one
         for name, job in tuple(_JOBS.items()):
             if not job.shards and SYSTEM_CLOCK.now() - job.heard_at > _FORGET_SECONDS:
                 forget(name)
         if packed.id in _JOBS:
             return None
+        # One process can have only one version of a module. Rivals are the jobs that need another version.
         rivals = [job for job in tuple(_JOBS.values()) if packed.code.differs_from(job.packed.code)]
-        working = [job.packed for job in rivals if job.is_working]
-        for other in working:
+        active_rivals = [job.packed for job in rivals if job.is_active]
+        for other in active_rivals:
             if other.graph != packed.graph or (has_store and other.store != packed.store):
                 return (
                     f"the graph {other.graph!r} runs there with another version of the module "
                     f"{', '.join(packed.code.differs_from(other.code))}; end that run first, or use other workers"
                 )
-        return None if working and not has_store else _load(packed, rivals)
+        if active_rivals and not has_store:
+            return None
+        return _load(packed, rivals)
 
 
 def _load(packed: PackedJob, rivals: list[_HostedJob]) -> str | None:
@@ -164,7 +184,7 @@ def _load(packed: PackedJob, rivals: list[_HostedJob]) -> str | None:
             others = [job.packed.code for job in tuple(_JOBS.values())]
             _MODULES.make_way(packed.code, others)
             _MODULES.serve(packed.id, packed.code)
-            SENT.update(packed.code.sources)
+            SENT.update(packed.code.sources)  # so that profiles can quote notebook cells
         _JOBS[packed.id] = _HostedJob(packed)
     except user_failure() as error:
         _MODULES.withdraw(packed.id)
@@ -173,7 +193,7 @@ def _load(packed: PackedJob, rivals: list[_HostedJob]) -> str | None:
 
 
 async def admit(packed: PackedJob, has_store: bool) -> Admission:
-    """Load a job. If its run `has_store`, earlier runs of the graph in that store have no coordinator any more."""
+    """Load a job. If its run `has_store` (the lease), earlier runs of the graph there have no coordinator any more."""
     refusal = await asyncio.to_thread(_admit, packed, has_store=has_store)
     return Admission(str(machine()), refusal, PAUSED.is_set(), packed.id in _JOBS)
 
@@ -193,7 +213,8 @@ async def heartbeat(job_id: str, orders: Orders, event_count: int) -> WorkerAnsw
     is_new_config = orders.config_version > job.orders.config_version
     _loop().call_soon_threadsafe(job.follow, orders)
     if is_new_config:
-        await until_acknowledged([each.settings for each in job.shards.copy().values() if not each.last_status], orders)
+        configs = [shard.settings for shard in job.shards.copy().values() if not shard.last_status]
+        await until_acknowledged(configs, orders)
     shards = {number: shard.answer() for number, shard in job.shards.copy().items()}
     events = {number: event for number, event in tuple(job.events) if number > event_count}
     return WorkerAnswer(shards, tuple(events.values()), max(events, default=event_count), PAUSED.is_set())
@@ -218,7 +239,7 @@ async def release(job_id: str, number: int) -> bool:
         if (shard := job.shards.get(number)) is not None:
             shard.is_moving = True
             shard.changed.set()
-            await asyncio.shield(job.lives[number])
+            await asyncio.shield(job.tasks[number])
         return number not in job.shards
 
     return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(leave(_JOBS[job_id]), _loop()))

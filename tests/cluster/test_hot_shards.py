@@ -46,7 +46,11 @@ def test_the_shard_its_share_its_key_and_the_remedy_are_named():
     assert hot.keys[0].share == pytest.approx(0.5, abs=0.05)
     (said,) = run.explain().of("spread")
     assert said.facts["cause"] == "hot key"
-    for part in (f"shard {hot.shard} gets about {hot.share:.0%}", "'bot' (", "add a second part to the key"):
+    for part in (
+        f"shard {hot.shard} gets about {hot.share:.0%}",
+        "heaviest key is 'bot' (",
+        "add a second part to the key",
+    ):
         assert part in said.sentence
     assert hot_shard_warnings(sw.Status.model_validate_json(run.status().model_dump_json())) == [said.sentence]
 

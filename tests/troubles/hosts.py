@@ -12,7 +12,7 @@ from typing import Any
 import streamweave_lab as sw
 from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 from streamweave_lab.cluster.coordinator.final_status import close_account
-from streamweave_lab.cluster.coordinator.flow_limits import assured_items
+from streamweave_lab.cluster.coordinator.flow_limits import credits_by_edge
 from streamweave_lab.cluster.coordinator.heartbeats import Heartbeats, Member
 from streamweave_lab.cluster.coordinator.roster import KnownShard
 from streamweave_lab.cluster.memory_log import MemoryLog
@@ -144,7 +144,7 @@ class _Coordinator(Coordinator):
     def _adopt(self, job: Job) -> None:
         """Take a job without packing it, because it stays in this process."""
         self.plan, self._advice = job.plan, job.plan.advice()
-        self._heartbeats = Heartbeats(self.workers, job, self.events, self._take)
+        self.heartbeats = Heartbeats(self.workers, job, self.events, self._take)
 
 
 class _Shards(VirtualShards):
@@ -166,7 +166,7 @@ class OnShards(Host):
         beginning = Beginning(ShardLog(store, graph.name), True, SHARDS)
         self._coordinator = coordinator = _Coordinator(Job(plan, Settings(), store, None), None, beginning)
         self._shards = _Shards(plan, Settings(), log, adapts=True)
-        self._workers = coordinator._heartbeats.members
+        self._workers = coordinator.heartbeats.members
         for shard in sorted(frozenset[int]().union(*plan.places.values())):
             coordinator.roster.shards[shard] = KnownShard(shard)
             self.add_worker(shard)
@@ -234,7 +234,7 @@ class OnShards(Host):
                 coordinator.roster.take(shard, worker, answer)
         coordinator.roster.report_changes()
         coordinator.publish()
-        self._shards._assured = assured_items(coordinator.plan, coordinator.status)
+        self._shards._credits = credits_by_edge(coordinator.plan, coordinator.status)
         return coordinator.status
 
     async def ask(self, verb: str, *arguments: Any, **options: Any) -> None:

@@ -43,7 +43,7 @@ def virtual_process(clock: VirtualClock) -> Iterator[None]:
         (split_source, "_READ_TIMEOUT", POLL_SECONDS),
         (split_source, "_MAX_LISTENING_GAP", 2 * POLL_SECONDS),
         (outages, "_LONGEST_PAUSE", POLL_SECONDS),
-        (send, "_LOOK_SECONDS", POLL_SECONDS),
+        (send, "_POLL_SECONDS", POLL_SECONDS),
     ]
     with ExitStack() as stack:
         for change in changes:

@@ -1,4 +1,9 @@
-"""Bring a configuration to all shards: first into the store, then into the orders."""
+"""Bring a new configuration to all shards of a run on workers: first into the store, then into the orders.
+
+`run.configure` is carried out by the engine's `Changes`, which validates, numbers and watches each version. It reaches
+the nodes through a `ConfigTarget`, and `ShardsTarget` is the one for workers. The *orders* are the message that the
+coordinator repeats to all workers; each shard's answer says which version it has acknowledged, and why it refused it.
+"""
 
 from __future__ import annotations
 
@@ -20,17 +25,23 @@ _ACKNOWLEDGE_SECONDS = HANGS_SECONDS + 2
 
 
 class ShardsTarget:
-    """The nodes of a run on workers; see ConfigTarget. Each shard changes at a barrier of its own.
+    """The ConfigTarget of a run on workers. Each shard switches to a new version at a barrier of its own.
 
     `take_back` is called with the number of a version that a shard has refused, however late.
     """
 
     def __init__(self, cluster: Coordinator, take_back: Callable[[int], Awaitable[None]]) -> None:
-        self._cluster, self._take_back = cluster, take_back
+        self._cluster = cluster
+        self._take_back = take_back
 
     async def apply(self, proposal: Proposal) -> Applied | Refused:
-        """Order a version, and wait until all shards that run have taken it or one has refused it."""
-        cluster, number, notes = self._cluster, proposal.version, []
+        """Order a version, and wait until all shards that run have taken it or one has refused it.
+
+        A proposal that `is_way_back` undoes a refused version, so it goes ahead despite a hanging call or the store.
+        """
+        cluster = self._cluster
+        number = proposal.version
+        notes: list[str] = []
         if reasons := tuple(why_not_now(cluster.config, cluster.lifecycle.state)):
             return Refused(reasons)
         if not proposal.is_way_back and (hangs := hanging_calls(cluster.status)):
@@ -45,12 +56,14 @@ class ShardsTarget:
         await cluster.until(self._is_decided, _ACKNOWLEDGE_SECONDS)
         if cluster.lifecycle.over:
             return Refused((f"the run ended before every shard had taken version {number}",))
-        behind = [str(shard.number) for shard in cluster.roster.working() if shard.answer.acknowledged != number]
-        if behind and not self.refusals():
-            notes.append(f"these shards take it as soon as they can: {', '.join(behind)}")
+        lagging_shards = [
+            str(shard.number) for shard in cluster.roster.working() if shard.answer.acknowledged != number
+        ]
+        if lagging_shards and not self.refusals():
+            notes.append(f"these shards take it as soon as they can: {', '.join(lagging_shards)}")
             notes += hanging_calls(cluster.status)
         if not proposal.is_way_back:
-            cluster.begin_chore(f"version {number}", partial(self._await_refusal, number))
+            cluster.begin_chore(f"version {number}", partial(self._take_back_if_refused, number))
         return Applied(notes=tuple(notes))
 
     def send_present(self) -> None:
@@ -61,14 +74,13 @@ class ShardsTarget:
     def health(self) -> Health:
         """Return the sums over all shards, as of their last answers."""
         status = self._cluster.status
-        nodes = {
-            node.name: Work(
-                sum((node.items_in or node.items_out).values()),
-                node.errors,
-                node.restarts + (node.resting_seconds is not None),
-            )
-            for node in status.nodes
-        }
+        nodes = {}
+        for node in status.nodes:
+            restarts = node.restarts
+            if node.resting_seconds is not None:  # it waits for a restart that is not counted yet
+                restarts += 1
+            items = node.items_in or node.items_out  # a source has no inputs
+            nodes[node.name] = Work(items=sum(items.values()), errors=node.errors, restarts=restarts)
         return Health(nodes, tuple(map(without_item, status.reasons)))
 
     def refusals(self) -> tuple[str, ...]:
@@ -79,7 +91,7 @@ class ShardsTarget:
         return ()
 
     def failure(self) -> str:
-        """See ConfigTarget."""
+        """Return a short text that says that the run has failed, and in which node if that is known."""
         failed = failure_of(self._cluster.status)
         return f"failed: {failed.node}" if failed is not None and failed.node else "failed"
 
@@ -89,13 +101,14 @@ class ShardsTarget:
         self._cluster.publish()
 
     def _is_decided(self) -> bool:
+        """Return whether waiting longer for the shards' answers to the new version is of no use."""
         cluster = self._cluster
         number = cluster.orders.config_version
         answered = all(shard.answer.acknowledged == number for shard in cluster.roster.answering())
-        is_in_vain = bool(self.refusals() or hanging_calls(cluster.status))
-        return answered or is_in_vain or cluster.lifecycle.state is not State.RUNNING
+        is_hopeless = bool(self.refusals() or hanging_calls(cluster.status))
+        return answered or is_hopeless or cluster.lifecycle.state is not State.RUNNING
 
-    async def _await_refusal(self, number: int) -> None:
+    async def _take_back_if_refused(self, number: int) -> None:
         """Wait for a shard that was away or paused, or that fails with the version, until there is a newer one."""
         cluster = self._cluster
 

@@ -1,4 +1,9 @@
-"""Make one account of how a run on several workers ended, and of what it dropped."""
+"""Make one account of how a run on several workers ended, and of what it dropped.
+
+The coordinator calls `close_account` once, at the end. `ClusterRun` then derives the reports of `drain` and `suspend`
+from that last Status. An end is *clean* if every shard has reported that it finished, drained or suspended. Otherwise
+the items that were still on edges, or in the nodes of shards that never reported an end, count as dropped.
+"""
 
 from __future__ import annotations
 
@@ -16,26 +21,32 @@ from streamweave_lab.status.losses import (
 )
 from streamweave_lab.status.progress import ProgressMeter
 
-_CLEAN = ("finished", "drained", "suspended")
+_CLEAN_ENDS = ("finished", "drained", "suspended")
 
 
 def close_account(status: Status, roster: Roster, wanted: Wanted, error: Exception | None, events: Events) -> Status:
-    """Add the event that says how the run ended, and return its last Status."""
-    shards = roster.statuses().values()
-    silent = tuple(f"shard {shard.number}" for shard in roster.working())
-    failed = next((each for each in shards if each.state == "failed"), None)
-    is_clean = error is None and not silent and all(how_ended(each) in _CLEAN for each in shards)
+    """Add the event that says how the run ended, and return its last Status.
+
+    `status` has the sums over all shards, `wanted` is the last order, and `error` a failure of the coordinator itself.
+    """
+    shard_statuses = roster.statuses().values()
+    unreported = tuple(f"shard {shard.number}" for shard in roster.working())
+    failed = next((each for each in shard_statuses if each.state == "failed"), None)
+    is_clean = error is None and not unreported and all(how_ended(each) in _CLEAN_ENDS for each in shard_statuses)
     changes: dict[str, Any] = {"state": "stopped", "reasons": ("stopped",), "causes": ("state",)}
     if not is_clean:
         # Queued items include those in the store, between two shards.
         edges = [each.model_copy(update={"queued": 0, "dropped": each.dropped + each.queued}) for each in status.edges]
-        nodes = tuple(_with_items_of_silent_shards(each, roster) for each in status.nodes)
+        nodes = tuple(_count_unreported_as_dropped(each, roster) for each in status.nodes)
         status = status.model_copy(update={"edges": tuple(edges), "nodes": nodes})
     losses = status.losses
-    dropped, lost = by_the_end(losses), losses_text(losses, "0 items dropped")
-    if silent:
-        lost += f", as far as is known: {', '.join(silent)} did not report an end"
-    held_by = (*silent, *(status.drain.held_by if status.drain else ()))
+    dropped = by_the_end(losses)  # only what the end itself has dropped, by edge and node
+    losses_sentence = losses_text(losses, "0 items dropped")
+    if unreported:
+        losses_sentence += f", as far as is known: {', '.join(unreported)} did not report an end"
+    held_by = unreported  # the shards and nodes that kept a drain from finishing
+    if status.drain:
+        held_by += status.drain.held_by
     if status.state == "draining":
         seconds = status.drain.seconds if status.drain else 0.0
         changes["drain"] = DrainStatus(
@@ -45,44 +56,54 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
         why = str(error) if failed is None else error_of(failed)
         if failed is not None and (event := failure_of(failed)) is not None and event.node:
             events.adopt(event)
-        events.add("run.failed", f"{why}; {lost}", level="error", dropped=dropped, quotes=why)
+        events.add("run.failed", f"{why}; {losses_sentence}", level="error", dropped=dropped, quotes=why)
         changes |= {"state": "failed", "reasons": (f"failed: {why}",), "causes": ("failed",)}
     elif wanted == "drain" and is_clean:
         events.drained(losses)
     elif wanted == "drain":
-        said = f"the drain ran out of time: {lost}; held by {', '.join(held_by) or 'commits to the store'}"
-        events.add("run.drain_timed_out", said, level="warning", dropped=dropped)
+        message = (
+            f"the drain ran out of time: {losses_sentence}; held by {', '.join(held_by) or 'commits to the store'}"
+        )
+        events.add("run.drain_timed_out", message, level="warning", dropped=dropped)
     elif wanted == "suspend" and is_clean:
         events.ended_in_order("suspended; the last commit of each shard holds its state", "suspended", losses)
     elif wanted == "suspend":
-        said = f"stopped, because not all shards were suspended in time; {lost}; a resumed run repeats their work"
-        events.add("run.stopped", said, level="warning", dropped=dropped, cause="not_suspended")
+        message = (
+            f"stopped, because not all shards were suspended in time; {losses_sentence}; "
+            "a resumed run repeats their work"
+        )
+        events.add("run.stopped", message, level="warning", dropped=dropped, cause="not_suspended")
     elif wanted == "stop" or not is_clean:
-        level = "warning" if dropped or silent else "info"
-        events.add("run.stopped", f"stopped; {lost}", level=level, dropped=dropped, cause="stopped")
+        level = "warning" if dropped or unreported else "info"
+        events.add("run.stopped", f"stopped; {losses_sentence}", level=level, dropped=dropped, cause="stopped")
     else:
         events.ended_in_order("all sources have ended, and everything is finished", "finished", losses)
     last = status.model_copy(update=changes | {"ready": False, "ended_at": status.taken_at, "events": events.newest})
     return last.model_copy(update={"progress": ProgressMeter().follow(last)})
 
 
-def _with_items_of_silent_shards(node: NodeStatus, roster: Roster) -> NodeStatus:
+def _count_unreported_as_dropped(node: NodeStatus, roster: Roster) -> NodeStatus:
     """Count as dropped what a node was working on in shards that did not report an end, such as a blocked one."""
     statuses = (shard.status for shard in roster.working() if shard.status is not None)
-    left = sum(each.unfinished for status in statuses for each in status.nodes if each.name == node.name)
-    if not left:
+    unfinished = sum(each.unfinished for status in statuses for each in status.nodes if each.name == node.name)
+    if not unfinished:
         return node
-    causes = node.dropped_by | {"end": node.dropped_by.get("end", 0) + left}
-    return node.model_copy(update={"dropped": node.dropped + left, "dropped_by": causes})
+    causes = node.dropped_by | {"end": node.dropped_by.get("end", 0) + unfinished}
+    return node.model_copy(update={"dropped": node.dropped + unfinished, "dropped_by": causes})
 
 
 def drained(last: Status, roster: Roster, seconds: float) -> Drained:
     """Return the report of a drain from the last Status. A phase takes as long as on the slowest shard."""
-    every = [shard.answer.phases for shard in roster.shards.values() if shard.answer.phases]
-    phases = {name: max(each[name] for each in every) for name in (every[0] if every else ())}
+    phases_by_shard = [shard.answer.phases for shard in roster.shards.values() if shard.answer.phases]
+    phases = {}
+    if phases_by_shard:
+        phases = {name: max(each[name] for each in phases_by_shard) for name in phases_by_shard[0]}
     dropped = dropped_at_end(last)
-    is_empty = not dropped and not any(edge.queued for edge in last.edges) and not any(n.held for n in last.nodes)
-    complete = last.drain.complete if last.drain else is_empty and last.state != "failed"
+    if last.drain:
+        complete = last.drain.complete
+    else:  # the run had ended in another way before the drain
+        has_items = any(edge.queued for edge in last.edges) or any(node.held for node in last.nodes)
+        complete = not dropped and not has_items and last.state != "failed"
     problem = last.checkpoint.problem if last.checkpoint else None
     held_by = last.drain.held_by if last.drain else ()
     return Drained(complete, seconds, phases, dropped, held_by, problem, losses=last.losses)
@@ -95,4 +116,6 @@ def suspended(last: Status, roster: Roster, seconds: float) -> Checkpointed:
         return Checkpointed(False, seconds=seconds, problem=last.events[0].message, dropped=dropped, losses=losses)
     size = sum(shard.answer.last_commit.bytes for shard in roster.shards.values() if shard.answer.last_commit)
     newest = last.checkpoint.last_id if last.checkpoint else None
-    return Checkpointed(True, newest, last.epoch, seconds, size, dropped=dropped, losses=losses)
+    return Checkpointed(
+        committed=True, id=newest, epoch=last.epoch, seconds=seconds, bytes=size, dropped=dropped, losses=losses
+    )

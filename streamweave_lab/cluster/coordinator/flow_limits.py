@@ -1,84 +1,103 @@
-"""Tell the senders between shards how many items they may safely have on their way, from the speed of all nodes.
+"""Compute the credit of each edge between shards: how many items a sender may safely have in flight on it.
 
-A sender also finds that out by itself, but only from commits, and so needs seconds to get from a few to thousands.
+The coordinator calls `credits_by_edge` in each round, and sends the result to all shards. The credit is the number of
+items that the nodes after the edge work off in `_WORK_SECONDS`, judged by their measured speed, divided among the
+senders. A sender also finds its limit by itself, but only from commits, and needs seconds to get from a few items to
+thousands.
 """
 
 from __future__ import annotations
 
 from math import inf
 
-from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, Assured
+from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, Credit
 from streamweave_lab.cluster.plan.shard_graph import exchange_name
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan
 from streamweave_lab.graph.drawing.shape import split_port
-from streamweave_lab.status.document import EdgeStatus, Status
+from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 
-_SECONDS = 1.5
-_MOST = 50_000
+_WORK_SECONDS = 1.5
+_MAX_CREDIT = 50_000
 """Items. Above this the speed of the store matters, which only commits show."""
-_TRUST_PASSED, _TRUST_UNREACHED = 1000, 30
-"""How many more items one item vouches for: at a node that it has passed, and at one that none has reached yet."""
-_BUSY = 0.8
-"""With this load, the nodes after an edge set the pace."""
+_GROWTH_IF_MEASURED = 1000
+"""A speed that was measured on few items is uncertain. So a node gets at most this many for each that it has done."""
+_GROWTH_IF_UNREACHED = 30
+"""The same factor, if a later node has got no item yet and may be very slow."""
+_BUSY_LOAD = 0.8
+"""If the loads (busy shares of time) of the nodes after an edge add up to this, those nodes set the pace."""
 _YOUNG_SECONDS = 5.0
-"""For so long after the start, loads are too low to tell."""
+"""For this long after the start, the measured loads are too low to rely on."""
 
 
-def assured_items(plan: SpreadPlan, status: Status) -> dict[str, Assured]:
-    """Return by edge between shards each sender's share of what the later nodes work off in `_SECONDS`, if known."""
+def credits_by_edge(plan: SpreadPlan, status: Status) -> dict[str, Credit]:
+    """Return each sender's credit for every edge between shards. `status` has the sums over all shards."""
     if not plan.exchanged:
         return {}
-    outs: dict[str, list[EdgeStatus]] = {}
+    output_edges: dict[str, list[EdgeStatus]] = {}
     for edge in status.edges:
-        outs.setdefault(split_port(edge.source)[0], []).append(edge)
-    takes: dict[str, float] = {}
+        output_edges.setdefault(_node_of(edge.source), []).append(edge)
+    # Both are by node, and include all nodes after it. So the loop goes backwards from the sinks.
+    item_limits: dict[str, float] = {}
     loads: dict[str, float] = {}
     for node in reversed(status.nodes):
-        later = [loads[split_port(edge.target)[0]] for edge in outs.get(node.name, ())]
-        loads[node.name] = (node.load or 0.0) + sum(later)
-        done = sum(node.items_in.values()) - node.unfinished
-        if done <= 0 or node.seconds_each is None:
-            takes[node.name] = inf if node.kind in ("Count", "Collect") else 0.0
-            continue
-        items = min(_SECONDS / node.seconds_each if node.seconds_each else inf, _TRUST_PASSED * done)
-        for edge in outs.get(node.name, ()):
-            items = min(items, _takes_for(edge, takes[split_port(edge.target)[0]], done))
-        takes[node.name] = items
-    senders = _senders(plan, status)
-    found = {}
+        edges = output_edges.get(node.name, [])
+        loads[node.name] = (node.load or 0.0) + sum(loads[_node_of(edge.target)] for edge in edges)
+        item_limits[node.name] = _item_limit(node, edges, item_limits)
+    sender_counts = _count_sending_shards(plan, status)
+    credit_by_edge = {}
     for each in plan.exchanged:
         sender, receiver = each.edge.source.node.name, each.edge.target.node.name
-        share = int(min(max(takes[receiver], FEWEST_ITEMS), _MOST)) // senders[sender]
+        total = int(min(max(item_limits[receiver], FEWEST_ITEMS), _MAX_CREDIT))
         node = status.node(receiver)
         is_young = node.busy_seconds + node.idle_seconds + node.blocked_seconds < _YOUNG_SECONDS
-        may_be_busy = is_young or loads[receiver] >= _BUSY
-        found[exchange_name(each.edge)] = Assured(share, is_slow=may_be_busy and takes[receiver] < _MOST)
-    return found
+        may_be_busy = is_young or loads[receiver] >= _BUSY_LOAD
+        is_slow = may_be_busy and item_limits[receiver] < _MAX_CREDIT
+        credit_by_edge[exchange_name(each.edge)] = Credit(total // sender_counts[sender], is_slow)
+    return credit_by_edge
 
 
-def _takes_for(edge: EdgeStatus, after: float, done: int) -> float:
-    """Return how many items a node may take, which has `done` so many, if its receiver on `edge` may get `after`."""
-    if edge.sent:
-        return after * done / edge.sent
-    if after or split_port(edge.source)[1] in ("error", "late"):
+def _node_of(port: str) -> str:
+    node, _ = split_port(port)
+    return node
+
+
+def _item_limit(node: NodeStatus, output_edges: list[EdgeStatus], later_limits: dict[str, float]) -> float:
+    """Return how many items a node and all nodes after it work off in `_WORK_SECONDS`; 0 if that is not known yet."""
+    items_done = sum(node.items_in.values()) - node.unfinished
+    if items_done <= 0 or node.seconds_each is None:
+        return inf if node.kind in ("Count", "Collect") else 0.0  # these two are fast without being measured
+    own_limit = _WORK_SECONDS / node.seconds_each if node.seconds_each else inf
+    limit = min(own_limit, _GROWTH_IF_MEASURED * items_done)
+    for edge in output_edges:
+        limit = min(limit, _limit_through(edge, later_limits[_node_of(edge.target)], items_done))
+    return limit
+
+
+def _limit_through(edge: EdgeStatus, receiver_limit: float, items_done: int) -> float:
+    """Return how many items a node may take, so that its receiver on `edge` gets at most `receiver_limit`."""
+    if edge.sent:  # a node may send more or fewer items than it takes
+        return receiver_limit * items_done / edge.sent
+    _, port = split_port(edge.source)
+    if receiver_limit or port in ("error", "late"):  # these ports may never send anything
         return inf
-    return _TRUST_UNREACHED * done
+    return _GROWTH_IF_UNREACHED * items_done
 
 
-def _senders(plan: SpreadPlan, status: Status) -> dict[str, int]:
-    """Return by node on how many shards it can have items. A source with one split has them on one.
+def _count_sending_shards(plan: SpreadPlan, status: Status) -> dict[str, int]:
+    """Return by node on how many shards it can have items. A source with one split (file, partition) has them on one.
 
-    With a sixteenth of the allowance, that shard would send single items, which look slow and keep the allowance low.
+    If the credit were divided by all shards, that one would send single items, which look slow and keep the credit low.
     """
-    ins: dict[str, list[EdgePlan]] = {}
+    input_edges: dict[str, list[EdgePlan]] = {}
     for each in plan.edges:
-        ins.setdefault(each.edge.target.node.name, []).append(each)
-    found: dict[str, int] = {}
+        input_edges.setdefault(each.edge.target.node.name, []).append(each)
+    counts: dict[str, int] = {}
     for node in status.nodes:
-        shards, edges = len(plan.places[node.name]), ins.get(node.name, ())
+        shards = len(plan.places[node.name])
+        edges = input_edges.get(node.name, ())
         if node.splits is not None:
             shards = min(shards, sum(node.splits.counts.values()) or shards)
         elif edges and all(each.how == "local" for each in edges):
-            shards = min(shards, sum(found[each.edge.source.node.name] for each in edges))
-        found[node.name] = shards
-    return found
+            shards = min(shards, sum(counts[each.edge.source.node.name] for each in edges))
+        counts[node.name] = shards
+    return counts

@@ -1,4 +1,8 @@
-"""Send the orders to all workers and gather their answers. A worker that hangs delays no other."""
+"""Send the coordinator's orders to all workers and gather their answers. One such exchange is a heartbeat.
+
+The coordinator calls `beat` in each round. Every worker has at most one call under way, in a task of its own, so a
+worker that hangs delays no other. A new worker is first *admitted*: it loads the graph, or says why it cannot.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ from streamweave_lab.errors import GraphError, RemoteError, UnreachableError
 
 _WAIT_SECONDS = 0.25
 """How long one round waits for answers. Later ones are taken when they come."""
-_PATIENCE_SECONDS = 120.0
+_CALL_TIMEOUT_SECONDS = 120.0
 """How long one call may take. A new worker has to import the graph's modules first."""
 
 
@@ -47,7 +51,7 @@ class Workers(Protocol):
 
 @dataclass
 class Member:
-    """One worker process."""
+    """One worker process, as the coordinator knows it."""
 
     address: str
     name: str = ""
@@ -55,12 +59,14 @@ class Member:
     refusal: str | None = None
     """Why it cannot run the graph."""
     is_loaded: bool = False
+    """Whether it has loaded the graph."""
     is_paused: bool = False
     """Whether it lacks memory, so that Dask would not start a shard there."""
     event_count: int = 0
+    """How many of its events the coordinator has got."""
     asked_at: float | None = None
-    """When the oldest heartbeat without an answer was sent."""
-    asking: asyncio.Task[None] | None = field(default=None, repr=False)
+    """When the oldest heartbeat without an answer was sent; None if all were answered."""
+    pending_call: asyncio.Task[None] | None = field(default=None, repr=False)
 
     @property
     def is_admitted(self) -> bool:
@@ -74,29 +80,34 @@ class Member:
 
 
 class Heartbeats:
-    """Knows the workers of one job, and calls `take` with each of their answers."""
+    """Knows the workers of one job, and calls `on_answer` with each of their answers."""
 
     def __init__(
-        self, workers: Workers, job: PackedJob, events: Events, take: Callable[[Member, WorkerAnswer], None]
+        self, workers: Workers, job: PackedJob, events: Events, on_answer: Callable[[Member, WorkerAnswer], None]
     ) -> None:
-        self._workers, self._job, self._events, self._take = workers, job, events, take
+        self._workers = workers
+        self._job = job
+        self._events = events
+        self._on_answer = on_answer
         self.members: dict[str, Member] = {}
         """By address."""
         self._config_version = 0
+        """The version of the configuration in the last orders that were sent."""
 
     def update(self, addresses: Sequence[str]) -> list[Member]:
         """Note which workers there are. Return those that have gone."""
         gone = [member for address, member in self.members.items() if address not in addresses]
         for member in gone:
-            if member.asking is not None:
-                member.asking.cancel()
+            if member.pending_call is not None:
+                member.pending_call.cancel()
         self.members = {address: self.members.get(address) or Member(address) for address in addresses}
         return gone
 
     async def admit_all(self, *, has_store: bool) -> None:
         """Have all workers load the graph. Raises: GraphError if one cannot.
 
-        A worker on which an earlier run of the graph needs other code waits with that until this run `has_store`.
+        `has_store` says whether this run holds the store's lease. Until then, an earlier run of the graph may go on, so
+        a worker on which that run needs other versions of the user's modules does not load this one yet.
         """
         members = [member for member in self.members.values() if not member.is_loaded]
         await asyncio.gather(*(self._admit(member, has_store=has_store) for member in members))
@@ -104,60 +115,67 @@ class Heartbeats:
             if member.refusal is not None:
                 raise GraphError(f"worker {member.name} cannot run {self._job.graph!r}: {member.refusal}")
         if has_store and (edited := ", ".join(self._job.code.edited())):
-            said = (
+            message = (
                 f"{edited} was edited after this process imported it, and the workers run the new file; if the graph "
                 f"has other parts of the old one, call importlib.reload and draw the graph again"
             )
-            self._events.add("run.code_edited", said, level="warning")
+            self._events.add("run.code_edited", message, level="warning")
 
     async def _admit(self, member: Member, *, has_store: bool) -> None:
         """Have a worker load the graph, and note its name and whether it could."""
         try:
-            found = await self._workers.call(member.address, admit, self._job, has_store, seconds=_PATIENCE_SECONDS)
+            admission = await self._workers.call(
+                member.address, admit, self._job, has_store, seconds=_CALL_TIMEOUT_SECONDS
+            )
         except UnreachableError:
             return
         except RemoteError as error:
             versions = f"Python {self._job.coordinator.python} and streamweave_lab {self._job.coordinator.package}"
-            found = Admission(member.address, f"{error}; install {versions} on all workers")
-        member.name, member.refusal, is_paused, member.is_loaded = found
-        self._note_pause(member, is_paused)
+            admission = Admission(member.address, f"{error}; install {versions} on all workers")
+        member.name = admission.name
+        member.refusal = admission.refusal
+        member.is_loaded = admission.is_loaded
+        self._note_pause(member, admission.is_paused)
 
     async def beat(self, orders: Orders) -> None:
         """Send the orders to every worker that owes no answer, and wait briefly for them."""
-        asked = []
+        calls = []
         for member in self.members.values():
-            if member.refusal is None and (member.asking is None or member.asking.done()):
-                member.asking = asyncio.create_task(self._ask(member, orders) if member.name else self._greet(member))
-                asked.append(member.asking)
-        is_new_config, self._config_version = orders.config_version > self._config_version, orders.config_version
-        if asked:
-            await asyncio.wait(asked, timeout=ANSWER_SECONDS if is_new_config else _WAIT_SECONDS)
+            if member.refusal is None and (member.pending_call is None or member.pending_call.done()):
+                call = self._send_heartbeat(member, orders) if member.name else self._admit_newcomer(member)
+                member.pending_call = asyncio.create_task(call)
+                calls.append(member.pending_call)
+        is_new_config = orders.config_version > self._config_version
+        self._config_version = orders.config_version
+        if calls:  # after a new configuration, a worker answers only when its shards have taken it
+            await asyncio.wait(calls, timeout=ANSWER_SECONDS if is_new_config else _WAIT_SECONDS)
 
-    async def _greet(self, member: Member) -> None:
+    async def _admit_newcomer(self, member: Member) -> None:
         await self._admit(member, has_store=True)
         if member.refusal is not None:
             self._events.add("worker.refused", f"worker {member.name} gets no shards: {member.refusal}", level="error")
         elif member.name:
             self._events.add("worker.joined", f"worker {member.name} has joined")
 
-    async def _ask(self, member: Member, orders: Orders) -> None:
+    async def _send_heartbeat(self, member: Member, orders: Orders) -> None:
         member.asked_at = member.asked_at or SYSTEM_CLOCK.now()
         with suppress(RemoteError):  # the worker then counts as silent
             answer = await self._workers.call(
-                member.address, heartbeat, self._job.id, orders, member.event_count, seconds=_PATIENCE_SECONDS
+                member.address, heartbeat, self._job.id, orders, member.event_count, seconds=_CALL_TIMEOUT_SECONDS
             )
             member.asked_at = None
-            if answer is None:  # a new process at the same address
-                member.name, member.event_count = "", 0
+            if answer is None:  # a new process at the same address; without a name, it is admitted again
+                member.name = ""
+                member.event_count = 0
             else:
                 member.event_count = answer.event_count
                 self._note_pause(member, answer.is_paused)
-                self._take(member, answer)
+                self._on_answer(member, answer)
 
     def _note_pause(self, member: Member, is_paused: bool) -> None:
         if is_paused and not member.is_paused:
-            said = f"worker {member.name} has paused for lack of memory, and gets no more shards until it has enough"
-            self._events.add("worker.paused", f"{said}; raise its --memory-limit, or add a worker", level="warning")
+            message = f"worker {member.name} has paused for lack of memory, and gets no more shards until it has enough"
+            self._events.add("worker.paused", f"{message}; raise its --memory-limit, or add a worker", level="warning")
         elif member.is_paused and not is_paused:
             self._events.add("worker.resumed", f"worker {member.name} has enough memory again, and can take shards")
         member.is_paused = is_paused

@@ -1,4 +1,7 @@
-"""Decide which worker runs which shard."""
+"""Decide which worker runs which shard, so that all workers have about equally many.
+
+Workers are given by their addresses, and `placed` maps each shard to its worker. The coordinator acts on the results.
+"""
 
 from __future__ import annotations
 
@@ -12,17 +15,22 @@ from streamweave_lab.graph.source import Source
 
 def idlest(workers: Sequence[str], placed: Mapping[int, str]) -> str:
     """Return the worker with the fewest shards."""
-    return min(workers, key=Counter(placed.values()).__getitem__)
+    shard_counts = Counter(placed.values())
+    return min(workers, key=lambda worker: shard_counts[worker])
 
 
 def next_move(workers: Sequence[str], placed: Mapping[int, str], fixed: Collection[int]) -> tuple[int, str] | None:
     """Return a shard and the worker to move it to; None if no move would make the workers' loads more equal."""
     if not workers:
         return None
-    loads, target = Counter(placed.values()), idlest(workers, placed)
+    loads = Counter(placed.values())
+    target = idlest(workers, placed)
     movable = [shard for shard, worker in placed.items() if shard not in fixed and loads[worker] > loads[target] + 1]
-    # Sources and nodes without a key are on the first shards, and the whole graph would wait while they move.
-    return (max(movable, key=lambda shard: (loads[placed[shard]], shard)), target) if movable else None
+    if not movable:
+        return None
+    # Take the highest shard of the fullest worker. Sources and nodes without a key are on the first shards, and the
+    # whole graph would wait while they move.
+    return max(movable, key=lambda shard: (loads[placed[shard]], shard)), target
 
 
 def fixed_shards(plan: SpreadPlan) -> frozenset[int]:
@@ -31,5 +39,7 @@ def fixed_shards(plan: SpreadPlan) -> frozenset[int]:
 
 
 def _can_move(node: Node) -> bool:
-    seeks = isinstance(node, Source) and type(node).seek is not Source.seek
-    return seeks or node.spread == "anywhere" or type(node).snapshot is not Node.snapshot
+    """Return whether a node can continue in another process: it has no state, or its class can save or find it."""
+    can_seek = isinstance(node, Source) and type(node).seek is not Source.seek
+    can_snapshot = type(node).snapshot is not Node.snapshot
+    return can_seek or can_snapshot or node.spread == "anywhere"

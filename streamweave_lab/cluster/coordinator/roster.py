@@ -1,4 +1,9 @@
-"""The coordinator's knowledge of each shard, and the health of the cluster that follows from it."""
+"""The coordinator's knowledge of each shard, and the health of the cluster that follows from it.
+
+Workers describe their shards in their answers to heartbeats, and `Roster.take` notes each answer. A shard's *epoch*
+rises whenever a worker takes it over, so an answer with a lower epoch comes from an old copy and is ignored. A shard
+for which nobody answers in time is *missing*. The roster adds an event for each such change.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +25,9 @@ MISSING_SECONDS = 3.0
 """A shard that no worker has answered for in this time counts as missing."""
 RESTART_SECONDS = 10.0
 """After this time a missing shard is started on another worker, although its own worker is still connected."""
-_BY_NODE = ("outage", "hanging_item")
+_CAUSES_OF_ONE_NODE = ("outage", "hanging_item")
 SKEW_SECONDS = 30.0
-"""A run whose shards have had different configurations for this long is not ready."""
+"""A run whose shards have had different configurations ("skew") for this long is not ready."""
 
 
 @dataclass
@@ -31,16 +36,22 @@ class KnownShard:
 
     number: int
     worker: Member = field(default_factory=lambda: Member(""))
-    answer: ShardAnswer = field(default_factory=lambda: ShardAnswer(0, None))
+    """At first a placeholder without an address."""
+    answer: ShardAnswer = field(default_factory=lambda: ShardAnswer(epoch=0, status=None))
     status: Status | None = None
     """Its last Status, which stays while the shard is missing."""
     earlier: Status | None = None
-    """Its last Status before the present epoch."""
+    """Its last Status before the present epoch, from which counts and times continue."""
     submitted_at: float = field(default_factory=SYSTEM_CLOCK.now)
+    """When a worker was last asked to run it."""
     heard_at: float | None = None
-    heard_wall: float | None = None
+    """When the last answer about it came; None before the first."""
+    answer_wall_time: float | None = None
+    """The same moment in wall time."""
     is_moving: bool = False
+    """Whether the coordinator is moving it on purpose, so that a new epoch is no cause for a warning."""
     was_missing: bool = False
+    """Whether it was found missing, and has not sent a Status since."""
 
     @property
     def has_ended(self) -> bool:
@@ -50,8 +61,10 @@ class KnownShard:
     @property
     def state(self) -> ShardState:
         """The state of its run, or "missing" if no worker runs it."""
+        # The first answer may take longer than later ones.
         due = self.submitted_at + RESTART_SECONDS if self.heard_at is None else self.heard_at + MISSING_SECONDS
-        if not self.has_ended and (self.answer.problem or self.was_missing or SYSTEM_CLOCK.now() > due):
+        is_absent = self.answer.problem or self.was_missing or SYSTEM_CLOCK.now() > due
+        if is_absent and not self.has_ended:
             return "missing"
         return "starting" if self.status is None else self.status.state
 
@@ -68,7 +81,7 @@ class KnownShard:
             frontier=None if status is None else status.frontier,
             lag=None if status is None else status.lag,
             committed_at=None if status is None or status.checkpoint is None else status.checkpoint.last_at,
-            heard_at=self.heard_wall,
+            heard_at=self.answer_wall_time,
             nodes=() if status is None else nodes_of_shard(status),
         )
 
@@ -80,7 +93,8 @@ class Roster:
         self._events = events
         self.shards: dict[int, KnownShard] = {}
         self.workers_lost = 0
-        self._agreed_at = SYSTEM_CLOCK.now()
+        self._configs_agreed_at = SYSTEM_CLOCK.now()
+        """When all shards last had the same configuration."""
         self._cannot_commit = False
 
     def working(self) -> list[KnownShard]:
@@ -91,9 +105,9 @@ class Roster:
         """Return the shards that have not ended and are not missing."""
         return [shard for shard in self.working() if shard.state != "missing"]
 
-    def is_resting(self) -> bool:
+    def is_idle(self) -> bool:
         """Return whether no shard has anything to do."""
-        return all(shard.answer.is_resting and shard.state == "running" for shard in self.working())
+        return all(shard.answer.is_idle and shard.state == "running" for shard in self.working())
 
     def placed(self) -> dict[int, str]:
         """Return the address of the worker of each shard that has not ended."""
@@ -104,11 +118,13 @@ class Roster:
         return {number: shard.status for number, shard in self.shards.items() if shard.status is not None}
 
     def reaches(self, sources: Iterable[str]) -> Reaches:
-        """Return how far each shard has come with the splits of these sources."""
-        over = dict.fromkeys(sources, Reach())
-        return {
-            number: {**(over if each.has_ended else {}), **each.answer.reaches} for number, each in self.shards.items()
-        }
+        """Return how far in event time each shard has read its splits (files, partitions) of these sources."""
+        reaches = {}
+        for number, shard in self.shards.items():
+            # A shard that has ended will report nothing more. The default Reach holds no other shard back.
+            defaults = dict.fromkeys(sources, Reach()) if shard.has_ended else {}
+            reaches[number] = {**defaults, **shard.answer.reaches}
+        return reaches
 
     def take(self, number: int, worker: Member, answer: ShardAnswer) -> None:
         """Note an answer about a shard, unless it comes from a copy that has been taken over."""
@@ -117,21 +133,25 @@ class Roster:
             return
         if answer.epoch > shard.answer.epoch and shard.status is not None:
             if not shard.is_moving and answer.problem is None:
-                said = f"shard {number} continues on {worker.name}, from its last commit"
-                self._events.add("shard.taken_over", said, level="warning")
-            shard.earlier, shard.is_moving = shard.status, False
+                message = f"shard {number} continues on {worker.name}, from its last commit"
+                self._events.add("shard.taken_over", message, level="warning")
+            shard.earlier = shard.status
+            shard.is_moving = False
         if answer.status is not None:
             shard.status = answer.status if shard.earlier is None else continued(shard.earlier, answer.status)
             shard.was_missing = False
-        shard.worker, shard.answer = worker, answer
-        shard.heard_at, shard.heard_wall = SYSTEM_CLOCK.now(), SYSTEM_CLOCK.wall()
+        shard.worker = worker
+        shard.answer = answer
+        shard.heard_at = SYSTEM_CLOCK.now()
+        shard.answer_wall_time = SYSTEM_CLOCK.wall()
 
     def lose(self, worker: Member) -> None:
         """Report a worker that has gone."""
         held = [str(shard.number) for shard in self.working() if shard.worker is worker]
         self.workers_lost += 1
-        shards = f"; another worker must take over shard{'s' * (len(held) > 1)} {', '.join(held)}" if held else ""
-        self._events.add("worker.lost", f"worker {worker.name} has gone{shards}", level="warning")
+        noun = "shards" if len(held) > 1 else "shard"
+        takeover = f"; another worker must take over {noun} {', '.join(held)}" if held else ""
+        self._events.add("worker.lost", f"worker {worker.name} has gone{takeover}", level="warning")
 
     def report_changes(self) -> None:
         """Add events for shards that have gone missing, and when commits begin to fail or succeed again."""
@@ -139,8 +159,8 @@ class Roster:
             if shard.state == "missing" and not shard.was_missing:
                 shard.was_missing = True
                 if shard.answer.problem is None:
-                    said = f"shard {shard.number} is missing: no worker answers for it"
-                    self._events.add("shard.missing", said, level="warning")
+                    message = f"shard {shard.number} is missing: no worker answers for it"
+                    self._events.add("shard.missing", message, level="warning")
         problems = self._commit_problems()
         if problems and not self._cannot_commit:
             self._events.add("checkpoint.failed", f"shards cannot commit, and try again: {problems[0]}", level="error")
@@ -148,7 +168,7 @@ class Roster:
             self._events.add("checkpoint.committed", "the shards can commit again")
         self._cannot_commit = bool(problems)
         if not self._has_skew():
-            self._agreed_at = SYSTEM_CLOCK.now()
+            self._configs_agreed_at = SYSTEM_CLOCK.now()
 
     def health(self, workers: Sequence[str]) -> ClusterStatus:
         """Return how many shards are healthy, and whether that is a strict majority."""
@@ -168,22 +188,30 @@ class Roster:
     def why_not_ready(self, health: ClusterStatus) -> Iterator[tuple[str, ReasonCause]]:
         """Yield the reasons why a running cluster is not ready."""
         yield from quorum_reasons(health)
-        if health.config_skew and SYSTEM_CLOCK.now() - self._agreed_at > SKEW_SECONDS:
+        if health.config_skew and SYSTEM_CLOCK.now() - self._configs_agreed_at > SKEW_SECONDS:
             yield f"shards have had different configurations for more than {SKEW_SECONDS:g} s", "config_skew"
         if len(self._commit_problems()) > len(self.working()) // 2:
             yield "most shards cannot commit to the store, so no items pass between them", "lost_store"
-        troubles = {
-            # One reason for each cause; of outages and hangs, one for each node.
-            (cause, reason.partition(":")[0] if cause in _BY_NODE else ""): f"shard {shard.number}: {reason}"
-            for shard in self.answering()
-            if shard.status is not None
-            for reason, cause in zip(shard.status.reasons, shard.status.causes, strict=True)
-            if cause in ("stuck", "stalled_loop", *_BY_NODE)
-        }
+        yield from self._reasons_of_shards()
+
+    def _reasons_of_shards(self) -> Iterator[tuple[str, ReasonCause]]:
+        """Yield the shards' own reasons: one for each cause, but of outages and hangs one for each node."""
+        reasons: dict[tuple[ReasonCause, str], str] = {}
+        for shard in self.answering():
+            if shard.status is None:
+                continue
+            for reason, cause in zip(shard.status.reasons, shard.status.causes, strict=True):
+                if cause in _CAUSES_OF_ONE_NODE:
+                    subject = reason.partition(":")[0]  # such a reason begins with who waits or hangs
+                    reasons[cause, subject] = f"shard {shard.number}: {reason}"
+                elif cause in ("stuck", "stalled_loop"):
+                    reasons[cause, ""] = f"shard {shard.number}: {reason}"
         for shard in self.working():
             if shard.answer.store_problem and SYSTEM_CLOCK.now() <= (shard.heard_at or 0.0) + MISSING_SECONDS:
-                troubles.setdefault(("outage", "the run waits"), f"shard {shard.number}: {shard.answer.store_problem}")
-        yield from ((reason, cause) for (cause, _), reason in troubles.items())
+                # "the run waits" is the subject of a shard's own reason when the store is away.
+                reasons.setdefault(("outage", "the run waits"), f"shard {shard.number}: {shard.answer.store_problem}")
+        for (cause, _), reason in reasons.items():
+            yield reason, cause
 
     def _has_skew(self) -> bool:
         return len({shard.answer.config_version for shard in self.answering() if shard.answer.status}) > 1

@@ -1,4 +1,8 @@
-"""The verb `savepoint` of a run on workers."""
+"""Save a savepoint, a named copy of the whole state, of a graph on workers.
+
+Shards commit independently, so `save` first pauses the sources and *settles* the run: it has all shards commit until no
+item is left between them. Their last commits are then copied as one state. `save_stored` serves the command line.
+"""
 
 from __future__ import annotations
 
@@ -18,18 +22,18 @@ _SETTLE_SECONDS = 30.0
 
 
 async def save(cluster: Coordinator, name: str) -> Savepoint:
-    """Keep the state of all shards under a name; see `ClusterRun.savepoint`. Raises: StateError."""
+    """Keep the state of all shards of a running graph under a name. Raises: StateError."""
     log = cluster.log
     await asyncio.to_thread(check_free, log.store, cluster.name, name)
     _refuse_if_a_call_hangs(cluster, name)
-    async with cluster.resting, sources_paused(cluster):
-        # After the second time no row waits for a sink, which may still refuse it.
+    async with cluster.savepoint_lock, sources_paused(cluster):
+        # Settle twice: after the second time no row waits for a sink, which may still refuse it.
         if await settle(cluster, _SETTLE_SECONDS):
             await settle(cluster, _SETTLE_SECONDS)
         else:
             _refuse_if_a_call_hangs(cluster, name)
-        state = await asyncio.to_thread(_read, log, cluster.run_number, name)
-    saved = await asyncio.to_thread(_write, log, name, state)
+        state = await asyncio.to_thread(_read_state, log, cluster.run_number, name)
+    saved = await asyncio.to_thread(_write_savepoint, log, name, state)
     cluster.events.add("savepoint.saved", f"savepoint {name!r} saved; resume={name!r} goes back to it")
     return saved
 
@@ -39,7 +43,7 @@ def save_stored(log: ShardLog, name: str) -> Savepoint:
     with held_to_save(log.store, log.graph, name):
         with log.store.reading() as db:
             state = read_current(log, db)
-        return _write(log, name, state)
+        return _write_savepoint(log, name, state)
 
 
 def _refuse_if_a_call_hangs(cluster: Coordinator, name: str) -> None:
@@ -47,14 +51,14 @@ def _refuse_if_a_call_hangs(cluster: Coordinator, name: str) -> None:
         raise StateError(f"savepoint {name!r} of {cluster.name} was not saved: {hangs[0]}")
 
 
-def _read(log: ShardLog, run: int, name: str) -> WholeState:
+def _read_state(log: ShardLog, run: int, name: str) -> WholeState:
     with log.store.reading() as db:
         if (record := log.record_in(db)) is None or record.run != run:
             raise StateError(f"savepoint {name!r} of {log.graph} was not saved: a newer run has taken over its shards")
         return read_current(log, db)
 
 
-def _write(log: ShardLog, name: str, state: WholeState) -> Savepoint:
+def _write_savepoint(log: ShardLog, name: str, state: WholeState) -> Savepoint:
     with log.store.transaction() as db:
         head = state.head
         return write_of_workers(log.store, db, name, head.as_checkpoint(log.graph), state.parts, head.shards)

@@ -1,6 +1,7 @@
-"""Bring a run on workers to rest: no item between two shards, and no row that waits for a sink.
+"""Settle a run on workers: pause its sources, and let it work until no item is left between two shards.
 
-A suspend and a savepoint do this first. Windows stay open, and nodes keep what they hold back.
+A suspend and a savepoint do this first. Items pass from shard to shard only with a commit, so the paused shards are
+asked to process and commit again and again. Windows stay open, and nodes keep what they hold back.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from streamweave_lab.cluster.coordinator.shard_verbs import pass_on
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.errors import RemoteError, StateError
 
-_SHARE = 0.7
+_SETTLE_SHARE = 0.7
 """The share of a suspend's time that the items between shards may take."""
 _RETRY_SECONDS = 0.1
 
@@ -23,15 +24,16 @@ _RETRY_SECONDS = 0.1
 async def suspend(cluster: Coordinator, timeout: float) -> None:
     """Finish the items between shards if there is time for that, and then have all shards suspend."""
     deadline = SYSTEM_CLOCK.now() + timeout
+    settle_seconds = timeout * _SETTLE_SHARE
     if cluster.orders.wanted in ("run", "pause"):
         cluster.want("pause")
-        if not await settle(cluster, timeout * _SHARE) and cluster.orders.wanted == "pause":
-            said = (
-                f"items were still on their way between shards after {timeout * _SHARE:g} s; they are saved, and "
+        if not await settle(cluster, settle_seconds) and cluster.orders.wanted == "pause":
+            message = (
+                f"items were still on their way between shards after {settle_seconds:g} s; they are saved, and "
                 f"the next run continues with them"
             )
-            cluster.events.add("run.unsettled", said, level="warning")
-    if cluster.orders.wanted == "pause":
+            cluster.events.add("run.unsettled", message, level="warning")
+    if cluster.orders.wanted == "pause":  # else a stop has come meanwhile
         cluster.want("suspend", max(0.0, deadline - SYSTEM_CLOCK.now()))
 
 
@@ -53,16 +55,19 @@ async def settle(cluster: Coordinator, seconds: float) -> bool:
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             while cluster.orders.wanted == "pause" and not cluster.lifecycle.over:
-                if await _round_is_calm(cluster, deadline - SYSTEM_CLOCK.now()):
+                if await _commit_all_once(cluster, deadline - SYSTEM_CLOCK.now()):
                     return True
     return False
 
 
-async def _round_is_calm(cluster: Coordinator, seconds: float) -> bool:
+async def _commit_all_once(cluster: Coordinator, seconds: float) -> bool:
     """Have every shard commit once. Return whether all did, and no items wait in the store afterwards."""
     shards = cluster.roster.working()
     with suppress(RemoteError, StateError):
-        if all(await asyncio.gather(*(cluster.ask(each, pass_on, seconds, seconds=seconds + 1) for each in shards))):
-            return not any((await asyncio.to_thread(cluster.log.waiting)).values())
+        # Each worker gets a second more than its shard, so that the shard's own timeout comes first.
+        committed = await asyncio.gather(*(cluster.ask(each, pass_on, seconds, seconds=seconds + 1) for each in shards))
+        if all(committed):
+            waiting_by_shard = await asyncio.to_thread(cluster.log.waiting)
+            return not any(waiting_by_shard.values())
     await asyncio.sleep(_RETRY_SECONDS)
     return False

@@ -1,4 +1,9 @@
-"""Send checkpoint, step, tap and questions straight to each shard, and join the reports."""
+"""Carry out `checkpoint`, `step`, `tap` and questions about nodes on all shards of a run, and join their reports.
+
+`ClusterRun` calls the functions in the first part of this file, in the coordinator's process. They use
+`cluster.ask(shard, function, *arguments)`, which calls a function of the last part in the shard's worker, with the
+shard's `LocalRun` as first argument. It returns None if the shard does not run there or does not answer in time.
+"""
 
 from __future__ import annotations
 
@@ -34,72 +39,89 @@ _READ_SECONDS = 0.1
 
 async def checkpoint(cluster: Coordinator) -> Checkpointed:
     """Have every shard commit now."""
-    began, shards = SYSTEM_CLOCK.now(), cluster.roster.working()
+    began = SYSTEM_CLOCK.now()
+    shards = cluster.roster.working()
     reports = await asyncio.gather(*(cluster.ask(each, _checkpoint, seconds=_COMMIT_SECONDS) for each in shards))
-    done = [report for report in reports if report is not None and report.committed]
+    committed_reports = [report for report in reports if report is not None and report.committed]
     problems = [
         f"shard {shard.number}: {'it does not run now; try again' if report is None else report.problem}"
         for shard, report in zip(shards, reports, strict=True)
-        if report not in done
+        if report not in committed_reports
     ]
     return Checkpointed(
         committed=not problems,
-        id=max((each.id for each in done), default=None),
-        epoch=max((each.epoch for each in done), default=None),
+        id=max((each.id for each in committed_reports), default=None),
+        epoch=max((each.epoch for each in committed_reports), default=None),
         seconds=SYSTEM_CLOCK.now() - began,
-        bytes=sum(each.bytes for each in done),
+        bytes=sum(each.bytes for each in committed_reports),
         problem=next(iter(problems), None),
     )
 
 
 async def step(cluster: Coordinator, items: int | None, until: float | None, timeout: float) -> Stepped:
     """Let sources bring in items, and then have the paused shards commit until the items have passed them all."""
-    target, before, deadline = StepTarget(items, until), await _fresh(cluster), SYSTEM_CLOCK.now() + timeout
-    sources: Counter[str] = Counter()
-    seconds, why = timeout + MARGIN_SECONDS, None
-    for shard in sorted(cluster.roster.answering(), key=_brought):
-        if _brought(shard) < inf and not target.is_reached(sources.total(), None):
-            report = await cluster.ask(shard, _step, items and items - sources.total(), until, timeout, seconds=seconds)
+    target = StepTarget(items, until)
+    before = await _fresh_status(cluster)
+    deadline = SYSTEM_CLOCK.now() + timeout
+    sources: Counter[str] = Counter()  # the items of this step, by source
+    ended_by = None
+    # The shard whose sources have sent the fewest items comes first, so that repeated steps take turns.
+    for shard in sorted(cluster.roster.answering(), key=_items_from_sources):
+        has_open_source = _items_from_sources(shard) < inf
+        if has_open_source and not target.is_reached(sources.total(), None):
+            items_left = items - sources.total() if items else items
+            report = await cluster.ask(shard, _step, items_left, until, timeout, seconds=timeout + MARGIN_SECONDS)
             if report is not None:
                 sources.update(report.sources)
-                why = report.ended_by
-    after, rounds = before, len(cluster.plan.exchanged) + 1
+                ended_by = report.ended_by
+    after = before
+    rounds = len(cluster.plan.exchanged) + 1  # each round of commits takes the items over one edge between shards
     while cluster.orders.wanted == "pause" and (rounds > 0 or any(edge.queued for edge in after.edges)):
         left = deadline - SYSTEM_CLOCK.now()
         if left <= 0 or cluster.lifecycle.over:
-            why = "the run has ended" if left > 0 else "the time is up, and items are still between the shards"
+            ended_by = "the run has ended" if left > 0 else "the time is up, and items are still between the shards"
             break
         await asyncio.gather(*(cluster.ask(each, pass_on, left, seconds=left) for each in cluster.roster.answering()))
-        after, rounds = await _fresh(cluster), rounds - 1
+        after = await _fresh_status(cluster)
+        rounds -= 1
     pairs = zip(before.edges, after.edges, strict=True)
     flowed = {name_of(now): now.received - then.received for then, now in pairs if now.received > then.received}
-    return Stepped(sources.total(), after.frontier, dict(sources), flowed, why)
+    return Stepped(sources.total(), after.frontier, dict(sources), flowed, ended_by)
 
 
 async def tap(cluster: Coordinator, pattern: str, n: int, seconds: float | None, every: int) -> Tapped:
-    """Return items that pass the matching ports on any shard."""
-    found = dict.fromkeys(ports_to_tap(cluster.plan.graph, pattern, n, seconds, every), TappedPort((), (), 0))
-    began, enough = SYSTEM_CLOCK.now(), any if seconds is None else all
+    """Return up to `n` items of each matching port, from any shard.
+
+    Without `seconds`, the tap ends as soon as one port has `n` items; with it, when all have or the time is up.
+    """
+    tapped = dict.fromkeys(ports_to_tap(cluster.plan.graph, pattern, n, seconds, every), TappedPort((), (), 0))
+    began = SYSTEM_CLOCK.now()
     deadline = inf if seconds is None else began + seconds
 
     async def listen(shard: KnownShard) -> None:
-        while not shard.has_ended and not cluster.lifecycle.over and (left := deadline - SYSTEM_CLOCK.now()) > 0:
-            names, time = [name for name, port in found.items() if len(port.items) < n], min(left, _TAP_SECONDS)
-            report = await cluster.ask(shard, _tap, names, n, time, every, seconds=time + MARGIN_SECONDS)
+        while not shard.has_ended and not cluster.lifecycle.over:
+            period = min(deadline - SYSTEM_CLOCK.now(), _TAP_SECONDS)
+            if period <= 0:
+                return
+            names = [name for name, port in tapped.items() if len(port.items) < n]
+            report = await cluster.ask(shard, _tap, names, n, period, every, seconds=period + MARGIN_SECONDS)
             if report is None or not report.ports:
-                await asyncio.sleep(time)
+                await asyncio.sleep(period)
                 continue
             for name, new in report.ports.items():
-                old = found[name]
-                items, times = (*old.items, *new.items)[:n], (*old.times, *new.times)[:n]
-                found[name] = TappedPort(items, times, old.passed + new.passed)
-            if enough(len(port.items) == n for port in found.values()):
+                old = tapped[name]
+                items = (*old.items, *new.items)[:n]
+                times = (*old.times, *new.times)[:n]
+                tapped[name] = TappedPort(items, times, old.passed + new.passed)
+            are_full = [len(port.items) == n for port in tapped.values()]
+            has_enough = any(are_full) if seconds is None else all(are_full)
+            if has_enough:
                 for task in tasks:
                     task.cancel()
 
     async with asyncio.TaskGroup() as group:
         tasks = [group.create_task(listen(shard)) for shard in cluster.roster.working()]
-    return Tapped(pattern, found, SYSTEM_CLOCK.now() - began, all(len(port.items) == n for port in found.values()))
+    return Tapped(pattern, tapped, SYSTEM_CLOCK.now() - began, all(len(port.items) == n for port in tapped.values()))
 
 
 async def ask(cluster: Coordinator, question: Question[T]) -> T:
@@ -107,7 +129,7 @@ async def ask(cluster: Coordinator, question: Question[T]) -> T:
     if isinstance(question, NodeQuestion):
         answer: T = await _ask_all_shards_of_node(cluster, question)
         return answer
-    # A peek shows only some of the items anyway, so it goes on without a shard that is silent.
+    # The other kind is a peek at passing items. It shows only some anyway, so it goes on without a silent shard.
     shards = [] if cluster.lifecycle.over else cluster.roster.answering()
     return question.combined(await _answers_by_shard(cluster, shards, question, _PEEK_SECONDS))
 
@@ -128,7 +150,8 @@ async def _ask_all_shards_of_node(cluster: Coordinator, question: NodeQuestion[T
 
     Raises: ValueError if a shard does not answer, because a part would pass for the whole.
     """
-    numbers, known = cluster.plan.places[question.node], cluster.roster.shards
+    numbers = cluster.plan.places[question.node]
+    known = cluster.roster.shards
 
     def have_started() -> bool:
         return cluster.lifecycle.over or all(each in known and known[each].state != "starting" for each in numbers)
@@ -139,7 +162,8 @@ async def _ask_all_shards_of_node(cluster: Coordinator, question: NodeQuestion[T
     if cluster.lifecycle.over and len(parts) < len(numbers):
         return question.without_nodes(cluster.status)
     for number in sorted(set(numbers) - parts.keys()):
-        if (shard := known.get(number)) is None or shard.status is None or not shard.has_ended:
+        shard = known.get(number)
+        if shard is None or shard.status is None or not shard.has_ended:
             raise ValueError(f"shard {number} does not answer now; ask again when run.status().shards has it running")
         with suppress(ValueError):  # it holds nothing in a worker any more
             parts[number] = question.without_nodes(shard.status)
@@ -148,17 +172,17 @@ async def _ask_all_shards_of_node(cluster: Coordinator, question: NodeQuestion[T
     return question.combined(parts)
 
 
-def _brought(shard: KnownShard) -> float:
+def _items_from_sources(shard: KnownShard) -> float:
     """Return how many items the sources of a shard have brought in; infinity if it has no source that could."""
     sent = [node.sent for node in shard.document().nodes if node.role == "source" and node.state != "ended"]
     return sum(sent) if sent else inf
 
 
-async def _fresh(cluster: Coordinator) -> Status:
+async def _fresh_status(cluster: Coordinator) -> Status:
     """Return a Status from heartbeats that were sent after this call."""
     for _ in range(2):  # the first answer may have been on its way already
         asked = SYSTEM_CLOCK.now()
-        cluster.order()
+        cluster.order()  # sends the unchanged orders at once
         await cluster.until(lambda: all((each.heard_at or 0) > asked for each in cluster.roster.answering()))  # noqa: B023 - awaited here
     return cluster.status
 

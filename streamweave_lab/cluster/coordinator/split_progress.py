@@ -1,6 +1,7 @@
-"""Tell each shard how far the others have come with the splits of a source.
+"""Tell each shard how far the others have come with the splits (files, partitions) of a source.
 
-A shard that has nothing to read then promises as much as they do, and one that is far ahead of them waits.
+Each shard reports a `Reach`, its progress in event time, for each such source. The coordinator sends all of them to all
+shards. A shard that has nothing to read then moves its watermark with the others, and one that is far ahead waits.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ Reaches = Mapping[int, Mapping[str, Reach]]
 
 
 def reaches_of(run: LocalRun | None) -> dict[str, Reach]:
-    """Return the reach of each source in splits of one shard. From any thread."""
+    """Return the progress of each source of one shard that reads splits. Any thread may call this."""
     sources = () if run is None else run.core.sources
     return {source.node.name: source.reach() for source in sources if isinstance(source, SplitsRunner)}
 

@@ -3,6 +3,8 @@
 A `Send` gathers what a node sends, in a block for each receiving shard. A block is published together with the
 checkpoint of the sender, so a sender that dies before has sent nothing. A `Receive` brings the items of all blocks in,
 and its position is part of the receiver's checkpoint. So nothing is lost or doubled, whichever of them dies.
+
+Read `send.py` first.
 """
 
 from streamweave_lab.cluster.exchange.blocks import Block, End, Entry

@@ -1,6 +1,10 @@
 """Read the blocks for all shards of this process in one thread, so that no event loop waits for the database.
 
-The thread looks regularly, and less often while nothing changes. LISTEN would not work through a pooler, nor in SQLite.
+A block is a numbered group of items that one shard has committed to the store for another. The thread (`BlockReader`)
+lists the blocks in the store (`Listing`), fetches and decodes the new ones, and puts them into the inbox of the
+receiving shard (`ShardBlocks`). That shard's `Receive` nodes take them from there, on its event loop.
+
+The thread polls, and less often while nothing changes. LISTEN would not work through a pooler, nor in SQLite.
 """
 
 from __future__ import annotations
@@ -28,23 +32,24 @@ from streamweave_lab.state.stores.sqlite import SqliteStore
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.turns import Core
 
-_LOOK_SECONDS, _QUIET_LOOK_SECONDS = 0.04, 0.2
+_POLL_SECONDS = 0.04
+_MAX_POLL_SECONDS = 0.2
 _QUIET_SHARE = 0.02
 """Between these two, the wait is this share of the time since the last change."""
-_TROUBLE_SECONDS = 0.5
-_MOST_ITEMS = 200_000
+_RETRY_SECONDS = 0.5
+_MAX_WAITING_ITEMS = 200_000
 """At most this many items wait in memory for one edge of a shard; the others stay in the database."""
 _BLOCKS_AT_ONCE = 32
 
-# One row for all blocks, because SQLite hands the GIL to the busy event loop for each row.
-_LIST = """SELECT (SELECT {0}(number || ' ' || receiver || ' ' || sender || ' ' || items || ' ' || edge, ?)
+# One row with a line of text for each block, because SQLite hands the GIL to the busy event loop for each row.
+_LIST_BLOCKS = """SELECT (SELECT {0}(number || ' ' || receiver || ' ' || sender || ' ' || items || ' ' || edge, ?)
     FROM streamweave_blocks WHERE graph = ?),
     (SELECT {0}(receiver || ' ' || edge, ?) FROM streamweave_stopped WHERE graph = ?)"""
-_DATA = """SELECT column1, data FROM (VALUES {}) AS wanted CROSS JOIN streamweave_blocks
+_FETCH_BLOCKS = """SELECT column1, data FROM (VALUES {}) AS wanted CROSS JOIN streamweave_blocks
     WHERE graph = ? AND number = column2 AND receiver = column3 AND sender = column4 AND edge = column5"""
 
 
-class _Listed(NamedTuple):
+class _ListedBlock(NamedTuple):
     number: int
     receiver: int
     sender: int
@@ -53,32 +58,36 @@ class _Listed(NamedTuple):
 
 
 class Listing:
-    """The blocks that were in the store at one moment, and the receivers that needed no more."""
+    """The blocks that were in the store at one moment, and the receivers that needed no more items."""
 
     def __init__(self, blocks: str | None, stopped: str | None) -> None:
+        """The arguments are the two texts that `_LIST_BLOCKS` returns; each is None if it has no lines."""
         self.texts = blocks, stopped
         rows = (line.split(" ", 4) for line in (blocks or "").splitlines())
-        self.blocks = sorted(_Listed(int(n), int(to), int(by), int(items), edge) for n, to, by, items, edge in rows)
+        self.blocks = sorted(
+            _ListedBlock(int(number), int(receiver), int(sender), int(items), edge)
+            for number, receiver, sender, items, edge in rows
+        )
         pairs = (line.split(" ", 1) for line in (stopped or "").splitlines())
         self._stopped = {(edge, int(receiver)) for receiver, edge in pairs}
 
     def readings(self, shard: int, watched: Collection[str]) -> dict[str, Reading]:
-        """Return what a commit of this shard would have found."""
+        """Return how far this shard's blocks have been read, as a commit of it would have reported."""
         unread = (each for each in self._unread if each.sender == shard or each.edge in watched)
         return readings_from(unread, self._stopped, shard)
 
     @cached_property
     def _unread(self) -> Collection[Unread]:
-        found: dict[tuple[str, int], Unread] = {}
+        unread: dict[tuple[str, int], Unread] = {}
         for number, receiver, sender, items, edge in self.blocks:
             if (edge, receiver) not in self._stopped:
-                known = found.get((edge, sender)) or Unread(edge, sender, 0, number, number)
-                found[edge, sender] = known._replace(items=known.items + items, newest=number)
-        return found.values()
+                known = unread.get((edge, sender)) or Unread(edge, sender, 0, number, number)
+                unread[edge, sender] = known._replace(items=known.items + items, newest=number)
+        return unread.values()
 
 
 class ShardBlocks:
-    """The blocks that one shard has not taken yet. Make it on the shard's event loop."""
+    """The inbox of one shard: the blocks that it has not taken yet. Make it on the shard's event loop."""
 
     def __init__(self, shard: int) -> None:
         self.shard = shard
@@ -89,13 +98,14 @@ class ShardBlocks:
         self.error: StateError | None = None
         """Why a block cannot be decoded. The shard must not continue without it."""
         self.core: Core | None = None
-        """Its Receives are polled when a block has come."""
-        self._loop, self._is_announced = asyncio.get_running_loop(), False
+        """The engine that runs the shard's nodes; None while the reader does not serve this shard."""
+        self._loop = asyncio.get_running_loop()
+        self._is_wakeup_scheduled = False
 
     def new(self, edge: str, receiver: int, after: Mapping[int, int]) -> Sequence[tuple[int, Block]]:
         """Return what has come since the last call, in order. `after` says what a resumed shard has read already."""
         waiting = self.waiting.get(edge)
-        if waiting is None:
+        if waiting is None:  # the first call: from now on, the thread fetches blocks of this edge
             for sender, number in after.items():
                 self.fetched.setdefault((edge, sender), number)
             self.waiting[edge] = deque()
@@ -106,48 +116,53 @@ class ShardBlocks:
         """Add a block. From the thread that reads."""
         self.waiting[edge].append((sender, block))
         self.fetched[edge, sender] = block.number
-        if not self._is_announced:
-            self._is_announced = True
+        if not self._is_wakeup_scheduled:
+            self._is_wakeup_scheduled = True
             with suppress(RuntimeError):  # the loop has ended
-                self._loop.call_soon_threadsafe(self._announce)
+                self._loop.call_soon_threadsafe(self._wake_receives)
 
-    def _announce(self) -> None:
-        self._is_announced = False
+    def _wake_receives(self) -> None:
+        self._is_wakeup_scheduled = False
         if self.core is not None and not self.core.halted:
             wake_receives(self.core)
 
 
 class BlockReader:
-    """The thread that looks for new blocks of one graph."""
+    """The thread that polls the store for new blocks of one graph."""
 
     def __init__(self, store: TransactionalStore, graph: str) -> None:
         is_sqlite = isinstance(store, SqliteStore)
         self._store = copy(store) if is_sqlite else store  # reading must never wait for a write
-        self._graph, self._list = graph, _LIST.format("group_concat" if is_sqlite else "string_agg")
+        self._graph = graph
+        self._list = _LIST_BLOCKS.format("group_concat" if is_sqlite else "string_agg")
         self._shards: tuple[ShardBlocks, ...] = ()
         self._listed = -inf, Listing(None, None)
+        """When the last query for a listing began, and its result."""
         self._changed_at = SYSTEM_CLOCK.now()
-        self._asked_at = inf
+        self._query_began_at = inf
+        """Infinity while no query is under way."""
         self._failure: tuple[float, str] | None = None
-        """Since when every look has failed, and the last reason."""
+        """Since when every poll has failed, and the last reason; None if the last one succeeded."""
         self._closed = threading.Event()
-        threading.Thread(target=self._read, name="streamweave blocks", daemon=True).start()
+        threading.Thread(target=self._poll_until_closed, name="streamweave blocks", daemon=True).start()
 
     def add(self, blocks: ShardBlocks, core: Core) -> None:
         """Read the blocks of a shard too."""
-        blocks.core, self._shards = core, (*self._shards, blocks)
+        blocks.core = core
+        self._shards = (*self._shards, blocks)  # a new tuple, because the thread may iterate over the old one
         self.hurry()
 
     def remove(self, blocks: ShardBlocks) -> None:
         """Read no more for a shard."""
-        blocks.core, self._shards = None, tuple(each for each in self._shards if each is not blocks)
+        blocks.core = None
+        self._shards = tuple(each for each in self._shards if each is not blocks)
 
     def hurry(self) -> None:
-        """Look often for a while, because blocks are likely to come."""
+        """Poll often for a while, because blocks are likely to come."""
         self._changed_at = SYSTEM_CLOCK.now()
 
     def listed_since(self, time: float) -> Listing | None:
-        """Return what is in the store; None if the last look began before `time`."""
+        """Return the newest listing of the store; None if its query began before `time`."""
         at, listing = self._listed
         return listing if at >= time else None
 
@@ -155,9 +170,11 @@ class BlockReader:
     def problem(self) -> str | None:
         """Why no blocks could be read for some seconds; None if they could. From any thread."""
         now, failure = SYSTEM_CLOCK.now(), self._failure
-        if failure is not None and now >= failure[0] + SAY_AFTER:
-            return f"items from other shards cannot be read: {failure[1]}"
-        if now >= self._asked_at + SILENT_SECONDS:
+        if failure is not None:
+            since, reason = failure
+            if now >= since + SAY_AFTER:  # a shorter outage is not worth a report
+                return f"items from other shards cannot be read: {reason}"
+        if now >= self._query_began_at + SILENT_SECONDS:
             return f"items from other shards cannot be read: the store has not answered within {SILENT_SECONDS:g} s"
         return None
 
@@ -165,74 +182,75 @@ class BlockReader:
         """End the thread."""
         self._closed.set()
 
-    def _read(self) -> None:
-        wait = _LOOK_SECONDS
+    def _poll_until_closed(self) -> None:
+        wait = _POLL_SECONDS
         while not self._closed.wait(wait):
             try:
-                self._look()
+                self._poll()
             except user_failure() as error:  # whatever it is, this thread must not end unnoticed
                 since = SYSTEM_CLOCK.now() if self._failure is None else self._failure[0]
                 self._failure = since, str(error) if isinstance(error, StateError) else show_error(error)
-                wait = _TROUBLE_SECONDS
+                wait = _RETRY_SECONDS
             else:
-                self._failure, quiet = None, SYSTEM_CLOCK.now() - self._changed_at
-                wait = min(max(_LOOK_SECONDS, quiet * _QUIET_SHARE), _QUIET_LOOK_SECONDS)
+                self._failure = None
+                quiet_seconds = SYSTEM_CLOCK.now() - self._changed_at
+                wait = min(max(_POLL_SECONDS, quiet_seconds * _QUIET_SHARE), _MAX_POLL_SECONDS)
         self._store.close()
 
-    def _look(self) -> None:
-        if not (shards := {blocks.shard: blocks for blocks in self._shards}):
+    def _poll(self) -> None:
+        shards = {blocks.shard: blocks for blocks in self._shards}
+        if not shards:
             return
-        with self._asking(), self._store.reading() as db:
-            wanted = list(_wanted(self._listing(db), shards))
-            found = [
-                pair
-                for start in range(0, len(wanted), _BLOCKS_AT_ONCE)
-                for pair in self._fetch(db, wanted[start : start + _BLOCKS_AT_ONCE])
-            ]
-        for listed, data in found:  # after the transaction, because commits may wait for its connection
+        with self._timing_query(), self._store.reading() as db:
+            wanted = list(_blocks_to_fetch(self._list_blocks(db), shards))
+            fetched = []
+            for start in range(0, len(wanted), _BLOCKS_AT_ONCE):
+                fetched += self._fetch(db, wanted[start : start + _BLOCKS_AT_ONCE])
+        for listed, data in fetched:  # after the transaction, because commits may wait for its connection
             _deliver(shards[listed.receiver], listed, data)
             self.hurry()
 
     @contextmanager
-    def _asking(self) -> Iterator[None]:
-        self._asked_at = SYSTEM_CLOCK.now()
+    def _timing_query(self) -> Iterator[None]:
+        self._query_began_at = SYSTEM_CLOCK.now()
         try:
             yield
         finally:
-            self._asked_at = inf
+            self._query_began_at = inf
 
-    def _listing(self, db: Database) -> Listing:
-        listing, texts = self._listed[1], tuple(db.execute(self._list, ("\n", self._graph) * 2).fetchone())
+    def _list_blocks(self, db: Database) -> Listing:
+        _, listing = self._listed
+        texts = tuple(db.execute(self._list, ("\n", self._graph, "\n", self._graph)).fetchone())
         if texts != listing.texts:
             listing = Listing(*texts)
             self.hurry()
-        self._listed = self._asked_at, listing
+        self._listed = self._query_began_at, listing
         return listing
 
-    def _fetch(self, db: Database, some: Sequence[_Listed]) -> list[tuple[_Listed, bytes]]:
-        self._asked_at = SYSTEM_CLOCK.now()
-        rows = [(place, each.number, each.receiver, each.sender, each.edge) for place, each in enumerate(some)]
-        query = _DATA.format(", ".join(["(?, ?, ?, ?, ?)"] * len(rows)))
+    def _fetch(self, db: Database, chunk: Sequence[_ListedBlock]) -> list[tuple[_ListedBlock, bytes]]:
+        self._query_began_at = SYSTEM_CLOCK.now()
+        rows = [(index, each.number, each.receiver, each.sender, each.edge) for index, each in enumerate(chunk)]
+        query = _FETCH_BLOCKS.format(", ".join(["(?, ?, ?, ?, ?)"] * len(rows)))
         data = dict(db.execute(query, [*(value for row in rows for value in row), self._graph]).fetchall())
-        return [(each, data[place]) for place, each in enumerate(some)]
+        return [(each, data[index]) for index, each in enumerate(chunk)]
 
 
-def _wanted(listing: Listing, shards: Mapping[int, ShardBlocks]) -> Iterator[_Listed]:
+def _blocks_to_fetch(listing: Listing, shards: Mapping[int, ShardBlocks]) -> Iterator[_ListedBlock]:
     """Yield the blocks that these shards do not have yet and have room for, oldest first."""
     room = {
-        (shard, edge): _MOST_ITEMS - sum(block.items for _, block in tuple(waiting))
+        (shard, edge): _MAX_WAITING_ITEMS - sum(block.items for _, block in tuple(waiting))
         for shard, blocks in shards.items()
         for edge, waiting in blocks.waiting.copy().items()
         if blocks.error is None
     }
     for each in listing.blocks:
-        place = each.receiver, each.edge
-        if room.get(place, 0) > 0 and each.number > shards[each.receiver].fetched.get((each.edge, each.sender), 0):
-            room[place] -= each.items
+        inbox = each.receiver, each.edge
+        if room.get(inbox, 0) > 0 and each.number > shards[each.receiver].fetched.get((each.edge, each.sender), 0):
+            room[inbox] -= each.items
             yield each
 
 
-def _deliver(blocks: ShardBlocks, listed: _Listed, data: bytes) -> None:
+def _deliver(blocks: ShardBlocks, listed: _ListedBlock, data: bytes) -> None:
     if blocks.error is None:
         try:
             blocks.put(listed.edge, listed.sender, Block(listed.number, decode_entries(data)))

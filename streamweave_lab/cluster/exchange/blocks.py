@@ -1,4 +1,13 @@
-"""Blocks: what one shard sends to another, and their form in a store."""
+"""Blocks, in which one shard sends items and watermarks to another, and their encoded form in a store.
+
+Each entry of a block is stored as a list, whose length tells its kind. Stores keep blocks across releases, so this form
+must not change:
+
+    Watermark  [time]
+    Batch      [items, times]
+    End        [run, "end", None]
+    Example    [None, "example", item]
+"""
 
 from __future__ import annotations
 
@@ -19,7 +28,7 @@ class End(NamedTuple):
 
 
 class Example(NamedTuple):
-    """An item that every shard of a join must know of, although only one gets it. See `JoiningNode`."""
+    """A copy of an item for every shard of a join, so that all learn the shape of that input. It is not joined."""
 
     item: Any
 
@@ -44,22 +53,26 @@ class Block(NamedTuple):
 
 
 def encode_entries(entries: Sequence[Entry], *, any_class: bool = False) -> bytes:
-    """Return the entries of a block as bytes; `any_class` is as for `encode`. Raises: StateError."""
+    """Return the entries of a block as bytes. Raises: StateError.
+
+    With `any_class`, objects are accepted even if another process could not find their class by its name.
+    """
     try:
-        return encode([_plain(entry) for entry in entries], any_class=any_class)
+        return encode([_entry_as_list(entry) for entry in entries], any_class=any_class)
     except StateError as error:
+        problem = _describe_unsendable_item(entries, any_class) or error
         raise StateError(
-            f"an item cannot be sent to another shard: {_problem(entries, any_class) or error}; send int, float, str, "
+            f"an item cannot be sent to another shard: {problem}; send int, float, str, "
             f"bytes, lists, tuples, dicts, sets, dates, enums, dataclasses, named tuples or pydantic models"
         ) from None
 
 
 def decode_entries(data: bytes) -> tuple[Entry, ...]:
     """Return the entries of a block. Raises: StateError."""
-    return tuple(_entry(*each) for each in decode(data))
+    return tuple(_entry_from_list(*each) for each in decode(data))
 
 
-def _problem(entries: Sequence[Entry], any_class: bool) -> str | None:
+def _describe_unsendable_item(entries: Sequence[Entry], any_class: bool) -> str | None:
     """Return what is wrong with the first item that cannot be encoded."""
     writer = Writer(any_class=any_class)
     examples = [entry.item for entry in entries if isinstance(entry, Example)]
@@ -67,17 +80,21 @@ def _problem(entries: Sequence[Entry], any_class: bool) -> str | None:
         try:
             writer.packable(item)
         except NotStorableError as error:
-            return f"item{path_to(error.value, item).removeprefix('state')}: {error.why.removesuffix(f'; {REMEDY}')}"
+            path = path_to(error.value, item).removeprefix("state")  # the codec words its errors for a node's state
+            why = error.why.removesuffix(f"; {REMEDY}")
+            return f"item{path}: {why}"
         except RecursionError:
             return "it contains itself, or is nested too deeply"
     return None
 
 
-def _plain(entry: Entry) -> list[Any]:
+def _entry_as_list(entry: Entry) -> list[Any]:
     # Event times may be NumPy's numbers, which cannot be encoded.
     if isinstance(entry, Batch):
         times = entry.times
-        return [entry.items, times if times is None or {int, float} >= set(map(type, times)) else [*map(float, times)]]
+        if times is not None and not set(map(type, times)) <= {int, float}:
+            times = [*map(float, times)]
+        return [entry.items, times]
     if isinstance(entry, End):
         return [entry.run, "end", None]
     if isinstance(entry, Example):  # earlier releases take it for the End of another run, and so ignore it
@@ -85,7 +102,7 @@ def _plain(entry: Entry) -> list[Any]:
     return [None if entry.time is None else float(entry.time)]
 
 
-def _entry(*parts: Any) -> Entry:
+def _entry_from_list(*parts: Any) -> Entry:
     if len(parts) == 1:
         return Watermark(parts[0])
     if len(parts) == 2:

@@ -1,79 +1,101 @@
-"""How many items a shard may have on their way on one edge: about as many as the receivers read in a short time."""
+"""Flow control on an edge between shards: how many items one sender may have in flight (sent, and not yet read).
+
+Too few would starve the receivers, and too many would make a drain slow. So the limit is about as many items as the
+receivers read in a few seconds. Each `Send` node uses three things:
+
+- `Allowance` is the limit itself, which it adapts to the measured speed of the receivers.
+- `Credit` is a lower bound for it from the coordinator, which knows the speed of all nodes.
+- `Passage` counts an item as read only when it has also passed the later edges between shards.
+
+Items travel in numbered blocks, and a sender learns only at its own commits which blocks have been read.
+"""
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Mapping
-from math import ceil, inf
+from math import ceil
 from typing import NamedTuple
 
 MOST_IN_FLIGHT = 400_000
-"""Items. This limits the memory of a sender, however fast its receivers are."""
+"""The most items in flight. This limits the memory of a sender, however fast its receivers are."""
 FEWEST_ITEMS = 8
-"""The senders of an edge begin with so many items on their way, and may always have as many."""
+"""The senders of an edge begin with this many items in flight together, and may always have as many."""
 
 
-class Assured(NamedTuple):
-    """What the speed of all nodes says about one edge between shards."""
+class Credit(NamedTuple):
+    """The coordinator's estimate for one edge between shards."""
 
     items: int = 0
-    """So many may each sender safely have on their way."""
+    """Each sender may safely have this many in flight."""
     is_slow: bool = False
     """Whether the nodes after the edge set the pace. More items would then only make a drain longer."""
 
 
 class _Departure(NamedTuple):
+    """The moment at which a block was closed, with the sender's totals of items at that moment."""
+
     at: float
     sent: int
     read: int
     read_at: float
-    """When `read` was reported; `at` if nothing else was on its way."""
+    """When `read` was reported; `at` if nothing else was in flight."""
 
 
 class Allowance:
-    """Learns the speed of the receivers from how much they read while a block was on its way.
+    """The limit of one sender. It learns the receivers' speed from how much they read while a block was in flight.
 
     Receivers report only with their commits, which may be rare. The time between two reports would therefore say
     little about their speed.
     """
 
-    def __init__(self, least: int, *, by_passage: bool) -> None:
+    def __init__(self, min_items: int, *, by_passage: bool) -> None:
         """With `by_passage`, what counts as read is what a `Passage` reports."""
         self._by_passage = by_passage
         # A Passage also counts items that most receivers have read, which take no memory any more.
-        self._most = 4 * MOST_IN_FLIGHT if by_passage else MOST_IN_FLIGHT
+        self._max_items = 4 * MOST_IN_FLIGHT if by_passage else MOST_IN_FLIGHT
         self._read_at = 0.0
-        self.items = self._least = least
-        """How many items may be on their way."""
+        """When `learn` last saw a block arrive, or a block left while none was in flight."""
+        self.items = self._min_items = min_items
+        """The present limit: how many items may be in flight."""
         self._departures: deque[_Departure] = deque()
 
     def departed(self, now: float, sent: int, read: int) -> None:
         """Note that a block was closed. `sent` and `read` count all items until now."""
-        if not self._departures or self._departures[-1].sent < sent:
-            if not self._departures:
-                self._read_at = now
-            self._departures.append(_Departure(now, sent, read, self._read_at))
+        if not self._departures:
+            self._read_at = now
+        elif self._departures[-1].sent >= sent:  # a block without items says nothing about speed
+            return
+        self._departures.append(_Departure(now, sent, read, self._read_at))
 
-    def assure(self, items: int) -> None:
+    def raise_to_credit(self, items: int) -> None:
         """Allow at least `items` now."""
         self.items = max(self.items, items)
 
     def learn(self, now: float, read: int, seconds: float, *, is_slow: bool = True) -> None:
-        """Allow as many items as the receivers read in `seconds`. `read` counts all items until now."""
+        """Allow as many items as the receivers read in `seconds`. `read` counts all items until now.
+
+        `is_slow` is that of the `Credit`. Nothing changes unless another block has been read whole.
+        """
         arrived = None
         while self._departures and self._departures[0].sent <= read:
             arrived = self._departures.popleft()
         if arrived is None:
             return
-        took = max(now - arrived.at, seconds / 8)
+        travel_seconds = max(now - arrived.at, seconds / 8)  # one quick block counts as at most 8 times its items
         # Without rounding up, a sender that may have one item on its way would need twice the speed to get a second.
-        rounded = int if is_slow else ceil
-        items, self._read_at = rounded((read - arrived.read) * seconds / took), now
-        if self._by_passage:  # it reports old items together with new ones, which would look like a burst of speed
-            items = min(rounded(items * took / max(took, now - arrived.read_at)), 2 * (arrived.sent - arrived.read))
-        if took < seconds:  # the receivers keep up, and may have read little only because little was sent
+        round_items = int if is_slow else ceil
+        items = round_items((read - arrived.read) * seconds / travel_seconds)
+        self._read_at = now
+        if self._by_passage:
+            # A Passage reports old items together with new ones, which would look like a burst of speed. So spread them
+            # over the time since the previous report, and at most double the number that was in flight.
+            seconds_since_report = max(travel_seconds, now - arrived.read_at)
+            was_in_flight = arrived.sent - arrived.read
+            items = min(round_items(items * travel_seconds / seconds_since_report), 2 * was_in_flight)
+        if travel_seconds < seconds:  # the receivers keep up, and may have read little only because little was sent
             items = max(items, self.items)
-        self.items = max(self._least, min(items, self._most))
+        self.items = max(self._min_items, min(items, self._max_items))
 
 
 Unread = Mapping[tuple[str, int], tuple[int, int]]
@@ -90,9 +112,11 @@ class Passage:
 
     def __init__(self, later_hops: int) -> None:
         self.passed = 0
+        """How many of the sender's items have passed all edges."""
         self._blocks: deque[tuple[int, int]] = deque()
         """The number of each block that is not read yet, and how many items were sent up to its end."""
         self._hops: list[deque[tuple[int, Unread]]] = [deque() for _ in range(later_hops)]
+        """For each later edge on the longest path: totals of items that have reached it, and what was unread then."""
 
     def departed(self, number: int, sent: int) -> None:
         """Note that a block was closed, after `sent` items in all."""
@@ -100,18 +124,24 @@ class Passage:
 
     def learn(self, oldest: float, later: Unread) -> None:
         """Note the number of the sender's oldest block that is not read yet, and what is on the later edges."""
-        reached = None
+        reached = None  # the newest total of items that has just passed the previous edge, if any
         while self._blocks and self._blocks[0][0] < oldest:
             reached = self._blocks.popleft()[1]
         for waiting in self._hops:
             if reached is not None:
                 waiting.append((reached, later))
             reached = None
-            while waiting and _is_read(waiting[0][1], later):
+            while waiting and _are_all_read(waiting[0][1], later):
                 reached = waiting.popleft()[0]
         if reached is not None:
             self.passed = reached
 
 
-def _is_read(then: Unread, now: Unread) -> bool:
-    return all(now.get(key, (inf,))[0] > newest for key, (_, newest) in then.items())
+def _are_all_read(then: Unread, now: Unread) -> bool:
+    """Return whether every block that was unread `then` has been read by `now`."""
+    for edge_and_sender, (_, newest_then) in then.items():
+        if edge_and_sender in now:
+            oldest_now, _ = now[edge_and_sender]
+            if oldest_now <= newest_then:
+                return False
+    return True

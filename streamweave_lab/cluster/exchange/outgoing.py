@@ -1,4 +1,9 @@
-"""The blocks that a shard has closed and not yet published, and how far the others have been read."""
+"""The outbox of a shard: its blocks (groups of items for other shards) between being closed and being committed.
+
+A `Send` node closes ("seals") blocks on the event loop. The thread that commits gets them with `up_to`, publishes them
+in the store, and then calls `drop`. In return it sets `readings`, from which the Sends learn how much of what they have
+sent is still unread. The `Pacer` watches `has_items` and `is_full` to decide when to commit.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +15,7 @@ from typing import NamedTuple
 
 from streamweave_lab.cluster.coordinator.split_progress import Reaches
 from streamweave_lab.cluster.exchange.blocks import Block, Entry, encode_entries
-from streamweave_lab.cluster.exchange.flow import Assured
+from streamweave_lab.cluster.exchange.flow import Credit
 
 
 @dataclass(frozen=True)
@@ -28,7 +33,9 @@ class Reading:
 NOTHING_SENT = Reading()
 
 
-class _Sealed(NamedTuple):
+class _SealedBlocks(NamedTuple):
+    """The blocks that one Send has closed at once. They share a number, and `items` is their sum."""
+
     number: int
     items: int
     blocks: dict[int, Block]
@@ -36,7 +43,7 @@ class _Sealed(NamedTuple):
 
 
 class Outgoing:
-    """The blocks of one shard that are not published yet, and what became of the others.
+    """The blocks of one shard that are not published yet, and how far the published ones have been read.
 
     The event loop adds blocks while the thread that commits takes them away.
     """
@@ -47,37 +54,38 @@ class Outgoing:
         self.readings: dict[str, Reading] = {}
         """By edge. Replace it as a whole at each commit, before `drop`."""
         self.adapting: set[str] = set()
-        """The edges without a capacity. Their `readings` must have the blocks of this shard."""
+        """The edges without a fixed capacity, whose limit follows the speed of the receivers."""
         self.later_edges: set[str] = set()
-        """The edges after them. Their `readings` must have the blocks of all senders."""
-        self.assured: Callable[[], Mapping[str, Assured]] = dict
-        """Returns by edge how many items a sender may have on their way, in view of the nodes' speed."""
+        """The edges between shards that come after those. Their `readings` must list the blocks of all senders."""
+        self.credits: Callable[[], Mapping[str, Credit]] = dict
+        """Returns by edge how many items the coordinator lets a sender have in flight. The shard's owner sets it."""
         self.reaches: Callable[[], Reaches] = dict
-        """Returns how far the shards have come with the splits of their sources."""
+        """Returns how far in event time each shard has read its sources. The shard's owner sets it."""
         self.is_full = False
         """Whether sources wait for the receivers of an edge. Only a commit can let them continue."""
         self.commit_seconds = 0.5
         """The usual time between two commits of a shard. The longer it is, the more items must be on their way."""
-        self.stir: Callable[[], None] = lambda: None
+        self.wake_pacer: Callable[[], None] = lambda: None
         """Is called when a commit has become more urgent: `has_items` or `is_full` is true now."""
         self._encode = encode
-        self._with_items: set[str] = set()
-        self._full: set[str] = set()
-        self._sealed: dict[str, tuple[_Sealed, ...]] = {}
-        self._changing = threading.Lock()
+        self._edges_with_items: set[str] = set()
+        self._full_edges: set[str] = set()
+        self._sealed: dict[str, tuple[_SealedBlocks, ...]] = {}
+        """By edge, oldest first. Tuples are replaced and never changed, so readers need no lock."""
+        self._sealed_lock = threading.Lock()
 
     @property
     def has_items(self) -> bool:
-        """Whether items have come since the last barrier."""
-        return bool(self._with_items)
+        """Whether a Send has got items since the last checkpoint."""
+        return bool(self._edges_with_items)
 
     def note_items(self, edge: str, has_items: bool) -> None:
-        """Note whether items have come on an edge since the last barrier."""
+        """Note whether the Send of an edge has got items since the last checkpoint."""
         if not has_items:
-            self._with_items.discard(edge)
-        elif edge not in self._with_items:
-            self._with_items.add(edge)
-            self.stir()
+            self._edges_with_items.discard(edge)
+        elif edge not in self._edges_with_items:
+            self._edges_with_items.add(edge)
+            self.wake_pacer()
 
     def reading(self, edge: str) -> Reading:
         """Return how far the receivers of an edge have come."""
@@ -85,21 +93,23 @@ class Outgoing:
 
     def seal(self, edge: str, number: int, entries: Mapping[int, Sequence[Entry]]) -> None:
         """Add a block for each receiver that has entries."""
-        blocks = {receiver: Block(number, tuple(some)) for receiver, some in entries.items() if some}
-        sealed = _Sealed(number, sum(block.items for block in blocks.values()), blocks)
-        with self._changing:
+        blocks = {
+            receiver: Block(number, tuple(own_entries)) for receiver, own_entries in entries.items() if own_entries
+        }
+        sealed = _SealedBlocks(number, sum(block.items for block in blocks.values()), blocks)
+        with self._sealed_lock:
             self._sealed[edge] = (*self._sealed.get(edge, ()), sealed)
 
     def up_to(self, edge: str, number: int) -> list[tuple[int, Block]]:
         """Return the blocks up to a number, encoded and with their receivers. Raises: StateError."""
-        found: list[tuple[int, Block]] = []
+        blocks: list[tuple[int, Block]] = []
         for sealed in self._sealed.get(edge, ()):
             if sealed.number <= number:
                 for receiver, block in sealed.blocks.items():
                     if not block.data:
                         sealed.blocks[receiver] = block._replace(data=self._encode(block.entries))
-                found += sealed.blocks.items()
-        return found
+                blocks += sealed.blocks.items()
+        return blocks
 
     def waiting(self, edge: str) -> int:
         """Return how many items of an edge are in blocks that are not published yet."""
@@ -115,12 +125,15 @@ class Outgoing:
 
     def drop(self, edge: str, number: int) -> None:
         """Forget the blocks up to a number, because they have been published."""
-        with self._changing:
+        with self._sealed_lock:
             self._sealed[edge] = tuple(each for each in self._sealed.get(edge, ()) if each.number > number)
 
     def note_full(self, edge: str, is_full: bool) -> None:
         """Note whether the sources of an edge wait for its receivers."""
-        (self._full.add if is_full else self._full.discard)(edge)
-        self.is_full = bool(self._full)
         if is_full:
-            self.stir()
+            self._full_edges.add(edge)
+        else:
+            self._full_edges.discard(edge)
+        self.is_full = bool(self._full_edges)
+        if is_full:
+            self.wake_pacer()

@@ -1,4 +1,11 @@
-"""Receive: the end of an edge between shards that brings in the items of published blocks."""
+"""Receive: the receiving end of an edge between shards. To the shard that runs it, it is an ordinary source.
+
+Each sending shard publishes numbered blocks, whose entries are batches, watermarks, and at last an End. A watermark is
+the sender's promise that no item with an earlier event time follows. A Receive takes the senders in turn, a block at a
+time, and merges their watermarks into one: its frontier is the lowest promise of the senders that still count.
+
+Its snapshot has the exact position in each sender's blocks, so a resumed shard reads every item once.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +26,9 @@ Marks = Literal["own", "shared", "equal"]
 """How the watermarks of the senders on an edge are related.
 
 - "own": each sender has its own, as the parts of a source have.
-- "shared": all senders hear the same watermarks, or of each other's splits, so they are idle together. Each may hold
-  its promise back.
-- "equal": all senders also promise the same, sooner or later.
+- "shared": the senders get the same watermarks from upstream, or know the progress of each other's splits, so they are
+  idle together. Each may send its watermark later than the others.
+- "equal": as "shared", and all senders also send the very same watermarks, sooner or later.
 """
 
 
@@ -29,7 +36,7 @@ class Blocks(Protocol):
     """The published blocks of an edge."""
 
     def new(self, edge: str, receiver: int, after: Mapping[int, int]) -> Sequence[tuple[int, Block]]:
-        """Return blocks with their senders, in order; `after` has the number of the last block got of each sender."""
+        """Return blocks with their senders, in order. `after` has, by sender, the number of the last block fetched."""
 
 
 class _Sender:
@@ -38,24 +45,34 @@ class _Sender:
     def __init__(self) -> None:
         self.number = 0
         """The last block that was read whole."""
-        self.entries = self.items = 0
-        """Read of the next one: whole entries, and items of the entry after them."""
+        self.entries = 0
+        """How many entries of the next block were read whole."""
+        self.items = 0
+        """How many items of the entry after those were read."""
         self.waiting: deque[Block] = deque()
         self.promised = -inf
-        self.over = self.is_idle = False
+        """The sender's newest watermark."""
+        self.over = False
+        """Whether the sender has ended in this run."""
+        self.is_idle = False
+        """Whether the sender has said, with `Watermark(None)`, that nobody should wait for its watermarks."""
 
     @property
     def position(self) -> list[Any]:
+        """The part of a snapshot for this sender. The order is stored, so it must not change."""
         return [self.number, self.entries, self.items, self.over, self.promised, self.is_idle]
 
     @property
     def fetched(self) -> int:
+        """The number of the newest block that has arrived."""
         return self.waiting[-1].number if self.waiting else self.number
 
-    def pass_entry(self) -> None:
-        self.entries, self.items = self.entries + 1, 0
+    def finish_entry(self) -> None:
+        self.entries = self.entries + 1
+        self.items = 0
         if self.entries == len(self.waiting[0].entries):
-            self.number, self.entries = self.waiting.popleft().number, 0
+            self.number = self.waiting.popleft().number
+            self.entries = 0
 
 
 class Receive(Source[Any]):
@@ -64,8 +81,8 @@ class Receive(Source[Any]):
     It does not look for blocks by itself: whoever has new ones calls `wake_receives`.
     """
 
-    gives_marks = True
-    makes_lists = True
+    gives_marks = True  # `poll` returns batches and watermarks, not single items
+    makes_lists = True  # the engine need not copy the list that `poll` returns
     join_input: In[Any] | None = None
     """Where the edge ends, if that is at a join."""
 
@@ -74,13 +91,19 @@ class Receive(Source[Any]):
     ) -> None:
         super().__init__(f"{edge}.receive")
         self.edge = edge
-        self._blocks, self._numbers, self._receiver, self._run, self._marks = blocks, senders, receiver, run, marks
+        self._blocks = blocks
+        self._sender_shards = senders
+        self._receiver = receiver
+        self._run = run
+        """The number of the present run of the graph. The End of an earlier run does not count."""
+        self._marks = marks
 
     def opened(self) -> None:
         """Begin before the first block of each sender."""
-        self._senders = {number: _Sender() for number in self._numbers}
-        self._turns = deque(self._senders.values())
+        self._senders = {number: _Sender() for number in self._sender_shards}
+        self._rotation = deque(self._senders.values())
         self._frontier = -inf
+        """The last watermark that this node has sent."""
         self._is_idle = self._is_stopped = False
 
     def stop(self) -> None:
@@ -96,23 +119,26 @@ class Receive(Source[Any]):
         after = {number: sender.fetched for number, sender in self._senders.items() if not sender.over}
         for number, block in self._blocks.new(self.edge, self._receiver, after):
             self._senders[number].waiting.append(block)
-        answer: list[Any] = []
-        until, passed = self.position + limit, 0
-        while self.position < until and passed < len(self._turns):
-            sender = self._turns[0]
-            if sender.waiting and self._take(sender, answer, until - self.position):
-                passed = 0
+        output: list[Any] = []
+        end_position = self.position + limit  # the `position` of a source counts its items
+        skipped_senders = 0  # in a row; after a whole round, nobody has anything to take
+        while self.position < end_position and skipped_senders < len(self._rotation):
+            sender = self._rotation[0]
+            if sender.waiting and self._take_entry(sender, output, end_position - self.position):
+                skipped_senders = 0
                 if sender.entries or sender.items:  # only whole blocks make room for their sender
                     continue
             else:
-                passed += 1
-            self._turns.rotate(-1)
-        return answer or (END if self.is_over else Wait(inf))
+                skipped_senders += 1
+            self._rotation.rotate(-1)
+        if output:
+            return output
+        return END if self.is_over else Wait(inf)
 
     @property
     def is_over(self) -> bool:
         """Whether every sender has ended, and all that it sent has been read; or nobody needs more."""
-        return self._is_stopped or all(sender.over for sender in self._turns)
+        return self._is_stopped or all(sender.over for sender in self._rotation)
 
     def snapshot(self) -> dict[str, Any]:
         """Return how far each sender's blocks have been read, and what it has promised."""
@@ -132,68 +158,74 @@ class Receive(Source[Any]):
             sender = self._senders[number]
             sender.number, sender.entries, sender.items, over, sender.promised, sender.is_idle = position
             sender.over = over and is_same_run
-        self._frontier, self._is_idle = state["frontier"], state["idle"]
+        self._frontier = state["frontier"]
+        self._is_idle = state["idle"]
         self._is_stopped = state["stopped"] and is_same_run
 
-    def _take(self, sender: _Sender, answer: list[Any], room: int) -> bool:
+    def _take_entry(self, sender: _Sender, output: list[Any], room: int) -> bool:
         """Add the next entry of a sender to `answer`, or a part of it. Return False if it must wait for others."""
         entry = sender.waiting[0].entries[sender.entries]
         if isinstance(entry, Batch):
             part = slice(sender.items, sender.items + room)
             times = entry.times and entry.times[part]
-            if self._marks == "equal" and times and self._frontier < sender.promised > min(times):
-                # On one loop these items come after that watermark, which decides whether they are late.
+            is_watermark_pending = self._frontier < sender.promised
+            if self._marks == "equal" and times and is_watermark_pending and min(times) < sender.promised:
+                # These items are behind their sender's watermark, which the other senders have yet to reach. Without
+                # shards they would arrive after that watermark and may be late, so they must wait for it here too.
                 return False
-            answer.append(batch := Batch(entry.items[part], times))
+            batch = Batch(entry.items[part], times)
+            output.append(batch)
             self.position += len(batch)
             sender.items += len(batch)
             if sender.items < len(entry):
                 return True
         elif isinstance(entry, Example):
-            self._show_to_join(entry.item)
+            self._give_example_to_join(entry.item)
         else:
             if isinstance(entry, End):
                 sender.over = entry.run == self._run
             elif entry.time is None:
                 sender.is_idle = True
             else:
-                sender.promised, sender.is_idle = max(sender.promised, entry.time), False
-            self._promise(answer)
-        sender.pass_entry()
+                sender.promised = max(sender.promised, entry.time)
+                sender.is_idle = False
+            self._add_watermarks(output)
+        sender.finish_entry()
         return True
 
-    def _show_to_join(self, item: Any) -> None:
+    def _give_example_to_join(self, item: Any) -> None:
         """Give an example straight to the join, because on the edge it would count as an item."""
         if (port := self.join_input) is not None:
-            runner: Any = self._outbox
+            runner: Any = self._outbox  # the engine's runner of this node, which leads to the other nodes
             runner.core.by_name[port.node.name].node._learn_from_example(port.name, item)
 
-    def _promise(self, answer: list[Any]) -> None:
+    def _add_watermarks(self, output: list[Any]) -> None:
         """Add the watermarks that follow from what the senders have promised."""
-        counting = [sender for sender in self._turns if not sender.over]
+        counting = [sender for sender in self._rotation if not sender.over]
         if not counting:
             # Event time ends with the newest of all senders, whichever of them has ended last.
-            newest = max(sender.promised for sender in self._turns)
+            newest = max(sender.promised for sender in self._rotation)
             if newest > self._frontier:
                 self._frontier = newest
-                answer.append(Watermark(newest))
+                output.append(Watermark(newest))
             return
         is_idle = all(sender.is_idle for sender in counting)
-        # Senders that hear the same watermarks wake up together, so the first must not leave the others behind.
+        # Senders that get the same watermarks wake up together, so the first must not leave the others behind.
         if self._marks == "own":
             counting = [sender for sender in counting if not sender.is_idle]
         lowest = min((sender.promised for sender in counting), default=-inf)
         if lowest > self._frontier or (self._is_idle and not is_idle):
-            self._frontier, self._is_idle = max(lowest, self._frontier), False
-            answer.append(Watermark(self._frontier))
+            self._frontier = max(lowest, self._frontier)
+            self._is_idle = False
+            output.append(Watermark(self._frontier))
         if is_idle and not self._is_idle:
-            answer.append(Watermark(None))
+            output.append(Watermark(None))
         self._is_idle = is_idle
 
 
 def wake_receives(core: Core) -> None:
     """Have the Receives of a shard polled, because blocks may have come."""
     for source in core.sources:
-        if isinstance(source.source, Receive) and source.wait_until is not None:
+        if isinstance(source.source, Receive) and source.wait_until is not None:  # its last poll returned Wait
             source.ask_again()
-            core.mark_changed(source.bit)
+            core.mark_changed(source.bit)  # schedules this runner

@@ -1,6 +1,10 @@
-"""Find the shard that gets far more of a node's items than the others, and the keys that are to blame.
+"""Find a *hot* shard, which gets far more of a node's items than the others, and the keys that are to blame.
 
-Each shard keeps a sample of the keys that it sends. The samples of all senders together give the answer.
+`run.explain()` and the console report it. The answer takes three steps:
+
+1. `SampledKeys` routes the items of an edge between shards, and keeps a random sample of their keys.
+2. `summaries_of` turns the samples of one sending shard into shares, which its worker sends to the coordinator.
+3. `hot_shards` adds up the summaries of all senders, and judges them.
 """
 
 from __future__ import annotations
@@ -23,22 +27,26 @@ if TYPE_CHECKING:
     from streamweave_lab.cluster.plan.spread import SpreadPlan
     from streamweave_lab.engine.local_run import LocalRun
 
-_KEPT = 2048
-"""The newest samples count, which stand for half a million items at most."""
+_MAX_SAMPLES = 2048
+"""Only the newest samples count. They stand for half a million items at most."""
 _WIDEST_GAP = 256
-"""One in so many items is sampled, once a shard has sent the square of that number. Before, more are."""
+"""The gap between two samples grows with the number of items, from 1 to this many items on average."""
 _NEW_SHARE = 0.25
 """A summary is made again when this share of the samples is new, so that it costs little and does not flicker."""
-_FEWEST_ITEMS = 500
+_MIN_ITEMS_TO_JUDGE = 500
 _LISTED_SHARE = 0.01
-_NAMED_KEYS, _KEY_CHARACTERS = 3, 40
+"""A summary lists only keys with at least this share of the items."""
+_NAMED_KEYS = 3
+_KEY_CHARACTERS = 40
 
 
 class _Key(NamedTuple):
+    """A key in a form that may leave the worker. The `digest` tells keys apart even if they cannot be shown."""
+
     shard: int
     digest: int
     shown: str | None
-    """None if the graph redacts."""
+    """The key as text; None if the graph redacts its items, or if `undivided` is set."""
     undivided: str | None
     """The name of its type, if all keys of that type meet on one shard."""
 
@@ -47,67 +55,80 @@ class Summary(NamedTuple):
     """Where the recent items of one sender went. Shares are from 0 to 1."""
 
     node: str
+    """The receiving node."""
     shards: dict[int, float]
     keys: dict[_Key, float]
     """Only those with a share that matters."""
     distinct: int
+    """How many different keys the sample has."""
 
 
 class SampledKeys:
     """Gives the shard of each item, and keeps the keys of a few."""
 
     def __init__(self, node: str, key: Callable[[Any], Any], shards: int, sender: int) -> None:
-        self._node, self._key, self._shards_of = node, key, shard_finder(key, shards)
+        self._node = node
+        self._key = key
+        self._shards_of = shard_finder(key, shards)
         # Gaps are random because keys often come in turns, and seeded so that virtual time repeats itself.
         self._random = Random(sender).random  # noqa: S311 - for a sample
-        self._samples: deque[tuple[int, str, Any, int]] = deque(maxlen=_KEPT)
+        self._samples: deque[tuple[int, str, Any, int]] = deque(maxlen=_MAX_SAMPLES)
         """The shard, the text of the key, the key, and how many items it stands for."""
-        self._next = self._seen = self._taken = 0
+        self._next_sample_index = 0
+        """Counted from the start of the next batch."""
+        self._estimated_items = 0
+        self._samples_taken = 0
         self._summary: tuple[int, Summary] | None = None
+        """The last summary, after the number of samples that had been taken when it was made."""
 
     def __call__(self, items: list[Any]) -> list[int]:
         """Return the shard of each item."""
         shards = self._shards_of(items)
-        while self._next < len(items):
-            gap = min(1 + self._seen // _WIDEST_GAP, _WIDEST_GAP)
+        while self._next_sample_index < len(items):
+            gap = min(1 + self._estimated_items // _WIDEST_GAP, _WIDEST_GAP)
             try:
-                key = self._key(items[self._next])
-                self._samples.append((shards[self._next], text_of(key), key, gap))
+                key = self._key(items[self._next_sample_index])
+                self._samples.append((shards[self._next_sample_index], text_of(key), key, gap))
             except user_failure():  # the node rejects this item
                 pass
-            self._taken += 1
-            self._seen += gap
-            self._next += 1 + int(self._random() * (2 * gap - 1))
-        self._next -= len(items)
+            self._samples_taken += 1
+            self._estimated_items += gap
+            self._next_sample_index += 1 + int(self._random() * (2 * gap - 1))  # `gap` on average
+        self._next_sample_index -= len(items)
         return shards
 
     def summary(self, texts: ItemTexts, *, is_last: bool) -> Summary:
-        """Return where the recent items went. From any thread."""
-        if self._summary is None or self._taken - self._summary[0] > (
-            0 if is_last else _NEW_SHARE * len(self._samples)
-        ):
-            self._summary = self._taken, self._summarised(texts)
+        """Return where the recent items went; up to date if it `is_last`. Any thread may call this."""
+        if self._summary is not None:
+            taken_then, summary = self._summary
+            tolerated = 0 if is_last else _NEW_SHARE * len(self._samples)
+            if self._samples_taken - taken_then <= tolerated:
+                return summary
+        self._summary = self._samples_taken, self._summarise(texts)
         return self._summary[1]
 
-    def _summarised(self, texts: ItemTexts) -> Summary:
-        shards, weights, keys = Counter[int](), Counter[tuple[int, str]](), {}
+    def _summarise(self, texts: ItemTexts) -> Summary:
+        shards = Counter[int]()
+        weights = Counter[tuple[int, str]]()
+        keys = {}
         for shard, text, key, weight in self._samples.copy():
             shards[shard] += weight
             weights[shard, text] += weight
             keys[text] = key
         total = shards.total()
         listed = {
-            _described(shard, text, keys[text], texts): weight / total
+            _describe_key(shard, text, keys[text], texts): weight / total
             for (shard, text), weight in weights.items()
             if weight >= _LISTED_SHARE * total
         }
         return Summary(self._node, {shard: n / total for shard, n in shards.items()}, listed, len(keys))
 
 
-def _described(shard: int, text: str, key: Any, texts: ItemTexts) -> _Key:
-    # `redact` is written for items, so nothing says which keys may be shown.
+def _describe_key(shard: int, text: str, key: Any, texts: ItemTexts) -> _Key:
+    # A user's `redact` is written for items, so nothing says which keys may be shown. `show_item` is the default.
     shown = texts.item("", key, _KEY_CHARACTERS) if texts.redact is show_item else None
     parts = key if isinstance(key, tuple) else (key,)
+    # `text_of` returns "?" for every key of a type that it cannot tell apart.
     undivided = next(
         (type(part).__name__ for part in parts if not isinstance(part, str) and text_of(part) == "?"), None
     )
@@ -138,31 +159,37 @@ def hot_shards(
 
 
 def _hot(node: str, senders: list[tuple[int, Summary]], shards: int) -> Iterator[HotShard]:
+    """Yield the node's hottest shard, if it is hot. `senders` has each sender's number of items, and its summary."""
     total = sum(items for items, _ in senders)
-    if total < _FEWEST_ITEMS:
+    if total < _MIN_ITEMS_TO_JUDGE:
         return
-    shares, keys = defaultdict[int, float](float), defaultdict[_Key, float](float)
+    shares = defaultdict[int, float](float)
+    keys = defaultdict[_Key, float](float)
     for items, summary in senders:
         for shard, share in summary.shards.items():
             shares[shard] += share * items / total
         for key, share in summary.keys.items():
             keys[key] += share * items / total
     shard = max(shares, key=shares.__getitem__)
-    fair = ceil(KEY_GROUPS / shards) / KEY_GROUPS
-    if shares[shard] < min(3 * fair, fair + 0.3):
+    fair_share = ceil(KEY_GROUPS / shards) / KEY_GROUPS  # shards get whole groups of keys
+    if shares[shard] < min(3 * fair_share, fair_share + 0.3):  # with few shards, three times is out of reach
         return
-    own = sorted((key for key in keys if key.shard == shard), key=lambda key: -keys[key])[:_NAMED_KEYS]
+    top_keys = sorted((key for key in keys if key.shard == shard), key=lambda key: -keys[key])[:_NAMED_KEYS]
     distinct = max(len(keys), *(summary.distinct for _, summary in senders))
-    undivided = own[0].undivided if own else None
-    has_heavy_key = bool(own) and keys[own[0]] > 3 / distinct
-    # Otherwise chance has put a few more of many equal keys on this shard.
-    if undivided or has_heavy_key or distinct < shards or shares[shard] > 0.6:
+    undivided = top_keys[0].undivided if top_keys else None
+    has_heavy_key = bool(top_keys) and keys[top_keys[0]] > 3 / distinct  # three times as frequent as the average key
+    has_few_keys = distinct < shards
+    has_most_items = shares[shard] > 0.6
+    # Without one of these reasons, chance has put a few more of many equal keys on this shard.
+    if undivided or has_heavy_key or has_few_keys or has_most_items:
         yield HotShard(
             node=node,
             shard=shard,
             shards=shards,
             share=round(shares[shard], 2),
-            keys=tuple(HeavyKey(key=key.shown, share=round(keys[key], 2)) for key in own if keys[key] >= _LISTED_SHARE),
+            keys=tuple(
+                HeavyKey(key=key.shown, share=round(keys[key], 2)) for key in top_keys if keys[key] >= _LISTED_SHARE
+            ),
             few_keys=None if undivided or has_heavy_key else distinct,
             undivided_type=undivided,
         )

@@ -1,4 +1,9 @@
-"""Which shard a key belongs to: the same on every machine, in every process and in every release."""
+"""Decide which shard a key belongs to: the same on every machine, in every process and in every release.
+
+A key becomes a text (`text_of`), the SipHash of that text chooses one of 64 groups (`group_of`), and the group modulo
+the number of shards is the shard. Python's `hash` of a text would differ between processes. Stored state is divided by
+this rule, so none of the steps may change.
+"""
 
 from __future__ import annotations
 
@@ -17,37 +22,40 @@ from streamweave_lab.errors import user_failure
 KEY_GROUPS = 64
 """Keys are divided into this many groups, and groups among shards."""
 
-_KNOWN_KEYS = 20_000
+_MAX_CACHED_KEYS = 20_000
 """Keys whose shard a sender remembers."""
 
-_WORD = (1 << 64) - 1
+_MASK_64 = (1 << 64) - 1
 
 
 def group_of(text: str) -> int:
     """Return the group of a key's text."""
+    # The byte 0xFF ends a text, as when Rust hashes one. The 0 is SipHash's key, and [0] is the hash's lowest byte.
     return _digest(0, text.encode("utf-8", "surrogatepass") + b"\xff")[0] % KEY_GROUPS
 
 
 def shard_finder(key: Callable[[Any], Any], shards: int) -> Callable[[list[Any]], list[int]]:
     """Return a function that gives the shard of each item.
 
-    An item on which `key` fails belongs to shard 0. The node there fails on it too, and rejects it as on one loop.
+    An item on which `key` fails belongs to shard 0. The node there fails on it too, and rejects it as without shards.
     """
-    known: dict[Any, int] = {}
+    shard_by_key: dict[Any, int] = {}
 
     def shards_of(items: list[Any]) -> list[int]:
-        if len(known) >= _KNOWN_KEYS:
-            known.clear()
-        found = []
+        if len(shard_by_key) >= _MAX_CACHED_KEYS:
+            shard_by_key.clear()
+        item_shards = []
         for item in items:
             try:
-                shard = known.get(k := key(item))
+                item_key = key(item)
+                shard = shard_by_key.get(item_key)
                 if shard is None:
-                    known[k] = shard = group_of(k if type(k) is str else text_of(k)) % shards
+                    text = item_key if type(item_key) is str else text_of(item_key)
+                    shard_by_key[item_key] = shard = group_of(text) % shards
             except user_failure():
                 shard = 0
-            found.append(shard)
-        return found
+            item_shards.append(shard)
+        return item_shards
 
     return shards_of
 
@@ -55,10 +63,10 @@ def shard_finder(key: Callable[[Any], Any], shards: int) -> Callable[[list[Any]]
 def text_of(key: Any) -> str:
     """Return a text that is the same for equal keys, also in another process.
 
-    Keys of other types than those below all have the same text, because only their class knows which are equal.
+    Keys of types that are not handled here all have the text "?", because only their class knows which are equal.
     """
     if isinstance(key, str):
-        return str.__str__(key)
+        return str.__str__(key)  # a subclass, such as an enum, may have another `__str__`
     if type(key) is int or isinstance(key, Number):
         # Python hashes equal numbers of different types alike, and without a random seed.
         return str(hash(key)) if key == key else "nan"
@@ -84,7 +92,7 @@ def _text_of_object(key: Any) -> str:
         return str(key._name_)
     if is_dataclass(key) and _compares_fields(type(key)):
         return text_of(tuple(getattr(key, field.name) for field in fields(key) if field.compare))
-    if type(key) is CoroutineType:  # the node reports the mistake, so Python need not warn of it
+    if type(key) is CoroutineType:  # from an async key function; the node reports that, so Python need not warn
         key.close()
     return "?"
 
@@ -96,6 +104,7 @@ def _compares_fields(cls: type) -> bool:
 
 
 def _quoted(part: Any) -> str:
+    """Return the text of a part of a tuple or set. Strings are quoted, so that their commas do not separate parts."""
     return repr(text_of(part)) if isinstance(part, str) else text_of(part)
 
 
@@ -105,30 +114,30 @@ def siphash(data: bytes) -> int:
     padded = data + bytes(7 - len(data) % 8) + bytes([len(data) & 0xFF])
     for start in range(0, len(padded), 8):
         word = int.from_bytes(padded[start : start + 8], "little")
-        v0, v1, v2, v3 = _mixed(v0, v1, v2, v3 ^ word)
+        v0, v1, v2, v3 = _sip_round(v0, v1, v2, v3 ^ word)
         v0 ^= word
     v2 ^= 0xFF
     for _ in range(3):
-        v0, v1, v2, v3 = _mixed(v0, v1, v2, v3)
+        v0, v1, v2, v3 = _sip_round(v0, v1, v2, v3)
     return v0 ^ v1 ^ v2 ^ v3
 
 
-def _mixed(v0: int, v1: int, v2: int, v3: int) -> tuple[int, int, int, int]:
-    v0 = (v0 + v1) & _WORD
-    v1 = _turned(v1, 13) ^ v0
-    v0 = _turned(v0, 32)
-    v2 = (v2 + v3) & _WORD
-    v3 = _turned(v3, 16) ^ v2
-    v0 = (v0 + v3) & _WORD
-    v3 = _turned(v3, 21) ^ v0
-    v2 = (v2 + v1) & _WORD
-    v1 = _turned(v1, 17) ^ v2
-    v2 = _turned(v2, 32)
+def _sip_round(v0: int, v1: int, v2: int, v3: int) -> tuple[int, int, int, int]:
+    v0 = (v0 + v1) & _MASK_64
+    v1 = _rotate_left(v1, 13) ^ v0
+    v0 = _rotate_left(v0, 32)
+    v2 = (v2 + v3) & _MASK_64
+    v3 = _rotate_left(v3, 16) ^ v2
+    v0 = (v0 + v3) & _MASK_64
+    v3 = _rotate_left(v3, 21) ^ v0
+    v2 = (v2 + v1) & _MASK_64
+    v1 = _rotate_left(v1, 17) ^ v2
+    v2 = _rotate_left(v2, 32)
     return v0, v1, v2, v3
 
 
-def _turned(value: int, bits: int) -> int:
-    return (value << bits | value >> (64 - bits)) & _WORD
+def _rotate_left(value: int, bits: int) -> int:
+    return (value << bits | value >> (64 - bits)) & _MASK_64
 
 
 def _slow_digest(_key: int, data: bytes) -> bytes:
@@ -138,9 +147,9 @@ def _slow_digest(_key: int, data: bytes) -> bytes:
 def _fastest_digest() -> Callable[[int, bytes], bytes]:
     """Return CPython's own SipHash, which is far faster. It is not a public function, so its result is checked."""
     sample = b"more than one word"
-    own = getattr(_imp, "source_hash", _slow_digest)
+    builtin = getattr(_imp, "source_hash", _slow_digest)
     try:
-        return own if own(0, sample) == _slow_digest(0, sample) else _slow_digest
+        return builtin if builtin(0, sample) == _slow_digest(0, sample) else _slow_digest
     except TypeError:
         return _slow_digest
 

@@ -1,15 +1,22 @@
-"""The part of a graph that one shard runs: its nodes, and the two ends of each edge between shards."""
+"""Build the graph that one shard runs, from the user's graph and the plan that says which node runs where.
+
+The shard keeps its own nodes. Each edge between shards (an *exchange*) is cut in two: a `Send` node after the sender,
+and a `Receive` node before the receiver. A shard that runs both nodes of such an edge gets both halves:
+
+    a >> b    becomes    a >> Send    and    Receive >> b
+"""
 
 from __future__ import annotations
 
 import re
 from copy import copy
 from functools import partial
+from typing import NamedTuple
 
 from streamweave_lab.cluster.coordinator.split_progress import reach_of_others
 from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, Send
 from streamweave_lab.cluster.plan.hot_keys import SampledKeys
-from streamweave_lab.cluster.plan.spread import SpreadPlan, are_in_splits
+from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan, are_in_splits
 from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.connector_base.splits.progress import Reach
 from streamweave_lab.graph.graph import Graph
@@ -21,6 +28,14 @@ from streamweave_lab.graph.upstream import upstream_of
 from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.values.exact_time import granularity
 from streamweave_lab.operators.windows.late_rule import late_rule_of
+
+
+class _Ahead(NamedTuple):
+    """The exchanges without a fixed capacity that come after a node. Flow control follows items through them."""
+
+    edges: frozenset[str] = frozenset()
+    hops: int = 0
+    """The highest number of them that one item passes."""
 
 
 def shard_name(graph: str, shard: int) -> str:
@@ -39,52 +54,69 @@ def graph_of_shard(
 ) -> Graph | None:
     """Return the part of a graph that one shard runs; None if it has nothing to do.
 
+    The Sends write to `outgoing`, and the Receives read from `blocks`. `epoch` rises with each takeover of the shard.
     Unless the run `adapts` to the speed of its nodes, edges between shards fill up to their capacity.
     """
-    here = _nodes_on(plan, shard, epoch, outgoing)
-    if not here:
+    own_nodes = _nodes_on(plan, shard, epoch, outgoing)
+    if not own_nodes:
         return None
-    cuts, ahead = _granularities(plan.graph), _exchanges_ahead(plan)
-    has_source = any(isinstance(node, Source) for node in here.values())
+    granularities, ahead = _granularities(plan.graph), _exchanges_ahead(plan)
+    has_source = any(isinstance(node, Source) for node in own_nodes.values())
     edges: list[Edge] = []
     sends: dict[str, Node] = {}
     receives: dict[str, Node] = {}
     for each in plan.edges:
         edge, source, target = each.edge, each.edge.source.node.name, each.edge.target.node.name
         if each.how == "local":
-            if source in here:
+            if source in own_nodes:
                 edges.append(edge)
             continue
         name = exchange_name(edge)
-        if source in here:
-            receivers = sorted(plan.places[target])
-            finder = None if each.key is None else SampledKeys(target, each.key, plan.shards, shard)
-            route = Route(shard, len(plan.places[source]), edge.capacity or (None if adapts else DEFAULT_CAPACITY))
+        if source in own_nodes:
+            default_capacity = None if adapts else DEFAULT_CAPACITY
+            route = Route(shard, senders=len(plan.places[source]), capacity=edge.capacity or default_capacity)
             if route.capacity is None:
-                if has_source:  # other shards send only what this one lets in
-                    route = route._replace(later_edges=ahead[target][0], later_hops=ahead[target][1])
+                if has_source:  # only a shard with a source can hold items back; others pass on what they get
+                    route = route._replace(later_edges=ahead[target].edges, later_hops=ahead[target].hops)
                 outgoing.adapting.add(name)
                 outgoing.later_edges |= route.later_edges
-            send = sends[f"{name}.send"] = Send(name, outgoing, receivers, finder, cuts[target], route)
-            if each.key is not None and isinstance(join := plan.graph[target], JoiningNode):
-                send.find_examples = join._example_finder(edge.target.name)
-            if rule := late_rule_of(plan.graph[target]):
-                send.measure_lateness(rule, upstream_of(plan.graph, target))
+            send = sends[f"{name}.send"] = _make_send(plan, each, route, outgoing, granularities[target])
             edges.append(Edge(edge.source, send.in_, edge.capacity))
-        if target in here:
+        if target in own_nodes:
             senders = sorted(plan.places[source])
-            marks = "shared" if each.marks == "equal" and cuts[target] is None else each.marks  # nothing can be late
+            marks = each.marks
+            if marks == "equal" and granularities[target] is None:
+                marks = "shared"  # without windows nothing can be late, so no item need wait for a watermark
             receive = receives[f"{name}.receive"] = Receive(name, blocks, senders, shard, outgoing.run, marks)
             if isinstance(plan.graph[target], JoiningNode):
                 receive.join_input = edge.target
             edges.append(Edge(receive.out, edge.target, edge.capacity))
     graph = copy(plan.graph)
-    graph.name, graph.continues_counts = shard_name(plan.graph.name, shard), True
-    graph.supervise = {name: how for name, how in graph.supervise.items() if name in here}
-    graph.cluster_run, graph._whole = outgoing.run, plan.graph
+    graph.name = shard_name(plan.graph.name, shard)
+    graph.continues_counts = True  # a shard that resumes does not count its items from 0 again
+    graph.supervise = {name: how for name, how in graph.supervise.items() if name in own_nodes}
+    graph.cluster_run = outgoing.run
+    graph._whole = plan.graph
     graph._divided = frozenset(name for name, places in plan.places.items() if len(places) > 1)
-    graph.nodes, graph.edges = receives | here | sends, tuple(edges)
+    graph.nodes = receives | own_nodes | sends  # senders must come before their receivers
+    graph.edges = tuple(edges)
     return graph
+
+
+def _make_send(
+    plan: SpreadPlan, exchange: EdgePlan, route: Route, outgoing: Outgoing, granularity: float | None
+) -> Send:
+    edge = exchange.edge
+    target = edge.target.node.name
+    receivers = sorted(plan.places[target])
+    shards_of = None if exchange.key is None else SampledKeys(target, exchange.key, plan.shards, route.shard)
+    send = Send(exchange_name(edge), outgoing, receivers, shards_of, granularity, route)
+    if exchange.key is not None and isinstance(join := plan.graph[target], JoiningNode):
+        # All shards of a join learn the shape of an input from a few example items, even if they get none of it.
+        send.find_examples = join._example_finder(edge.target.name)
+    if rule := late_rule_of(plan.graph[target]):
+        send.measure_lateness(rule, upstream_of(plan.graph, target))
+    return send
 
 
 def exchange_name(edge: Edge) -> str:
@@ -92,44 +124,50 @@ def exchange_name(edge: Edge) -> str:
     return f"{edge.source!r}.to.{edge.target!r}"
 
 
-def _exchanges_ahead(plan: SpreadPlan) -> dict[str, tuple[frozenset[str], int]]:
-    """Return for each node the default edges between shards after it, and the most of them that an item passes."""
-    ahead = dict.fromkeys(plan.graph.nodes, (frozenset[str](), 0))
+def _exchanges_ahead(plan: SpreadPlan) -> dict[str, _Ahead]:
+    """Return for each node the exchanges after it, working backwards from the sinks."""
+    ahead = dict.fromkeys(plan.graph.nodes, _Ahead())
     order = {name: place for place, name in enumerate(plan.graph.nodes)}
     for each in sorted(plan.edges, key=lambda each: -order[each.edge.target.node.name]):
         edge = each.edge
-        (edges, hops), (known, most) = ahead[edge.target.node.name], ahead[edge.source.node.name]
+        edges, hops = ahead[edge.target.node.name]
         if each.how != "local" and edge.capacity is None:
             edges, hops = edges | {exchange_name(edge)}, hops + 1
-        ahead[edge.source.node.name] = known | edges, max(most, hops)
+        known = ahead[edge.source.node.name]
+        ahead[edge.source.node.name] = _Ahead(known.edges | edges, max(known.hops, hops))
     return ahead
 
 
 def _nodes_on(plan: SpreadPlan, shard: int, epoch: int, outgoing: Outgoing) -> dict[str, Node]:
+    """Return the nodes of a shard, each told where it runs. Of a divided source, the shard gets its own part."""
     nodes: dict[str, Node] = {}
     for name, places in plan.places.items():
         if shard in places:
             node = plan.parts[name][shard] if name in plan.parts else plan.graph[name]
             if isinstance(node, Source) and (after := getattr(plan.graph[name], "_advances_after", None)):
-                node._advances_after = after  # `parts` may have made new sources
+                node._advances_after = after  # `parts` may have made new sources, which lack this setting
             nodes[name] = node = placed(node, Placement(shard, places, epoch))
             if isinstance(node, InSplits) and are_in_splits(plan.parts.get(name)):
-                node._other_shards = partial(_reach_of_others, outgoing, name, shard, len(places))
+                # The source's splits (files, partitions) are divided among shards, which keep in step in event time.
+                node._other_shards = partial(_progress_of_other_shards, outgoing, name, shard, len(places))
     return nodes
 
 
-def _reach_of_others(outgoing: Outgoing, source: str, shard: int, shards: int) -> Reach:
+def _progress_of_other_shards(outgoing: Outgoing, source: str, shard: int, shards: int) -> Reach:
     return reach_of_others(outgoing.reaches(), source, shard, shards)
 
 
 def _granularities(graph: Graph) -> dict[str, float | None]:
-    """Return for each node how exact the watermarks must be for it and for all nodes after it."""
-    found = {node.name: node.window_granularity or None for node in graph}
+    """Return for each node the step, in seconds, on which all window boundaries in and after it lie; None without any.
+
+    Only a watermark that crosses such a boundary must keep its exact place among the items.
+    """
+    by_node = {node.name: node.window_granularity or None for node in graph}
     order = {name: place for place, name in enumerate(graph.nodes)}
     for edge in sorted(graph.edges, key=lambda edge: -order[edge.target.node.name]):
         sender, receiver = edge.source.node.name, edge.target.node.name
-        found[sender] = granularity(found[sender] or 0.0, found[receiver] or 0.0)
-    return found
+        by_node[sender] = granularity(by_node[sender] or 0.0, by_node[receiver] or 0.0)
+    return by_node
 
 
 __all__ = ["exchange_name", "graph_in", "graph_of_shard", "shard_name"]

@@ -1,10 +1,21 @@
-"""Decide where the nodes of a graph run on a number of shards, and which edges lead from one shard to another."""
+"""Decide where the nodes of a graph run on a number of shards, and which edges lead from one shard to another.
+
+A shard is a copy of the graph for a part of the keys. `plan_spread` visits the nodes from the sources on:
+
+- A source runs on one shard, or on several if it can be divided into `parts`.
+- A node without state runs wherever its items are, so its edges are "local".
+- A node with state for each key runs on all shards. Its items are sent "by key", unless they are divided by it already.
+- Any other node runs on one shard, where all its items come "together".
+
+The result is a `SpreadPlan`, which `graph.plan()` shows to users, and from which each shard builds its graph.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from inspect import getclosurevars, isfunction
+from itertools import cycle
 from typing import Any, Literal
 
 from streamweave_lab.cluster.exchange import Marks
@@ -31,14 +42,14 @@ How = Literal["local", "by key", "together"]
 DEFAULT_SHARDS = 16
 """More than there usually are workers, so that a worker that is added can take over some."""
 
-_OURS = __name__.partition(".")[0] + "."
+_PACKAGE_PREFIX = __name__.partition(".")[0] + "."
 _STATE_HOOKS = ("snapshot", "opened", "on_item", "on_batch", "work", "advanced", "woken", "finished")
 """A subclass that defines one of these may keep something between items."""
 
-_WHOLE_HOOKS = ("snapshot", "advanced", "woken", "finished")
+_WHOLE_NODE_HOOKS = ("snapshot", "advanced", "woken", "finished")
 """These are called for the whole node, and not for one key."""
 
-_SAME_ITEMS = (Filter, Route, Deduplicate, Throttle, Debounce, Delay, Sample)
+_PASS_THROUGH_NODES = (Filter, Route, Deduplicate, Throttle, Debounce, Delay, Sample)
 """Nodes that send the very items that they receive, which therefore stay divided by their keys."""
 
 
@@ -50,15 +61,26 @@ class EdgePlan:
     how: How
     key: Callable[[Any], Any] | None = None
     marks: Marks = "own"
-    """How the watermarks of the sending shards are related."""
+    """Whether each sending shard has its "own" watermarks, or they are "shared" or even "equal"; see `Marks`."""
 
 
 @dataclass(frozen=True, repr=False)
 class SpreadPlan:
-    """Where each node of a graph runs, and how items get there. `print(plan)` says why; a notebook draws it."""
+    """Where each node of a graph runs, and how items get there. `print(plan)` says why; a notebook draws it.
+
+    - A node that keeps nothing between items (`Map`, `Filter`, `ForEach`) runs where its items are.
+    - A node that keeps something for each key (`Reduce`, `Window`, joins, `KeyedStep`) runs on all shards.
+    - A node that keeps something without a key (`Zip`, `Take`, a `Window` without `key=`) runs on one shard. So does a
+      node of your own, and a subclass that may add state, unless it defines `key_for` or sets `spread = "anywhere"`.
+    - A source runs on one shard (`Replay`, one file), or each of its parts does (a folder, a Kafka topic).
+
+    Keys are divided among the shards if they are text, numbers, bytes, dates, UUIDs or enums, or tuples, frozensets or
+    frozen dataclasses of these. Other keys all meet on one shard.
+    """
 
     graph: Graph
     shards: int
+    """The number of shards, which are numbered from 0."""
     places: dict[str, frozenset[int]]
     """By node: the shards on which it runs."""
     edges: tuple[EdgePlan, ...]
@@ -71,13 +93,17 @@ class SpreadPlan:
 
     def __getstate__(self) -> dict[str, Any]:
         """Add the classes that workers cannot import, so that they can store and send objects of them."""
-        if "_classes" not in vars(self):
+        if "_classes" not in vars(self):  # `vars`, because the dataclass is frozen
             vars(self)["_classes"] = SentClasses.of(self.graph)
         return vars(self)
 
     def advice(self) -> dict[str, str]:
         """Return, for each node that runs on one shard because it has no key, a sentence on how to make it faster."""
-        alone = {node.name: _why_alone(node) for node in self.graph if self.shards > 1 and not isinstance(node, Source)}
+        alone = {
+            node.name: _why_on_one_shard(node)
+            for node in self.graph
+            if self.shards > 1 and not isinstance(node, Source)
+        }
         return {name: f"{name} runs on one shard only, because it {why}." for name, why in alone.items() if why}
 
     @property
@@ -91,8 +117,11 @@ class SpreadPlan:
         return tuple(dict.fromkeys(each.edge.target.node.name for each in self.edges if each.how == "together"))
 
     def __repr__(self) -> str:
-        width, wide = max(map(len, self.places)), max(10, *(len(self.where(node)) for node in self.places))
-        rows = [f"  {node:<{width}}  {self.where(node):<{wide}}  {self.reasons[node]}" for node in self.places]
+        name_width = max(map(len, self.places))
+        place_width = max(10, *(len(self.where(node)) for node in self.places))
+        rows = [
+            f"  {node:<{name_width}}  {self.where(node):<{place_width}}  {self.reasons[node]}" for node in self.places
+        ]
         lines = [f"Graph {self.graph.name} on {how_many(self.shards, 'shard')}", *(row.rstrip() for row in rows)]
         if self.exchanged:
             lines += ["edges between shards", *(f"  {each.edge!r}  {each.how}" for each in self.exchanged)]
@@ -149,31 +178,31 @@ def check_numbers(workers: int | None, shards: int | None) -> None:
 
 
 def are_in_splits(parts: Mapping[int, Source[Any]] | None) -> bool:
-    """Return whether the parts of a source divide its splits among them, and so hear of each other."""
+    """Return whether the parts of a source share out its splits (files, partitions), and so keep in step."""
     return parts is not None and all(isinstance(part, InSplits) and part._part is not None for part in parts.values())
 
 
 def _is_stateless(node: Node) -> bool:
-    return node.spread == "anywhere" and _added(node, "spread", _STATE_HOOKS) is None
+    return node.spread == "anywhere" and _hook_added_by_user(node, "spread", _STATE_HOOKS) is None
 
 
-def _why_alone(node: Node) -> str | None:
+def _why_on_one_shard(node: Node) -> str | None:
     """Return why a node must have all its items on one shard, and the remedy; None if it need not."""
     if _is_stateless(node):
         return None
     keys = [node.key_for(port) for port in node.inputs]
     if None not in keys:
-        if hook := _added(node, "key_for", _WHOLE_HOOKS):
+        if hook := _hook_added_by_user(node, "key_for", _WHOLE_NODE_HOOKS):
             return f"defines {hook}(), which sees all keys; if it treats each by itself, define key_for in its class"
-        if _added(node, None, ("configure",)) and any(_uses(key, node) for key in keys):
+        if _hook_added_by_user(node, None, ("configure",)) and any(_refers_to_node(key, node) for key in keys):
             return "has a key that may change with the configuration; use a key function that needs only the item"
         return None
     if node.spread == "anywhere":
-        hook = _added(node, "spread", _STATE_HOOKS)
+        hook = _hook_added_by_user(node, "spread", _STATE_HOOKS)
         return f'defines {hook}() and so may keep something; if it does not, set spread = "anywhere" in its class'
     if isinstance(node, DestinationSink):
         return "commits with the checkpoints, as the only writer; if it is too slow, aggregate items by key before it"
-    if not type(node).__module__.startswith(_OURS):
+    if not type(node).__module__.startswith(_PACKAGE_PREFIX):
         return (
             "may keep something without a key; give it a key by defining key_for(port), "
             'or set spread = "anywhere" if it keeps nothing between items'
@@ -183,17 +212,22 @@ def _why_alone(node: Node) -> str | None:
     return "needs all items in one place; filter or aggregate them by key before it"
 
 
-def _added(node: Node, declaration: str | None, hooks: tuple[str, ...]) -> str | None:
-    """Return one of `hooks` that a user's class defines, if the class that has `declaration` cannot know of it."""
+def _hook_added_by_user(node: Node, declaration: str | None, hooks: tuple[str, ...]) -> str | None:
+    """Return one of `hooks` that a user's subclass has added below the class that defines `declaration`, or None.
+
+    A base class that declares `spread` or `key_for` cannot vouch for such a hook. With None, all user's classes count.
+    """
     for owner in (node, *type(node).__mro__):
         if declaration and declares(owner, declaration):
             break
-        if not owner.__module__.startswith(_OURS) and (own := [hook for hook in hooks if hook in vars(owner)]):
-            return own[0]
+        if not owner.__module__.startswith(_PACKAGE_PREFIX):
+            for hook in hooks:
+                if hook in vars(owner):
+                    return hook
     return None
 
 
-def _uses(key: Any, node: Node) -> bool:
+def _refers_to_node(key: Any, node: Node) -> bool:
     """Return whether a key function is a method of the node, or refers to it."""
     if getattr(key, "__self__", None) is node:
         return True
@@ -202,37 +236,43 @@ def _uses(key: Any, node: Node) -> bool:
 
 class _Planner:
     def __init__(self, graph: Graph, shards: int) -> None:
-        self._graph, self._shards = graph, shards
+        self._graph = graph
+        self._shards = shards
         self._everywhere = frozenset(range(shards))
         self._places: dict[str, frozenset[int]] = {}
         self._reasons: dict[str, str] = {}
-        self._edges: dict[int, EdgePlan] = {}
+        self._exchanges: dict[int, EdgePlan] = {}
+        """The edges between shards, by `id(edge)`. All others are local."""
         self._parts: dict[str, Mapping[int, Source[Any]]] = {}
-        self._divided: dict[str, Callable[[Any], Any]] = {}
+        self._dividing_keys: dict[str, Callable[[Any], Any]] = {}
         """By node: the key by which the items that it sends are divided among the shards."""
         self._marks: dict[str, Marks] = {}
-        self._next = self._homes()
+        """By node: how the watermarks that it sends on its shards are related."""
+        self._next_home = cycle(range(shards))
+        """Gives the shard for each node that runs on only one, so that such nodes are spread out."""
 
     def plan(self) -> SpreadPlan:
-        into: dict[str, list[Edge]] = {}
+        input_edges: dict[str, list[Edge]] = {}
         for edge in self._graph.edges:
-            into.setdefault(edge.target.node.name, []).append(edge)
+            input_edges.setdefault(edge.target.node.name, []).append(edge)
         for node in self._graph:  # sources first
-            edges = into.get(node.name, [])
+            edges = input_edges.get(node.name, [])
             if isinstance(node, Source):
                 self._place_source(node)
             elif _is_stateless(node):
                 places = frozenset[int]().union(*(self._places[edge.source.node.name] for edge in edges))
                 hint = "; if it is slow, give it workers=" if node.kind == "Map" and len(places) < self._shards else ""
                 self._place(node, places, f"runs where its items are{hint}")
-                self._keep_divided(node, edges)
-            elif why := _why_alone(node):
+                self._inherit_dividing_key(node, edges)
+            elif why := _why_on_one_shard(node):
                 self._place_together(node, edges, why)
             else:
                 self._place_by_key(node, edges)
             self._marks[node.name] = self._marks_after(node, edges)
-        plans = tuple(self._edges.get(id(edge), EdgePlan(edge, "local")) for edge in self._graph.edges)
-        return SpreadPlan(self._graph, self._shards, self._places, plans, self._reasons, self._parts, self._divided)
+        plans = tuple(self._exchanges.get(id(edge), EdgePlan(edge, "local")) for edge in self._graph.edges)
+        return SpreadPlan(
+            self._graph, self._shards, self._places, plans, self._reasons, self._parts, self._dividing_keys
+        )
 
     def _marks_after(self, node: Node, edges: list[Edge]) -> Marks:
         """Return how the watermarks that a node sends on its shards are related."""
@@ -241,12 +281,13 @@ class _Planner:
             return "equal"
         if isinstance(node, Source) and node.time is not None and are_in_splits(self._parts.get(node.name)):
             return "shared"
-        local = [edge.source.node.name for edge in edges if id(edge) not in self._edges]
+        local = [edge.source.node.name for edge in edges if id(edge) not in self._exchanges]
         if not edges or any(self._marks[name] == "own" or self._places[name] != places for name in local):
             return "own"
+        # A node with its own `frontier_out` may hold a watermark back for longer on one shard than on another.
         holds_nothing = type(node).frontier_out in (Node.frontier_out, Deduplicate.frontier_out)
-        is_straight = len(edges) == 1 and self._marks[edges[0].source.node.name] == "equal"
-        return "equal" if is_straight and holds_nothing else "shared"
+        has_equal_input = len(edges) == 1 and self._marks[edges[0].source.node.name] == "equal"
+        return "equal" if has_equal_input and holds_nothing else "shared"
 
     def _place(self, node: Node, places: frozenset[int], reason: str) -> None:
         self._places[node.name], self._reasons[node.name] = places, reason
@@ -259,7 +300,7 @@ class _Planner:
             )
         parts = tuple(source.parts(self._shards)) if self._shards > 1 else (source,)
         if len(parts) < 2:
-            self._place(source, frozenset((next(self._next),)), "a source with one part")
+            self._place(source, frozenset((next(self._next_home),)), "a source with one part")
             return
         if len(parts) > self._shards or any(part.name != source.name for part in parts):
             raise GraphError(
@@ -272,33 +313,39 @@ class _Planner:
     def _place_by_key(self, node: Node, edges: list[Edge]) -> None:
         keys = [node.key_for(edge.target.name) for edge in edges]
         if isinstance(node, JoiningNode):
-            keys = [key and shard_key(key) for key in keys]
+            keys = [key and shard_key(key) for key in keys]  # keys that the join takes as equal must meet
         if self._shards > 1:
             for edge, key in zip(edges, keys, strict=True):
-                if edge.source.name == "error" or not is_same_pick(self._divided.get(edge.source.node.name), key):
-                    self._edges[id(edge)] = EdgePlan(edge, "by key", key, self._marks[edge.source.node.name])
+                is_error_port = edge.source.name == "error"  # it sends failures, not the divided items
+                if is_error_port or not is_same_pick(self._dividing_keys.get(edge.source.node.name), key):
+                    self._exchanges[id(edge)] = EdgePlan(edge, "by key", key, self._marks[edge.source.node.name])
         self._place(node, self._everywhere, "keeps something for each key")
-        if type(node) in _SAME_ITEMS and keys[0] is not None:
-            self._divided[node.name] = keys[0]
+        if type(node) in _PASS_THROUGH_NODES and keys[0] is not None:
+            self._dividing_keys[node.name] = keys[0]
 
     def _place_together(self, node: Node, edges: list[Edge], why: str) -> None:
-        before = {self._places[edge.source.node.name] for edge in edges}
-        home = next(iter(before)) if len(before) == 1 else frozenset[int]()
-        if len(home) != 1:
-            home = frozenset((next(self._next),))
+        """Put a node on one shard: on that of its senders if they all run on the same one."""
+        sender_places = {self._places[edge.source.node.name] for edge in edges}
+        if len(sender_places) == 1 and all(len(places) == 1 for places in sender_places):
+            (home,) = sender_places
+        else:
+            home = frozenset((next(self._next_home),))
         for edge in edges:
             if self._places[edge.source.node.name] != home:
-                self._edges[id(edge)] = EdgePlan(edge, "together", None, self._marks[edge.source.node.name])
+                self._exchanges[id(edge)] = EdgePlan(edge, "together", None, self._marks[edge.source.node.name])
         self._place(node, home, why)
 
-    def _keep_divided(self, node: Node, edges: list[Edge]) -> None:
-        keys = [None if edge.source.name == "error" else self._divided.get(edge.source.node.name) for edge in edges]
-        if type(node) in _SAME_ITEMS and (key := keys[0]) is not None and all(is_same_pick(key, each) for each in keys):
-            self._divided[node.name] = key
-
-    def _homes(self) -> Iterator[int]:
-        while True:
-            yield from range(self._shards)
+    def _inherit_dividing_key(self, node: Node, edges: list[Edge]) -> None:
+        """Note that a pass-through node's output is divided by a key, if all its inputs are divided by that key."""
+        keys = [
+            None if edge.source.name == "error" else self._dividing_keys.get(edge.source.node.name) for edge in edges
+        ]
+        if (
+            type(node) in _PASS_THROUGH_NODES
+            and (key := keys[0]) is not None
+            and all(is_same_pick(key, each) for each in keys)
+        ):
+            self._dividing_keys[node.name] = key
 
 
 __all__ = ["DEFAULT_SHARDS", "EdgePlan", "SpreadPlan", "check_numbers", "plan_spread"]

@@ -1,4 +1,11 @@
-"""The transaction in which a shard saves its state and publishes its blocks."""
+"""The transaction in which a shard saves its checkpoint and publishes its blocks (the items for other shards).
+
+`ShardLog` in tables.py, which defines the tables, calls `commit_in` for each checkpoint. A shard with nothing to save
+uses `confirm_in` instead. Both write only if the shard's row still has the caller's epoch. The epoch rises whenever a
+worker takes the shard over, so an old copy of the shard can change nothing.
+
+The statements run on SQLite and PostgreSQL. A `{}` in them is filled in before they run.
+"""
 
 from __future__ import annotations
 
@@ -13,24 +20,26 @@ from streamweave_lab.state.store import Info
 from streamweave_lab.state.stores.database import Database, TransactionalStore, execute_for_rows
 from streamweave_lab.state.stores.sqlite import SqliteStore
 
-_DELETE_READ = """DELETE FROM streamweave_blocks WHERE graph = ? AND receiver = ? AND EXISTS (
+_DELETE_READ_BLOCKS = """DELETE FROM streamweave_blocks WHERE graph = ? AND receiver = ? AND EXISTS (
     SELECT 1 FROM (VALUES {}) AS done WHERE edge = done.column1 AND sender = done.column2 AND number <= done.column3)"""
-_UNREAD = """SELECT edge, sender, sum(items), min(number), max(number) FROM streamweave_blocks AS block
+_SELECT_UNREAD = """SELECT edge, sender, sum(items), min(number), max(number) FROM streamweave_blocks AS block
     WHERE graph = ? AND (sender = ?{}) AND NOT EXISTS (
     SELECT 1 FROM streamweave_stopped WHERE graph = block.graph AND edge = block.edge AND receiver = block.receiver)
     GROUP BY edge, sender"""
-_ALIVE = "UPDATE streamweave_shards SET committed_at = ?, starts = CASE WHEN taken_at < ? THEN 0 ELSE starts END"
+# `starts` counts the starts since the shard last survived one. A shard with many waits before its next start.
+_MARK_ALIVE = "UPDATE streamweave_shards SET committed_at = ?, starts = CASE WHEN taken_at < ? THEN 0 ELSE starts END"
 _CONFIRM = """{} WHERE graph = ? AND shard IN (
     SELECT shard FROM streamweave_shards WHERE graph = ? AND run > 0 AND (shard, epoch) IN (VALUES {}) {})
     RETURNING shard"""
 
+# PostgreSQL: `xmax` is the transaction that has locked a row, and 'ClientRead' means that it waits for its client.
 _END_STUCK = """SELECT pg_terminate_backend(pid) FROM pg_stat_activity
     WHERE backend_xid::text IN (SELECT xmax::text FROM streamweave_shards WHERE graph = ?)
     AND usename = current_user AND application_name = current_setting('application_name')
     AND wait_event = 'ClientRead' AND state_change < clock_timestamp() - ? * interval '1 second'"""
 
 _SILENT_SECONDS = 10
-"""For so long a worker that is stopped or cut off in a transaction may delay its successor."""
+"""How long a worker that is stopped or cut off in a transaction may delay the worker that takes its shard over."""
 _SURVIVED_SECONDS = 1.5
 """A shard that commits this long after its start has survived the start."""
 
@@ -43,50 +52,58 @@ class Unread(NamedTuple):
     items: int
     oldest: int
     newest: int
+    """`oldest` and `newest` are block numbers."""
 
 
 def commit_in(
     store: TransactionalStore, graph: str, shard: int, epoch: int, commit: Commit
 ) -> tuple[Info, dict[str, Reading]]:
-    """Save a shard's checkpoint and publish its blocks, both or neither; see `CommitLog`."""
-    cut, blocks, read, stopped, watched, hurry = commit
+    """Save a shard's checkpoint, publish its blocks and delete those that it has read, all in one transaction.
+
+    Returns: the checkpoint's entry in the store, and by edge how far other shards have read this shard's blocks.
+    Raises: StaleShardError if the shard was taken over; StateError if the store cannot be written.
+    """
+    cut, blocks, read, stopped, watched, hold_event_loop = commit
     checkpoint = cut.encoded()
-    # SQLite has one write lock, and releases the GIL several times in each statement. A busy loop would take it.
-    hurry = hurry if isinstance(store, SqliteStore) else nullcontext
-    with store.transaction(alone=False) as db, hurry():
+    # SQLite has one write lock, and releases the GIL several times in each statement. A busy event loop would take the
+    # GIL each time, while all other shards wait for the lock.
+    priority = hold_event_loop if isinstance(store, SqliteStore) else nullcontext
+    with store.transaction(alone=False) as db, priority():  # not `alone`: other shards may write at the same time
         _limit_silence(store, db)
         # This locks the row, so a run that takes the shard over waits for this commit, and continues from it.
-        found = db.execute(
-            f"{_ALIVE} WHERE graph = ? AND shard = ? AND epoch = ? AND run > 0 RETURNING shard",
+        own_row = db.execute(
+            f"{_MARK_ALIVE} WHERE graph = ? AND shard = ? AND epoch = ? AND run > 0 RETURNING shard",
             (checkpoint.taken_at, checkpoint.taken_at - _SURVIVED_SECONDS, graph, shard, epoch),
         ).fetchone()
-        if found is None:
+        if own_row is None:
             raise StaleShardError(graph, shard)
         info = store.write_in(db, checkpoint)
         db.execute(
             "UPDATE streamweave_shards SET checkpoint = ? WHERE graph = ? AND shard = ?",
             (info.id, graph, shard),
         )
-        rows = [(graph, to, edge, shard, block.number, block.items, block.data) for edge, to, block in blocks]
+        rows = [
+            (graph, receiver, edge, shard, block.number, block.items, block.data) for edge, receiver, block in blocks
+        ]
         # The blocks are there already if an earlier commit succeeded although its answer was lost.
         execute_for_rows(db, "INSERT INTO streamweave_blocks VALUES {} ON CONFLICT DO NOTHING", rows)
-        execute_for_rows(db, _DELETE_READ, read, graph, shard)
+        execute_for_rows(db, _DELETE_READ_BLOCKS, read, graph, shard)
         for edge in stopped:
             db.execute("INSERT INTO streamweave_stopped VALUES (?, ?, ?) ON CONFLICT DO NOTHING", (graph, edge, shard))
             db.execute(
                 "DELETE FROM streamweave_blocks WHERE graph = ? AND receiver = ? AND edge = ?",
                 (graph, shard, edge),
             )
-        return info, _readings(db, graph, shard, watched)
+        return info, _query_readings(db, graph, shard, watched)
 
 
 def confirm_in(store: TransactionalStore, graph: str, epochs: Mapping[int, int], at: float) -> set[int]:
     """Note that the last checkpoints of some shards were still up to date at the wall time `at`. Raises: StateError.
 
-    `epochs` is by shard. Return those that were confirmed: not one that was taken over, or whose row is locked.
+    `epochs` is by shard. Returns: the confirmed shards. Missing are those that were taken over or whose row is locked.
     """
     without_waiting = "" if isinstance(store, SqliteStore) else "FOR UPDATE SKIP LOCKED"
-    query = _CONFIRM.format(_ALIVE, ", ".join(["(?, ?)"] * len(epochs)), without_waiting)
+    query = _CONFIRM.format(_MARK_ALIVE, ", ".join(["(?, ?)"] * len(epochs)), without_waiting)
     pairs = [value for pair in epochs.items() for value in pair]
     with store.transaction(alone=False) as db:
         _limit_silence(store, db)
@@ -96,7 +113,8 @@ def confirm_in(store: TransactionalStore, graph: str, epochs: Mapping[int, int],
 def end_stuck_commits(store: TransactionalStore, graph: str) -> None:
     """End the transactions of silent workers that have locked the row of a shard.
 
-    The server does that itself only if it is idle, and not while it waits for the rest of a statement or of several.
+    PostgreSQL's own timeout ends a transaction only if it is idle, and not while the server waits for the rest of a
+    statement or of a series of statements. With SQLite this does nothing.
     """
     if not isinstance(store, SqliteStore):
         with suppress(StateError), store.reading() as db:  # the caller's own statement reports an outage
@@ -105,25 +123,26 @@ def end_stuck_commits(store: TransactionalStore, graph: str) -> None:
 
 def readings_from(unread: Iterable[Unread], stopped: Iterable[tuple[str, int]], shard: int) -> dict[str, Reading]:
     """Return by edge how far the receivers have come. `stopped` has the edges and receivers that need no more."""
-    counts: dict[str, int] = {}
+    own_unread_items: dict[str, int] = {}
     blocks: dict[str, dict[int, tuple[int, int]]] = {}
     for edge, sender, items, oldest, newest in unread:
         if not items:  # no sender should wait for the watermarks on an edge to an idle sink
             continue
         blocks.setdefault(edge, {})[sender] = oldest, newest
         if sender == shard:
-            counts[edge] = int(items)
-    receivers: dict[str, set[int]] = {}
+            own_unread_items[edge] = int(items)
+    stopped_by_edge: dict[str, set[int]] = {}
     for edge, receiver in stopped:
-        receivers.setdefault(edge, set()).add(receiver)
+        stopped_by_edge.setdefault(edge, set()).add(receiver)
     return {
-        edge: Reading(counts.get(edge, 0), frozenset(receivers.get(edge, ())), blocks.get(edge, {}))
-        for edge in (*blocks, *receivers)
+        edge: Reading(own_unread_items.get(edge, 0), frozenset(stopped_by_edge.get(edge, ())), blocks.get(edge, {}))
+        for edge in (*blocks, *stopped_by_edge)
     }
 
 
-def _readings(db: Database, graph: str, shard: int, watched: Collection[str]) -> dict[str, Reading]:
-    unread = db.execute(_UNREAD.format(" OR edge = ?" * len(watched)), (graph, shard, *watched)).fetchall()
+def _query_readings(db: Database, graph: str, shard: int, watched: Collection[str]) -> dict[str, Reading]:
+    """Return how far the blocks of `shard` have been read; on the `watched` edges, the blocks of all senders."""
+    unread = db.execute(_SELECT_UNREAD.format(" OR edge = ?" * len(watched)), (graph, shard, *watched)).fetchall()
     stopped = db.execute("SELECT edge, receiver FROM streamweave_stopped WHERE graph = ?", (graph,)).fetchall()
     return readings_from(unread, stopped, shard)
 

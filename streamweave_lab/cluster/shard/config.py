@@ -1,4 +1,9 @@
-"""The configuration of one shard: which version it starts with, and whether it takes or refuses a new one."""
+"""The configuration of one shard: which version it starts with, and whether it accepts or refuses a new one.
+
+The coordinator sends each new version to all workers in its `Orders`. `HostedShard` calls `choose` before it starts a
+run of the shard, `follow` when new orders come, and `is_to_blame` when the run has ended. It reports `acknowledged` and
+`refusal` to the coordinator, which takes the version back on all shards if one has refused it.
+"""
 
 from __future__ import annotations
 
@@ -16,13 +21,13 @@ from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
 
 ANSWER_SECONDS = 0.5
-"""For at most so long a worker delays its answer to a new configuration."""
-_LOOK_SECONDS = 0.005
+"""The longest time that a worker delays its answer to a heartbeat with a new configuration."""
+_POLL_SECONDS = 0.005
 _HOLD_SECONDS = 1.0
-"""For at most so long a shard takes no items of other shards, so that a change passes sooner."""
+"""The longest time that a shard takes no items from other shards, so that a change passes sooner."""
 
 
-class _Trial(NamedTuple):
+class _Fallback(NamedTuple):
     """The version to which a shard returns if it fails before `until`, while the coordinator watches a newer one."""
 
     config: Config | None
@@ -31,74 +36,93 @@ class _Trial(NamedTuple):
 
 
 class ShardConfig:
-    """Follows the configuration in the orders. The coordinator judges a version; a shard only says if it fails."""
+    """Keeps one shard at the configuration in the orders. A shard only reports failures; the coordinator judges."""
 
     def __init__(self, config: Config | None) -> None:
-        self.config, self.version = config, 0
+        self.config = config
+        self.version = 0
+        """The version of `config`; 0 until the store or the orders have given it a number."""
         self.acknowledged = 0
         """The newest version that the shard has taken or refused."""
         self.refusal: tuple[str, ...] = ()
         """Why it refused that version."""
-        self._asked = 0
-        self._trial: _Trial | None = None
+        self._requested_version = 0
+        """The newest version that `follow` need not apply, because it is applied or under way."""
+        self._fallback: _Fallback | None = None
         self._has_failed_at_barrier = False
-        self._changes: set[asyncio.Task[None]] = set()
+        """Whether the run has failed while it switched to a new version."""
+        self._apply_tasks: set[asyncio.Task[None]] = set()
 
-    def choose(self, record: ClusterRecord, orders: Orders, ordered: Config | None) -> None:
-        """Start with the newest configuration, unless this shard has refused it. `ordered` is that of the orders."""
-        number = record.config_version
-        if self.config is None or (self.refusal and self.acknowledged >= max(number, orders.config_version)):
+    def choose(self, record: ClusterRecord, orders: Orders, ordered_config: Config | None) -> None:
+        """Set `config` for a start: the newest of the store's `record` and the orders, unless the shard refused it."""
+        stored_version = record.config_version
+        has_refused_newest = self.refusal and self.acknowledged >= max(stored_version, orders.config_version)
+        if self.config is None or has_refused_newest:
             return
-        if orders.config_version >= number:
-            self.config, self.refusal = ordered, ()
-            self.version = self._asked = self.acknowledged = orders.config_version
+        if orders.config_version >= stored_version:
+            self.config = ordered_config
+            self.refusal = ()
+            self.version = self._requested_version = self.acknowledged = orders.config_version
             return
-        self.version = number  # not acknowledged yet: the store has no secrets, and the next orders bring them
+        self.version = stored_version  # not acknowledged yet: the store has no secrets, and the next orders bring them
         if record.config is not None:
+            # The stored values take the form of an entry of the history, from which a Config can be restored.
             schema = type(self.config).schema_version
-            stored = Version(number, number, "applied", 0.0, values=record.config, schema_version=schema)
+            stored = Version(
+                stored_version, stored_version, "applied", 0.0, values=record.config, schema_version=schema
+            )
             self.config = restore_version(self.config, stored, None)[0]
 
-    def follow(self, run: LocalRun, orders: Orders, ordered: Config | None) -> None:
+    def follow(self, run: LocalRun, orders: Orders, ordered_config: Config | None) -> None:
         """Begin to apply the configuration of the orders, if it is new."""
-        if orders.config_version > self._asked and orders.config_version >= self.version:
-            self._asked = orders.config_version
-            task = asyncio.create_task(self._apply(run, orders, ordered, tuple(self._changes)))
-            self._changes.add(task)
-            task.add_done_callback(self._changes.discard)
+        if orders.config_version > self._requested_version and orders.config_version >= self.version:
+            self._requested_version = orders.config_version
+            task = asyncio.create_task(self._apply(run, orders, ordered_config, tuple(self._apply_tasks)))
+            self._apply_tasks.add(task)
+            task.add_done_callback(self._apply_tasks.discard)
 
     async def is_to_blame(self, run: LocalRun, orders: Orders) -> bool:
         """Return whether an ended run has failed with a new version. The shard then refuses it, and starts again."""
-        await asyncio.gather(*self._changes)
-        trial, self._trial = self._trial, None
-        has_failed, self._has_failed_at_barrier = self._has_failed_at_barrier, False
-        if has_failed or run.failure is None or trial is None:
-            return has_failed
-        if SYSTEM_CLOCK.now() > trial.until or orders.wanted != "run":
+        await asyncio.gather(*self._apply_tasks)
+        fallback = self._fallback
+        self._fallback = None
+        if self._has_failed_at_barrier:  # `_apply` has noted the refusal already
+            self._has_failed_at_barrier = False
+            return True
+        if run.failure is None or fallback is None:
             return False
-        self.refusal, self.config, self.version = _why_failed(run), trial.config, trial.version
+        if SYSTEM_CLOCK.now() > fallback.until or orders.wanted != "run":
+            return False
+        self.refusal = _failure_reasons(run)
+        self.config = fallback.config
+        self.version = fallback.version
         return True
 
     async def _apply(
         self, run: LocalRun, orders: Orders, config: Config | None, earlier: tuple[asyncio.Task[None], ...]
     ) -> None:
+        """Switch the run to the version in `orders` after the `earlier` switches, and note the outcome."""
         await asyncio.gather(*earlier)  # else `run.config` may be about to change
-        await _let_commit_pass(run)
+        await _wait_for_commit(run)
         report = None if config == run.config else await run.configure(config)
         if report is None or report.applied:
-            self._trial = (
-                _Trial(self.config, self.version, SYSTEM_CLOCK.now() + orders.verify) if orders.verify else None
-            )
-            self.config, self.version, self.refusal = config, orders.config_version, ()
+            self._fallback = None
+            if orders.verify:  # the seconds for which the coordinator watches the new version
+                self._fallback = _Fallback(self.config, self.version, until=SYSTEM_CLOCK.now() + orders.verify)
+            self.config = config
+            self.version = orders.config_version
+            self.refusal = ()
         elif self._has_failed_at_barrier:
-            self._asked = self.acknowledged  # an earlier version has ended the run: this one is for the next start
+            # An earlier version has ended the run, so this one is for the next start.
+            self._requested_version = self.acknowledged
             return
         elif run.failure is not None:
-            self.refusal, self._has_failed_at_barrier = _why_failed(run), True
+            self.refusal = _failure_reasons(run)
+            self._has_failed_at_barrier = True
         elif run.lifecycle.state is State.RUNNING:
             self.refusal = report.refused
         else:
-            self._asked = self.version  # it was paused meanwhile: ask again later
+            self._requested_version = self.version  # it was paused meanwhile: ask again later
             return
         self.acknowledged = orders.config_version
 
@@ -111,18 +135,19 @@ async def until_acknowledged(shards: Sequence[ShardConfig], orders: Orders) -> N
     deadline = SYSTEM_CLOCK.now() + ANSWER_SECONDS
     for shard in shards:
         while shard.acknowledged < orders.config_version and SYSTEM_CLOCK.now() < deadline:  # noqa: ASYNC110 - set by another thread
-            await asyncio.sleep(_LOOK_SECONDS)
+            await asyncio.sleep(_POLL_SECONDS)
 
 
-async def _let_commit_pass(run: LocalRun) -> None:
+async def _wait_for_commit(run: LocalRun) -> None:
     """Wait for a commit under way. Items that came in meanwhile would be a second queue before the change's barrier."""
-    if (committing := run.execution.changing).locked():
-        held = run.stepper.without_new_items(run.execution, of_shards=True)
+    commit_lock = run.execution.changing
+    if commit_lock.locked():
+        inputs_held = run.stepper.without_new_items(run.execution, of_shards=True)
         with suppress(TimeoutError):
-            async with asyncio.timeout(_HOLD_SECONDS), held, committing:
+            async with asyncio.timeout(_HOLD_SECONDS), inputs_held, commit_lock:  # getting the lock is the wait
                 pass
 
 
-def _why_failed(run: LocalRun) -> tuple[str, ...]:
+def _failure_reasons(run: LocalRun) -> tuple[str, ...]:
     failure = run.failure
     return () if failure is None else (f"{failure.node}: {run.execution.error_shown(failure.error)}",)

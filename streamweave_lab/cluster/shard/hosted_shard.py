@@ -1,4 +1,12 @@
-"""One shard in a worker: take it over, run it as the orders say, and start it again after an outage."""
+"""One shard in a worker: take it over, run it as the coordinator's orders say, and start it again after an outage.
+
+A shard is a `LocalRun` of the graph for a part of the keys. To take it over, a worker raises the shard's *epoch* in the
+store; from then on, the store refuses commits of older copies ("fencing"). Each epoch gets a new `LocalRun`, which
+continues from the shard's last commit.
+
+The first start of a whole run has two phases. Every shard opens its nodes and waits at a gate. Only when all are
+prepared does the coordinator switch the store to the new run and set `orders.is_begun`, and the gates open.
+"""
 
 from __future__ import annotations
 
@@ -37,13 +45,13 @@ from streamweave_lab.status.shards.combined import combine
 
 T = TypeVar("T")
 
-_FREE_STARTS = 3
+_STARTS_WITHOUT_BACKOFF = 3
 """A shard that has not survived this many starts in a row waits before the next one."""
-_LONGEST_WAIT = 60.0
-_STALE_SECONDS = 5.0
+_LONGEST_WAIT_SECONDS = 60.0
+_STALE_ORDERS_SECONDS = 5.0
 _RETRY_SECONDS = 1.0
 _SLICE_SECONDS = 0.006
-"""Longer than in a kernel, because no cell waits for this loop."""
+"""The time slice of the event loop. It is longer than in a notebook's kernel, because no cell waits for this loop."""
 
 
 class Host(Protocol):
@@ -65,8 +73,8 @@ class Host(Protocol):
         """Pass an event on to the coordinator."""
 
 
-class _Opened(NamedTuple):
-    """The run of a shard in one epoch, and its ways to the store and to other shards."""
+class _OpenShard(NamedTuple):
+    """The run of a shard in one epoch, and its connections to the store and to other shards."""
 
     run: LocalRun
     writer: ShardWriter
@@ -78,63 +86,74 @@ class HostedShard:
     """Runs one shard until it ends, moves, or is taken over. Only `answer` may be called from another thread."""
 
     def __init__(self, host: Host, run_number: int, number: int) -> None:
-        self._host, self._run_number, self.number = host, run_number, number
+        self._host = host
+        self._run_number = run_number
+        self.number = number
         self._log = ShardLog(host.store, host.job.plan.graph.name)
         self.run: LocalRun | None = None
         self.is_moving = False
+        """Whether it should suspend and leave this worker, so that another one can continue it."""
         self.last_status: Status | None = None
         """Set when the shard has ended and will not be started again."""
         self._epoch = 0
+        """0 until this worker has read it from the store."""
         self._problem: str | None = None
+        """Why the shard waits before its next start."""
         self._store_problem: str | None = None
-        self._misfit: str | None = None
+        self._resume_error: str | None = None
+        """Why the nodes have refused the state to resume from."""
         self._stored_wanted: Wanted = "run"
+        """The order that the store had at the last takeover. It counts until the coordinator's orders arrive."""
         self.settings = ShardConfig(host.job.config)
         self._ending: asyncio.Future[Any] | None = None
+        """The drain or suspend that is under way."""
         self._gate: asyncio.Event | None = None
-        """Set while the shard waits until all others are prepared."""
+        """Not None while the shard waits until all others are prepared."""
         self.changed = asyncio.Event()
         """Set when there are new orders, or the run has ended."""
 
     def answer(self) -> ShardAnswer:
         """Return the state of the shard. An end is reported only once it is final."""
-        run, status = self.run, self.last_status
-        problem, scheduler = self._problem, run and run.checkpointer
-        wait = next(scheduler.waits(), None) if scheduler else None
+        run = self.run  # read once, because the shard's own thread may replace it
+        status = self.last_status
+        problem = self._problem
+        checkpointer = None if run is None else run.checkpointer
+        outage = next(checkpointer.waits(), None) if checkpointer else None  # a store or sink for which the run waits
         if self._gate is not None:
-            problem = wait or problem
-        elif status is None and run is not None and (run.core.sources_open or wait):
+            problem = outage or problem
+        elif status is None and run is not None and (run.core.sources_open or outage):
             status = run.status()
+            # After an end, the shard may start again. Events travel separately, and the coordinator knows the config.
             status = None if run.settled else status.model_copy(update={"events": (), "config": None})
-        drain = run and run.execution.draining and run.execution.draining.report
-        settings = self.settings
+        draining = None if run is None else run.execution.draining
+        drain_report = None if draining is None else draining.report
         return ShardAnswer(
-            self._epoch,
-            status,
-            problem,
-            settings.version,
-            settings.acknowledged,
-            settings.refusal,
-            drain.phases if drain else {},
-            run.execution.last_checkpoint if run else None,
-            bool(scheduler and scheduler.is_prepared),
-            reaches_of(run),
+            epoch=self._epoch,
+            status=status,
+            problem=problem,
+            config_version=self.settings.version,
+            acknowledged=self.settings.acknowledged,
+            refusal=self.settings.refusal,
+            phases=drain_report.phases if drain_report else {},
+            last_commit=run.execution.last_checkpoint if run else None,
+            is_prepared=bool(checkpointer and checkpointer.is_prepared),
+            reaches=reaches_of(run),
             store_problem=self._store_problem or self._host.reader.problem,
-            is_resting=self._host.pacer.resting.has(self.number),
+            is_idle=self._host.pacer.idle_shards.has(self.number),
             keys=summaries_of(run),
-            misfit=self._misfit,
+            misfit=self._resume_error,
         )
 
     async def live(self) -> None:
         """Run the shard from its last commit, again and again if outages end it."""
         try:
-            goes_on = await self._run_first()
-            while goes_on and (found := await self._take_over()) is not None:
-                goes_on = await self._run_once(*found)
-        except _GivenUpError:
+            starts_again = await self._run_first()
+            while starts_again and (records := await self._take_over()) is not None:
+                starts_again = await self._run_once(*records)
+        except _GivenUpError:  # the run was stopped while the shard waited
             pass
         except user_failure() as error:
-            self.last_status = self._could_not_start(error)
+            self.last_status = self._failed_start_status(error)
         finally:
             if self.run is not None:
                 self.run.execution.stop()
@@ -143,92 +162,102 @@ class HostedShard:
 
     async def _take_over(self) -> tuple[ClusterRecord, ShardRecord] | None:
         """Begin a new epoch. Return None if the shard has ended, or belongs to another worker or a later run."""
-        before = await self._in_store(self._log.shard, self.number)
-        if before is None or before.run != self._run_number or before.last_status is not None:
+        shard_row = await self._call_store(self._log.shard, self.number)
+        if shard_row is None or shard_row.run != self._run_number or shard_row.last_status is not None:
             return None
-        if self._epoch not in (0, before.epoch):
-            self._fenced()
+        if self._epoch not in (0, shard_row.epoch):  # another worker has taken it over since our last start
+            self._report_fenced()
             return None
-        self._epoch = before.epoch
-        if before.starts >= _FREE_STARTS:
+        self._epoch = shard_row.epoch
+        if shard_row.starts >= _STARTS_WITHOUT_BACKOFF:
             # The shards of a worker die together. Random waits let the innocent ones start without the culprit.
-            wait = min(_LONGEST_WAIT, 2 ** (before.starts - _FREE_STARTS + 1)) * random.uniform(0.25, 1)  # noqa: S311
-            crashes = f"its worker died soon after each of its last {before.starts} starts; see the workers' logs"
-            await self._wait(self._problem or crashes, wait)
-        taken = await self._in_store(self._log.take_over, before, str(machine()))
-        record = await self._in_store(self._log.record)
-        if taken is None or record is None:
+            longest = min(_LONGEST_WAIT_SECONDS, 2 ** (shard_row.starts - _STARTS_WITHOUT_BACKOFF + 1))
+            wait = longest * random.uniform(0.25, 1)  # noqa: S311 - jitter needs no secrecy
+            crashes = f"its worker died soon after each of its last {shard_row.starts} starts; see the workers' logs"
+            await self._report_and_wait(self._problem or crashes, wait)
+        taken_row = await self._call_store(self._log.take_over, shard_row, str(machine()))
+        record = await self._call_store(self._log.record)
+        if taken_row is None or record is None:
             return None
-        self._epoch, self._stored_wanted = taken.epoch, record.wanted
-        return record, taken
+        self._epoch = taken_row.epoch
+        self._stored_wanted = record.wanted
+        return record, taken_row
 
     async def _run_first(self) -> bool:
-        """Open the shard before the store has made way for this run, so that a start that fails changes nothing.
+        """Open the shard before the store is switched to this run, so that a start that fails changes nothing.
 
         Return whether to start it again.
         """
-        first = await self._in_store(first_state, self._log, self._run_number, self.number, self._host.job.resume)
-        if first is None:
+        first = await self._call_store(first_state, self._log, self._run_number, self.number, self._host.job.resume)
+        if first is None:  # the run has begun already, so this is an ordinary takeover
             return True
-        before, last = await self._in_store(self._log.shard, self.number), first.checkpoint
-        epoch = 1 if before is None else before.epoch + 2  # one for the new run, and one for the takeover
+        shard_row = await self._call_store(self._log.shard, self.number)
+        last_commit = first.checkpoint  # if `first.is_staged`, the coordinator has made it from an earlier run's state
+        epoch = 1 if shard_row is None else shard_row.epoch + 2  # one for the new run, and one for the takeover
         self._gate = gate = asyncio.Event()
-        confirmed_at = None if first.is_staged or before is None else before.committed_at
-        opened = self._open(epoch, last, gate, confirmed_at)
-        failure, checkpointer = opened.run.failure, opened.run.checkpointer
-        if last is not None and failure is not None and checkpointer and isinstance(failure.error, StateError):
-            self._misfit = checkpointer.commits.shown(failure.error)
-        await self._until_begun(opened.run)
+        confirmed_at = None if first.is_staged or shard_row is None else shard_row.committed_at
+        opened = self._open(epoch, last_commit, gate, confirmed_at)
+        failure = opened.run.failure
+        checkpointer = opened.run.checkpointer
+        if last_commit is not None and failure is not None and checkpointer and isinstance(failure.error, StateError):
+            self._resume_error = checkpointer.commits.shown(failure.error)
+        await self._wait_until_begun(opened.run)
         if opened.run.settled:
             self.last_status = opened.run.status()
             return False
-        if (found := await self._take_over()) is None:
+        if (records := await self._take_over()) is None:
             return False
-        record, taken = found
-        is_outdated = not first.is_staged and taken.checkpoint != (last and last.id)
-        if taken.epoch != epoch or is_outdated:  # a shard of the earlier run was still working
+        record, taken_row = records
+        opened_id = None if last_commit is None else last_commit.id
+        is_outdated = not first.is_staged and taken_row.checkpoint != opened_id
+        if taken_row.epoch != epoch or is_outdated:  # a shard of the earlier run was still working
             self.run = self._gate = None
             opened.run.execution.stop()
-            return await self._run_once(record, taken)
+            return await self._run_once(record, taken_row)
         self.settings.choose(record, self._host.orders, self._host.config)
         self._gate = None
         gate.set()
-        return await self._follow(opened)
+        return await self._supervise(opened)
 
-    async def _until_begun(self, run: LocalRun) -> None:
+    async def _wait_until_begun(self, run: LocalRun) -> None:
+        """Wait until the coordinator lets the run begin. Stop the run if it orders that, or stays silent."""
         host = self._host
         while not run.settled and not host.orders.is_begun:
-            if self._wanted == "stop" or SYSTEM_CLOCK.now() - host.heard_at > _LONGEST_WAIT:
+            if self._wanted == "stop" or SYSTEM_CLOCK.now() - host.heard_at > _LONGEST_WAIT_SECONDS:
                 run.execution.stop()
             self.changed.clear()
             with suppress(TimeoutError):
                 await asyncio.wait_for(self.changed.wait(), 0.0 if run.settled else _RETRY_SECONDS)
 
-    async def _run_once(self, record: ClusterRecord, taken: ShardRecord) -> bool:
+    async def _run_once(self, record: ClusterRecord, taken_row: ShardRecord) -> bool:
         """Run the shard in one epoch. Return whether to start it again."""
-        last = await self._in_store(self._log.last_commit, taken)
+        last_commit = await self._call_store(self._log.last_commit, taken_row)
         self.settings.choose(record, self._host.orders, self._host.config)
-        return await self._follow(self._open(taken.epoch, last, None, taken.committed_at))
+        return await self._supervise(self._open(taken_row.epoch, last_commit, None, taken_row.committed_at))
 
     def _open(
-        self, epoch: int, last: Checkpoint | None, gate: asyncio.Event | None, confirmed_at: float | None
-    ) -> _Opened:
-        outgoing, blocks = Outgoing(self._run_number), ShardBlocks(self.number)
-        outgoing.assured, outgoing.reaches = lambda: self._host.orders.assured, self._reaches
+        self, epoch: int, last_commit: Checkpoint | None, gate: asyncio.Event | None, confirmed_at: float | None
+    ) -> _OpenShard:
+        """Build the shard's graph and start a run of it. At `confirmed_at`, `last_commit` was known to be current."""
+        outgoing = Outgoing(self._run_number)
+        blocks = ShardBlocks(self.number)
+        outgoing.credits = lambda: self._host.orders.credits
+        outgoing.reaches = self._split_progress
         graph = graph_of_shard(self._host.job.plan, self.number, outgoing, blocks, epoch=epoch)
         assert graph is not None  # noqa: S101 - only shards with something to do are started
         graph._has_temporary_store = self._host.job.has_temporary_store
         writer = ShardWriter(self._log, graph, self.number, epoch, outgoing)
         resumed = partial(
-            resume_of_shard, last, graph, allow_changed=self._host.job.allow_changed, confirmed_at=confirmed_at
+            resume_of_shard, last_commit, graph, allow_changed=self._host.job.allow_changed, confirmed_at=confirmed_at
         )
         self.run = run = open_shard(graph, self.settings.config, writer, resumed, gate=gate, observer=self._host.report)
         if run.checkpointer is not None:
+            # While there is a savepoint, sinks must keep their journals for longer, to be able to go back to it.
             run.checkpointer.commits.keep_journals(self._has_savepoints)
         scheduler_of(asyncio.get_running_loop()).slice_seconds = _SLICE_SECONDS
         self._problem = self._ending = None
         run.on_end(self.changed.set)
-        return _Opened(run, writer, outgoing, blocks)
+        return _OpenShard(run, writer, outgoing, blocks)
 
     def _has_savepoints(self) -> bool:
         """Return whether the graph may have a savepoint. Sinks ask this rarely, in their threads."""
@@ -236,14 +265,15 @@ class HostedShard:
             return has_savepoint(self._host.store, self._log.graph)
         return True
 
-    def _reaches(self) -> Reaches:
-        """Return how far the shards have come. Without a coordinator, none waits for another."""
+    def _split_progress(self) -> Reaches:
+        """Return how far in event time each shard has read. Without a coordinator, none waits for another."""
         reaches = self._host.orders.reaches
-        if SYSTEM_CLOCK.now() - self._host.heard_at < _STALE_SECONDS:
+        if SYSTEM_CLOCK.now() - self._host.heard_at < _STALE_ORDERS_SECONDS:
             return reaches
+        # `low` is the time of a shard's slowest split. With infinity, that shard holds nobody back.
         return {shard: {name: each._replace(low=inf) for name, each in own.items()} for shard, own in reaches.items()}
 
-    async def _follow(self, opened: _Opened) -> bool:
+    async def _supervise(self, opened: _OpenShard) -> bool:
         """Run an open shard as the orders say. Return whether to start it again."""
         run, writer, _, blocks = opened
         self._host.reader.add(blocks, run.core)
@@ -265,18 +295,22 @@ class HostedShard:
     @property
     def _wanted(self) -> Wanted:
         orders = self._host.orders
+        has_orders = orders.number > 0
         # The store's "stop" is final. It may come from the next run, while the orders are those of a dead coordinator.
-        return orders.wanted if orders.number and self._stored_wanted != "stop" else self._stored_wanted
+        return orders.wanted if has_orders and self._stored_wanted != "stop" else self._stored_wanted
 
     async def _follow_orders(self, run: LocalRun) -> None:
-        orders, wanted, state = self._host.orders, self._wanted, run.lifecycle.state
+        """Bring the run into the wanted state. Orders are repeated, so this is safe to call again and again."""
+        orders = self._host.orders
+        wanted = self._wanted
+        state = run.lifecycle.state
         if wanted == "stop":
             run.execution.stop()
         elif self._ending is not None:
             if run.execution.draining is not None:
                 run.execution.draining.hurry(orders.seconds)
         elif wanted in ("drain", "suspend") or self.is_moving:
-            self.is_moving = wanted not in ("drain", "suspend")
+            self.is_moving = wanted not in ("drain", "suspend")  # the end of the whole run cancels a move
             end = run.drain if wanted == "drain" else run.suspend
             self._ending = asyncio.gather(end(orders.seconds), return_exceptions=True)  # the run may end first
         elif wanted == "pause":
@@ -289,51 +323,53 @@ class HostedShard:
 
     async def _after_end(self, run: LocalRun, writer: ShardWriter, *, refused: bool) -> bool:
         """Decide what the end of a run means for the shard. Return whether to start it again."""
-        last, status = run.execution.last_checkpoint, run.status()
-        error = run.failure and run.failure.error
-        if last is not None and not last.committed:
-            error = writer.error or error or StateError(last.problem)
+        last_checkpoint = run.execution.last_checkpoint
+        status = run.status()
+        error = None if run.failure is None else run.failure.error
+        if last_checkpoint is not None and not last_checkpoint.committed:
+            # A final commit that failed is an error too, even if no node has failed.
+            error = writer.error or error or StateError(last_checkpoint.problem)
         if self.is_moving:
             return False
         if is_outage(error) and error is not None:
-            await self._wait(run.execution.error_shown(error), _RETRY_SECONDS)
+            await self._report_and_wait(run.execution.error_shown(error), _RETRY_SECONDS)
             return True
-        if refused:
+        if refused:  # it has failed with a new configuration, and starts again with the old one
             return True
         if error is None:
             with suppress(StateError, TimeoutError):  # a stop must work while the store is away
                 saving = asyncio.to_thread(self._log.save_end, self.number, self._epoch, status)
                 await asyncio.wait_for(saving, _RETRY_SECONDS)
         else:
-            status = status if run.failure is not None else _failed(status, str(error))
-            if not await self._in_store(self._log.save_end, self.number, self._epoch, status):
-                self._fenced()  # the failure of a stale copy is not one of the graph
+            status = status if run.failure is not None else _as_failed(status, str(error))
+            if not await self._call_store(self._log.save_end, self.number, self._epoch, status):
+                self._report_fenced()  # the failure of a stale copy is not one of the graph
                 return False
         self.last_status = status
         return False
 
-    def _could_not_start(self, error: BaseException) -> Status:
+    def _failed_start_status(self, error: BaseException) -> Status:
         graph = self._host.job.plan.graph
-        return _failed(combine(graph, {}), f"shard {self.number} could not start: {graph.error_shown(error)}")
+        return _as_failed(combine(graph, {}), f"shard {self.number} could not start: {graph.error_shown(error)}")
 
-    def _fenced(self) -> None:
+    def _report_fenced(self) -> None:
         self._warn("shard.fenced", f"was taken over, so its old copy on {machine()} has ended without saving anything")
 
-    async def _in_store(self, work: Callable[..., T], *arguments: Any) -> T:
+    async def _call_store(self, work: Callable[..., T], *arguments: Any) -> T:
         """Call `work` in a thread, and again for as long as the store is unreachable, locked or full."""
         while True:
             try:
-                found = await asyncio.to_thread(work, *arguments)
+                result = await asyncio.to_thread(work, *arguments)
             except StateError as error:
                 if not is_outage(error):
                     raise
                 self._store_problem = str(error)
-                await self._wait(str(error), _RETRY_SECONDS)
+                await self._report_and_wait(str(error), _RETRY_SECONDS)
             else:
                 self._store_problem = None
-                return found
+                return result
 
-    async def _wait(self, problem: str, seconds: float) -> None:
+    async def _report_and_wait(self, problem: str, seconds: float) -> None:
         """Report a problem and wait. Raises: _GivenUpError if the graph is stopped meanwhile."""
         if problem != self._problem:
             self._warn("shard.waiting", f"waits before it starts again: {problem}")
@@ -354,6 +390,6 @@ class _GivenUpError(Exception):
     """The graph was stopped while a shard was waiting for its start."""
 
 
-def _failed(status: Status, why: str) -> Status:
+def _as_failed(status: Status, why: str) -> Status:
     event = EventStatus(at=SYSTEM_CLOCK.wall(), event="run.failed", level="error", message=why, error=why)
     return status.model_copy(update={"state": "failed", "events": (event,)})

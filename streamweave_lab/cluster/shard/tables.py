@@ -1,4 +1,14 @@
-"""The tables of a graph on several workers: its desired state, who runs each shard, and the blocks between shards."""
+"""The store's tables for a graph on several workers, and `ShardLog`, which reads and writes them.
+
+- `streamweave_clusters`: one row for each graph, with the number of its newest run and what its shards should do.
+- `streamweave_shards`: one row for each shard, with its worker, its last checkpoint and its epoch. The epoch rises at
+  each takeover, and a write with an older epoch changes nothing. `run = 0` marks a row that no run uses.
+- `streamweave_blocks`: items on their way between two shards, in numbered blocks. A block is deleted once it is read.
+- `streamweave_stopped`: the receivers that need no more items on an edge.
+
+The checkpoints themselves are in the store's ordinary tables, under the name of each shard. The coordinator, the
+workers and the command line all use these tables. `transaction(alone=False)` lets others write at the same time.
+"""
 # ruff: noqa: S608 - statements are joined from our own constants
 
 from __future__ import annotations
@@ -39,18 +49,19 @@ _SCHEMA = (
         graph TEXT NOT NULL, edge TEXT NOT NULL, receiver BIGINT NOT NULL, PRIMARY KEY (graph, edge, receiver))""",
 )
 
-_OF_SHARD = "graph = ? AND shard = ?"
-_OF_EPOCH = f"{_OF_SHARD} AND epoch = ? AND run > 0"
-_COLUMNS = "shard, epoch, worker, taken_at, committed_at, checkpoint, last_status, run, starts"
+_WHERE_SHARD = "graph = ? AND shard = ?"
+_WHERE_EPOCH = f"{_WHERE_SHARD} AND epoch = ? AND run > 0"
+_SHARD_COLUMNS = "shard, epoch, worker, taken_at, committed_at, checkpoint, last_status, run, starts"
 
 Wanted = Literal["run", "pause", "drain", "suspend", "stop"]
+"""The state in which the coordinator wants all shards to be."""
 Layout = dict[str, list[int]]
 """The shards of each node, and the edges between shards; see `layout_of`."""
 
 
 @dataclass(frozen=True)
 class ClusterRecord:
-    """What the store knows of a graph that runs on several shards."""
+    """The row of a graph in `streamweave_clusters`."""
 
     run: int
     """How often it was started."""
@@ -64,28 +75,31 @@ class ClusterRecord:
 
 @dataclass(frozen=True)
 class ShardRecord:
-    """What the store knows of one shard, also while its worker does not answer."""
+    """The row of a shard in `streamweave_shards`. It can be read also while the shard's worker does not answer."""
 
     shard: int
     epoch: int
     """How often it was taken over."""
     worker: str
     taken_at: float
+    """The wall time of the last takeover."""
     committed_at: float | None
     checkpoint: int | None
+    """The id of the checkpoint of its last commit; None before the first."""
     last_status: str | None
-    """As JSON, of a shard that has ended."""
+    """Its final Status as JSON; None until the shard has ended."""
     run: int
     """The run that it belongs to; 0 if the newest run does not use it."""
     starts: int
-    """How often it was started since it last survived a start."""
+    """How often it was started since it last lived long enough to commit. A high number means a crash loop."""
 
 
 class ShardLog:
-    """What all shards of one graph have committed."""
+    """Reads and writes the rows of one graph. Every method waits for the database, so call it outside event loops."""
 
     def __init__(self, store: TransactionalStore, graph: str) -> None:
-        self.store, self.graph = store, graph
+        self.store = store
+        self.graph = graph
 
     # --- The whole cluster ---
 
@@ -98,11 +112,14 @@ class ShardLog:
         return 1 if before is None else before.run + 1
 
     def newest(self) -> Checkpoint | None:
-        """Return the graph's newest checkpoint, on one loop or of any shard, if it can be read."""
+        """Return the graph's newest checkpoint, of a run without workers or of any shard; None if it is unreadable."""
         with suppress(StateError), self.store.reading() as db:
             newest = max(self.store._newest_ids_in(db, self.graph))
             row = db.execute("SELECT graph FROM streamweave_checkpoints WHERE id = ?", (newest,)).fetchone()
-            return row and self.store.read_in(db, row[0], newest)
+            if row is None:
+                return None
+            (saved_under,) = row  # the name of the graph, or of one of its shards
+            return self.store.read_in(db, saved_under, newest)
         return None
 
     def begin(
@@ -142,11 +159,11 @@ class ShardLog:
 
     def want(self, run: int, wanted: Wanted) -> None:
         """Save what shards that start later should do."""
-        self._update(run, "wanted = ?", wanted)
+        self._update_cluster_row(run, "wanted = ?", wanted)
 
     def publish_config(self, run: int, version: int, values: Mapping[str, Any]) -> None:
         """Save a configuration for shards that start later, without its secrets."""
-        self._update(run, "config_version = ?, config = ?", version, json.dumps(values))
+        self._update_cluster_row(run, "config_version = ?, config = ?", version, json.dumps(values))
 
     def end(self, run: int) -> None:
         """End a run: shards that have not reported their end can commit nothing any more."""
@@ -176,11 +193,14 @@ class ShardLog:
         """Return the last commit of the first shard, without the state of its nodes. Raises: StateError."""
         with self.store.reading() as db:
             first = next(iter(self.commits_in(db).items()), None)
-            return first and self.store._read_nodes(db, shard_name(self.graph, first[0]), first[1], ())
+            if first is None:
+                return None
+            shard, checkpoint = first
+            return self.store._read_nodes(db, shard_name(self.graph, shard), checkpoint, ())  # (): of no node
 
     def shards(self) -> tuple[ShardRecord, ...]:
         """Return what is known of every shard of the newest run."""
-        return self._shards("graph = ? AND run > 0 ORDER BY shard")
+        return self._select_shards("graph = ? AND run > 0 ORDER BY shard")
 
     def states(self, run: int, node: str) -> list[EncodedState]:
         """Return the state of a node at the last commit of each of its shards. Raises: StateError."""
@@ -204,16 +224,17 @@ class ShardLog:
         return {receiver: int(items) for receiver, items in rows}
 
     def positions(self, shard: ShardRecord) -> dict[str, int]:
-        """Return how many items each source of the graph had brought in at a shard's last commit; see `Store.read`."""
+        """Return how many items each source of the graph had brought in at a shard's last commit."""
         last = self.last_commit(shard)
-        found = {} if last is None else last.positions
-        return {name: position for name, position in found.items() if not name.endswith(RECEIVE)}
+        positions = {} if last is None else last.positions
+        # The receiving ends of edges between shards are sources too, but not the user's.
+        return {name: position for name, position in positions.items() if not name.endswith(RECEIVE)}
 
     # --- One shard ---
 
     def shard(self, number: int) -> ShardRecord | None:
         """Return what is known of one shard."""
-        return next(iter(self._shards(_OF_SHARD, number)), None)
+        return next(iter(self._select_shards(_WHERE_SHARD, number)), None)
 
     def last_commit(self, shard: ShardRecord) -> Checkpoint | None:
         """Return the checkpoint of a shard's last commit. An older one would not fit the blocks. Raises: StateError."""
@@ -232,7 +253,7 @@ class ShardLog:
         with self.store.transaction(alone=False) as db:
             row = db.execute(
                 "UPDATE streamweave_shards SET epoch = epoch + 1, starts = starts + 1, worker = ?, taken_at = ? "
-                f"WHERE {_OF_EPOCH} AND last_status IS NULL RETURNING {_COLUMNS}",
+                f"WHERE {_WHERE_EPOCH} AND last_status IS NULL RETURNING {_SHARD_COLUMNS}",
                 (worker, SYSTEM_CLOCK.wall(), self.graph, before.shard, before.epoch),
             ).fetchone()
         return None if row is None else ShardRecord(*row)
@@ -240,14 +261,14 @@ class ShardLog:
     def save_end(self, shard: int, epoch: int, status: Status) -> bool:
         """Save the last Status of a shard, so that nobody starts it again. Return False if it was taken over."""
         with self.store.transaction(alone=False) as db:
-            found = db.execute(
-                f"UPDATE streamweave_shards SET last_status = ? WHERE {_OF_EPOCH} RETURNING shard",
+            row = db.execute(
+                f"UPDATE streamweave_shards SET last_status = ? WHERE {_WHERE_EPOCH} RETURNING shard",
                 (status.model_dump_json(), self.graph, shard, epoch),
             ).fetchone()
-        return found is not None
+        return row is not None
 
     def commit(self, shard: int, epoch: int, commit: Commit) -> tuple[Info, dict[str, Reading]]:
-        """Save a shard's checkpoint and publish its blocks, both or neither; see `CommitLog`."""
+        """Save a shard's checkpoint and publish its blocks, both or neither. Raises: StaleShardError, StateError."""
         return commit_in(self.store, self.graph, shard, epoch, commit)
 
     def record_in(self, db: Database) -> ClusterRecord | None:
@@ -261,12 +282,12 @@ class ShardLog:
         run, shards, version, config, wanted, layout = row
         return ClusterRecord(run, shards, version, config and json.loads(config), wanted, json.loads(layout))
 
-    def _shards(self, where: str, *values: object) -> tuple[ShardRecord, ...]:
+    def _select_shards(self, where: str, *values: object) -> tuple[ShardRecord, ...]:
         with self.store.reading() as db:
-            rows = db.execute(f"SELECT {_COLUMNS} FROM streamweave_shards WHERE {where}", (self.graph, *values))
+            rows = db.execute(f"SELECT {_SHARD_COLUMNS} FROM streamweave_shards WHERE {where}", (self.graph, *values))
             return tuple(ShardRecord(*row) for row in rows.fetchall())
 
-    def _update(self, run: int, change: str, *values: object) -> None:
+    def _update_cluster_row(self, run: int, change: str, *values: object) -> None:
         with self.store.transaction(alone=False) as db:
             db.execute(
                 f"UPDATE streamweave_clusters SET {change} WHERE graph = ? AND run = ?", (*values, self.graph, run)

@@ -1,4 +1,9 @@
-"""Commit the checkpoints of a shard together with the blocks that it has sent, on a worker or in virtual time."""
+"""Commit the checkpoints of a shard together with its blocks, the items that it has sent to other shards.
+
+The engine hands each checkpoint (a `Cut`: the snapshots of all nodes) to `ShardWriter.write`, on a worker in a thread.
+The snapshots of the shard's `Send` and `Receive` nodes say which blocks it had sent and read at that point. The writer
+passes all this to a `CommitLog` as one `Commit`: to `ShardLog` on workers, or to `MemoryLog` in virtual time.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +24,7 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.state.store import Info, Store
 
-_YIELD_SECONDS = 0.02
+_MAX_HOLD_SECONDS = 0.02
 
 
 class StaleShardError(StoreHeldError):
@@ -34,15 +39,15 @@ class Commit(NamedTuple):
 
     cut: Cut
     blocks: Sequence[tuple[str, int, Block]] = ()
-    """Those that it has sent, each with its edge and its receiver."""
+    """The blocks that it has sent: edge, receiving shard, and block."""
     read: Sequence[tuple[str, int, int]] = ()
     """Edge, sender, and the number of the last block that it has read from that sender. These blocks are deleted."""
     stopped: Sequence[str] = ()
-    """The edges on which it needs no more."""
+    """The edges on which it needs no more items."""
     watched: Collection[str] = ()
-    """The edges of which it wants to know what all shards have sent."""
-    hurry: Callable[[], AbstractContextManager[None]] = nullcontext
-    """Keeps the shard's event loop from competing with a commit for which all other shards wait."""
+    """The edges for which the answer should list the unread blocks of all senders, not only those of this shard."""
+    hold_event_loop: Callable[[], AbstractContextManager[None]] = nullcontext
+    """Inside this context, the shard's event loop waits, so that it does not compete with the commit for the GIL."""
 
 
 class CommitLog(Protocol):
@@ -60,16 +65,20 @@ class ShardWriter(CheckpointWriter):
 
     def __init__(self, log: CommitLog, graph: Graph, shard: int, epoch: int, outgoing: Outgoing) -> None:
         super().__init__()
-        self._log, self.shard, self.epoch, self._outgoing = log, shard, epoch, outgoing
-        self._sends = {node.name: node.edge for node in graph if isinstance(node, Send)}
-        self._receives = {node.name: node.name.rpartition(".")[0] for node in graph if isinstance(node, Receive)}
+        self._log = log
+        self.shard = shard
+        self.epoch = epoch
+        """Rises with each takeover of the shard. The log refuses a commit with an older one."""
+        self._outgoing = outgoing
+        self._edge_by_send = {node.name: node.edge for node in graph if isinstance(node, Send)}
+        self._edge_by_receive = {node.name: node.name.rpartition(".")[0] for node in graph if isinstance(node, Receive)}
         self._loop = asyncio.get_running_loop()
         self.error: Exception | None = None
         """Why the last commit failed; None if it did not."""
         self.seconds = 0.0
         """The processor time of the last commit."""
         self.waited = 0.0
-        """How long the last commit was in the store, and in the queue for a connection."""
+        """The seconds that the last commit spent in the store, and in the queue for a connection."""
 
     @property
     def lost(self) -> bool:
@@ -83,38 +92,46 @@ class ShardWriter(CheckpointWriter):
 
     @property
     def takes_pieces(self) -> bool:
-        """Whether the commits go to a store that keeps state in pieces."""
+        """Whether the store can keep large state in pieces, so that a commit writes only the changed ones."""
         return takes_pieces(self.store)
 
     def write(self, cut: Cut) -> Info:
         """Commit the snapshots, and the blocks that belong to them. Raises: StaleShardError, StateError."""
-        outgoing, began = self._outgoing, SYSTEM_CLOCK.used_by_thread()
-        sent = {edge: cut.snapshots[name].state for name, edge in self._sends.items()}
-        positions = {edge: cut.snapshots[name].state for name, edge in self._receives.items()}
-        commit = Commit(
-            cut,
-            [(edge, to, block) for edge, number in sent.items() for to, block in outgoing.up_to(edge, number)],
-            [(edge, sender, each[0]) for edge, at in positions.items() for sender, each in at["senders"].items()],
-            [edge for edge, at in positions.items() if at["stopped"]],
-            outgoing.later_edges,
-            self._ahead_of_the_loop,
-        )
-        asked = SYSTEM_CLOCK.now()
+        outgoing = self._outgoing
+        began = SYSTEM_CLOCK.used_by_thread()
+        last_block_by_edge = {edge: cut.snapshots[name].state for name, edge in self._edge_by_send.items()}
+        blocks = [
+            (edge, receiver, block)
+            for edge, number in last_block_by_edge.items()
+            for receiver, block in outgoing.up_to(edge, number)
+        ]
+        read = []
+        stopped = []
+        for name, edge in self._edge_by_receive.items():
+            state = cut.snapshots[name].state  # as `Receive.snapshot` returns it
+            for sender, (last_block_read, *_) in state["senders"].items():
+                read.append((edge, sender, last_block_read))
+            if state["stopped"]:
+                stopped.append(edge)
+        commit = Commit(cut, blocks, read, stopped, watched=outgoing.later_edges, hold_event_loop=self._hold_event_loop)
+        commit_began = SYSTEM_CLOCK.now()
         try:
             info, outgoing.readings = self._log.commit(self.shard, self.epoch, commit)
         except Exception as error:
             self.error = error
             raise
-        for edge, number in sent.items():
+        for edge, number in last_block_by_edge.items():
             outgoing.drop(edge, number)
-        self.error, self.seconds = None, SYSTEM_CLOCK.used_by_thread() - began
-        self.waited = SYSTEM_CLOCK.now() - asked
+        self.error = None
+        self.seconds = SYSTEM_CLOCK.used_by_thread() - began
+        self.waited = SYSTEM_CLOCK.now() - commit_began
         return info
 
     @contextmanager
-    def _ahead_of_the_loop(self) -> Iterator[None]:
+    def _hold_event_loop(self) -> Iterator[None]:
+        """Block the event loop on purpose until this context ends, but at most for `_MAX_HOLD_SECONDS`."""
         done = Event()
-        self._loop.call_soon_threadsafe(done.wait, _YIELD_SECONDS)
+        self._loop.call_soon_threadsafe(done.wait, _MAX_HOLD_SECONDS)
         try:
             yield
         finally:

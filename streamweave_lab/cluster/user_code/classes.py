@@ -1,4 +1,9 @@
-"""Let workers store and send objects of classes that they cannot import, such as those of notebook cells."""
+"""Let workers store and send objects of classes that they cannot import, such as those of notebook cells.
+
+cloudpickle sends such a class by value. The codec that stores state and items looks classes up by name, so it would not
+find that one. A `SpreadPlan` therefore carries a `SentClasses`, which registers them with the codec when it is
+unpickled.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +14,7 @@ from streamweave_lab.state.codec.objects import make_known
 
 
 class SentClasses:
-    """The classes that a graph refers to. The codec finds them in each process to which this is sent."""
+    """The classes of a graph that are sent by value, with their qualified names."""
 
     def __init__(self, names: dict[type, str]) -> None:
         self._names = names
@@ -19,20 +24,21 @@ class SentClasses:
             make_known(cls)
 
     def __reduce__(self) -> tuple[Any, ...]:
+        # Unpickling calls `__init__` again, which registers the classes in the receiving process.
         return SentClasses, (self._names,)
 
     @classmethod
     def of(cls, value: object) -> SentClasses:
-        """Return the classes that are sent along with `value`."""
+        """Return the classes that cloudpickle sends by value when it pickles `value`."""
         import cloudpickle  # only there with the extra, which a graph that is sent needs anyway
 
         names: dict[type, str] = {}
 
-        class Finder(cloudpickle.Pickler):  # type: ignore[misc]
-            def reducer_override(self, part: Any) -> Any:
-                reduced = super().reducer_override(part)
-                if isinstance(part, type) and reduced is not NotImplemented:
-                    names[part] = part.__qualname__
+        class Finder(cloudpickle.Pickler):  # type: ignore[misc] # cloudpickle has no types
+            def reducer_override(self, obj: Any) -> Any:
+                reduced = super().reducer_override(obj)
+                if isinstance(obj, type) and reduced is not NotImplemented:  # NotImplemented: sent by name
+                    names[obj] = obj.__qualname__
                 return reduced
 
         Finder(BytesIO()).dump(value)

@@ -1,4 +1,8 @@
-"""In a worker: import the user's modules from the text that the coordinator has sent, whatever the files say."""
+"""In a worker: import the user's modules from the text that the coordinator has sent, whatever the files say.
+
+A worker outlives its jobs (a job is one start of a graph), so it may have imported an older version of a module. For
+each new job, worker.py first calls `make_way`, which removes outdated modules from `sys.modules`, and then `serve`.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +30,7 @@ class _Loader(Loader):
         """Run the text, and let tracebacks quote it."""
         if self.text is not None and (file := module.__file__) is not None:
             code = compile(self.text, file, "exec", dont_inherit=True)
+            # Size, time of change, lines, name. Without a time, linecache never reads the file again.
             linecache.cache[file] = len(self.text), None, decode_source(self.text).splitlines(keepends=True), file
             exec(code, vars(module))  # noqa: S102 - the modules of the graph that this worker was asked to run
 
@@ -39,59 +44,71 @@ class _Loader(Loader):
 
 
 class SentModules:
-    """The modules of all jobs in this process. Python asks it before it looks at files."""
+    """An import finder, first in `sys.meta_path`, for the modules of all jobs in this process."""
 
     def __init__(self) -> None:
-        self._served: dict[str, UserCode] = {}
-        """By job, oldest first."""
-        self._known: set[str] = set()
+        self._code_by_job: dict[str, UserCode] = {}
+        """Oldest first."""
+        self._ever_sent: set[str] = set()
         """All modules that a job has needed."""
-        self._has_replaced = False
+        self._has_unloaded = False
+        """Whether `make_way` has ever removed modules."""
 
     def serve(self, job: str, code: UserCode) -> None:
         """Import the modules of a job from their texts from now on."""
-        self._served[job] = code
+        self._code_by_job[job] = code
         if self not in sys.meta_path:
             sys.meta_path.insert(0, self)
 
     def withdraw(self, job: str) -> None:
         """Forget the texts of a job. What was imported stays, for a next run with the same code."""
-        self._served.pop(job, None)
+        self._code_by_job.pop(job, None)
 
     def make_way(self, code: UserCode, others: Iterable[UserCode]) -> None:
-        """Forget imported modules if one is not the version in `code`. Those that `others` need must agree with it."""
+        """Unload the user's modules if one of them is not the version in `code`.
+
+        Modules that the `others` jobs use stay. The caller has checked that those agree with `code`.
+        """
         in_use = {name for other in others for name in other.modules}
         wanted = {name: sent for name, sent in code.modules.items() if sent.text is not None and name not in in_use}
-        self._known |= wanted.keys()
+        self._ever_sent |= wanted.keys()
         invalidate_caches()
         if all(self._is_current(sys.modules[name], sent) for name, sent in wanted.items() if name in sys.modules):
             return
-        self._has_replaced = True
+        self._has_unloaded = True
         # Unchanged modules go too, because they may hold functions of a changed one.
-        for name in self._known - in_use:
-            module, (parent, _, last) = sys.modules.pop(name, None), name.rpartition(".")
+        for name in self._ever_sent - in_use:
+            module = sys.modules.pop(name, None)
+            parent, _, last = name.rpartition(".")
             if module is not None and getattr(sys.modules.get(parent), "__dict__", {}).get(last) is module:
                 delattr(sys.modules[parent], last)  # else `from parent import last` would find it
 
     def find_spec(self, name: str, path: Sequence[str] | None, _target: ModuleType | None = None) -> ModuleSpec | None:
         """Return how to import a module that was sent; None for any other."""
-        newest_first = reversed(self._served.copy().values())
-        if (sent := next((code.modules[name] for code in newest_first if name in code.modules), None)) is None:
+        newest_first = reversed(self._code_by_job.copy().values())
+        sent = next((code.modules[name] for code in newest_first if name in code.modules), None)
+        if sent is None:
             return None
         # If this machine has the module too, the files next to it are found there.
-        others = (finder.find_spec(name, path) for finder in sys.meta_path if finder is not self)
-        own = next(filter(None, others), None)
-        if own is not None and (own.submodule_search_locations is None) != (sent.folders is None):
-            own = None
-        if sent.text is None and own is not None:
-            return own
-        spec = ModuleSpec(name, _Loader(sent.text), origin=(own and own.origin) or sent.file)
+        local_specs = (finder.find_spec(name, path) for finder in sys.meta_path if finder is not self)
+        local_spec = next(filter(None, local_specs), None)
+        if local_spec is not None:
+            is_local_package = local_spec.submodule_search_locations is not None
+            is_sent_package = sent.folders is not None
+            if is_local_package != is_sent_package:  # it only has the same name
+                local_spec = None
+        if sent.text is None and local_spec is not None:
+            return local_spec
+        local_file = None if local_spec is None else local_spec.origin
+        spec = ModuleSpec(name, _Loader(sent.text), origin=local_file or sent.file)
         spec.has_location = sent.text is not None
         if sent.folders is not None:
-            spec.submodule_search_locations = [*((own and own.submodule_search_locations) or sent.folders)]
+            local_folders = None if local_spec is None else local_spec.submodule_search_locations
+            spec.submodule_search_locations = list(local_folders or sent.folders)
         return spec
 
     def _is_current(self, module: ModuleType, sent: SentModule) -> bool:
+        """Return whether an imported module is known to have been made from the text that was sent."""
         if isinstance(loader := getattr(module, "__loader__", None), _Loader):
             return loader.text == sent.text
         import psutil  # comes with Dask
@@ -99,8 +116,8 @@ class SentModules:
         # The worker has imported it from a file, perhaps in `--preload`, which may have prepared it for the graph.
         with suppress(OSError):
             file = Path(getattr(module, "__file__", None) or "")
-            is_older = file.stat().st_ctime < psutil.Process().create_time()
-            return is_older and not self._has_replaced and file.read_bytes() == sent.text
+            is_older_than_process = file.stat().st_ctime < psutil.Process().create_time()
+            return is_older_than_process and not self._has_unloaded and file.read_bytes() == sent.text
         return False
 
 

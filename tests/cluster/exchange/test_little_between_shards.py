@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.cluster.coordinator.flow_limits import assured_items
+from streamweave_lab.cluster.coordinator.flow_limits import credits_by_edge
 from streamweave_lab.cluster.exchange.flow import Allowance, Passage
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.commit import Unread, readings_from
@@ -80,17 +80,17 @@ class OneSplit(sw.SplitSource[int]):
 
 @pytest.mark.long
 def test_a_source_with_one_split_does_not_share_its_allowance_with_shards_that_have_none() -> None:
-    async def assured(source: sw.Source[int]) -> int:
+    async def credit(source: sw.Source[int]) -> int:
         steps = WAYS["spread evenly"](source >> sw.Map("same", int)) >> sw.MapAsync("slow", slowly, concurrency=1)
         shards = VirtualShards(plan := plan_spread(sw.Graph("slow", steps >> sw.Count("end")), 8), adapts=True)
         running = asyncio.create_task(shards.run())
         await asyncio.sleep(4)
-        [(items, _)] = assured_items(plan, ShardedRun(plan, shards.runs).status()).values()
+        [(items, _)] = credits_by_edge(plan, ShardedRun(plan, shards.runs).status()).values()
         await asyncio.gather(*(run.drain() for run in shards.runs.values()))
         await running
         return items
 
-    assert run_virtual(assured(OneSplit("n"))) >= 0.7 * run_virtual(assured(sw.Replay("n", range(10**12))))
+    assert run_virtual(credit(OneSplit("n"))) >= 0.7 * run_virtual(credit(sw.Replay("n", range(10**12))))
 
 
 def test_a_shard_that_was_taken_over_measures_its_nodes_anew() -> None:

@@ -19,7 +19,7 @@ from streamweave_lab.cluster.coordinator.roster import KnownShard, Roster
 from streamweave_lab.cluster.exchange import block_reader
 from streamweave_lab.cluster.messages import Job, Orders, pack_job
 from streamweave_lab.cluster.plan.spread import plan_spread
-from streamweave_lab.cluster.shard.pacing import news, pacer, resting
+from streamweave_lab.cluster.shard.pacing import changes, idle, pacer
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.cluster.worker import _HostedJob
 from streamweave_lab.connectors import ParquetFile
@@ -62,11 +62,11 @@ def quickly(monkeypatch: pytest.MonkeyPatch) -> None:
     INBOX.clear()
     TOLD.clear()
     CURSOR[0] = 0
-    monkeypatch.setattr(resting, "CONFIRM_SECONDS", 0.02)
-    monkeypatch.setattr(resting, "SAY_AFTER", 60.0)
+    monkeypatch.setattr(idle, "CONFIRM_SECONDS", 0.02)
+    monkeypatch.setattr(idle, "SAY_AFTER", 60.0)
     monkeypatch.setattr(block_reader, "SAY_AFTER", 0.0)
-    monkeypatch.setattr(block_reader, "_LOOK_SECONDS", 0.01)
-    monkeypatch.setattr(block_reader, "_TROUBLE_SECONDS", 0.01)
+    monkeypatch.setattr(block_reader, "_POLL_SECONDS", 0.01)
+    monkeypatch.setattr(block_reader, "_RETRY_SECONDS", 0.01)
     monkeypatch.setattr(pacer, "_COMMIT_SHARE", 1000)
 
 
@@ -115,7 +115,7 @@ class Worker:
         """Wait until nothing is on its way and all shards rest. Return their checkpoints."""
         async with asyncio.timeout(60):
             while True:
-                await until(lambda: all(each.answer().is_resting for each in self.host.shards.values()))
+                await until(lambda: all(each.answer().is_idle for each in self.host.shards.values()))
                 before = self.commits()
                 await self.confirmed()
                 runs = [each.run for each in self.host.shards.values()]
@@ -210,7 +210,7 @@ def test_a_file_is_finished_when_it_is_old_although_its_shard_rests(sqlite: sw.S
 def test_a_users_sink_that_acts_at_commits_keeps_getting_some(
     sqlite: sw.SqliteStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(news, "CHECKPOINT_SECONDS", 0.05)
+    monkeypatch.setattr(changes, "CHECKPOINT_SECONDS", 0.05)
 
     async def main() -> None:
         async with working(counting(Told("end")), sqlite):

@@ -1,4 +1,13 @@
-"""Decide when a shard on a worker commits."""
+"""Decide when each shard on a worker commits, that is, saves a checkpoint and publishes its items for other shards.
+
+Items reach other shards only with a commit, so frequent commits lower the latency, but cost processor time. One task
+for each shard (`_CommitLoop`) chooses between these cases:
+
+- A *regular* commit comes after each interval. The interval grows if commits are costly, and shrinks while the
+  shard drains or its sources wait for other shards.
+- An *early* commit comes as soon as items wait for other shards, if commits are cheap and the worker has time to spare.
+- An *idle* shard, in which nothing has changed, makes no commit. `IdleShards` confirms its last one in the store.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +20,8 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange import Send
-from streamweave_lab.cluster.shard.pacing.news import News
-from streamweave_lab.cluster.shard.pacing.resting import CONFIRM_SECONDS, Rest, Resting
+from streamweave_lab.cluster.shard.pacing.changes import ChangeDetector
+from streamweave_lab.cluster.shard.pacing.idle import CONFIRM_SECONDS, IdlePeriod, IdleShards
 from streamweave_lab.engine.core.interfaces import NO_ITEM
 from streamweave_lab.engine.lifecycle import State
 
@@ -28,30 +37,34 @@ COMMIT_SECONDS = 0.5
 """The default time between two commits of a shard that works."""
 _COMMIT_SHARE = 0.1
 """The share of a worker's time that regular commits may cost before they become less frequent."""
-_LONGEST_INTERVAL = 5.0
-_HURRY = 5
+_MAX_INTERVAL_SECONDS = 5.0
+_URGENT_SPEEDUP = 5
 """How many times as often a shard commits while other shards wait for that."""
 _EARLY_SHARE = 0.2
 """The share of a worker's processor time that early commits may take."""
 _CHEAP_SECONDS = 0.025
 """A shard whose commits take more processor time makes no early ones."""
 _EARLY_SECONDS = 0.04
-"""The least time between a commit and an early one. After a slow commit it is twice as long as that took."""
+"""The least time between a commit and an early one. After a slow commit it is twice the duration of that commit."""
 _BEHIND_SECONDS = 2.0
 """For so long after its sources had to wait, a shard makes no early commits: smaller blocks would slow the others."""
 
 
 class Pacer:
-    """Takes the checkpoints of the shards of one graph in this process.
+    """Takes the checkpoints of the shards of one graph in this process, which share one budget for early commits.
 
-    `every` is the time between two commits of a shard. With None, items for other shards also leave earlier.
+    `fixed_interval` is the user's `checkpoint_every`. If it is given, there are no early commits.
     """
 
-    def __init__(self, store: TransactionalStore, graph: str, reader: BlockReader, every: float | None) -> None:
-        self.reader, self.resting = reader, Resting(store, graph)
-        self.every, self.commits_early = every or COMMIT_SECONDS, every is None
-        self.early_from = 0.0
-        """When the early commits so far are paid for."""
+    def __init__(
+        self, store: TransactionalStore, graph: str, reader: BlockReader, fixed_interval: float | None
+    ) -> None:
+        self.reader = reader
+        self.idle_shards = IdleShards(store, graph)
+        self.base_interval = fixed_interval or COMMIT_SECONDS
+        self.commits_early = fixed_interval is None
+        self.next_early_at = 0.0
+        """No shard commits early before this time. Each early commit moves it on, to keep to `_EARLY_SHARE`."""
         self.runs: set[LocalRun] = set()
 
     @property
@@ -63,119 +76,155 @@ class Pacer:
         """Take the checkpoints of a shard until the task is cancelled."""
         self.runs.add(run)
         try:
-            await _Pace(self, run, writer, outgoing, blocks).follow()
+            await _CommitLoop(self, run, writer, outgoing, blocks).run_forever()
         except Exception as error:  # nobody awaits this task, and the shard would look well without ever committing
             run.execution.failed("", NO_ITEM, error)
         finally:
             self.runs.remove(run)
 
 
-class _Pace:
+class _CommitLoop:
     """The commits of one shard in one epoch."""
 
     def __init__(
         self, pacer: Pacer, run: LocalRun, writer: ShardWriter, outgoing: Outgoing, blocks: ShardBlocks
     ) -> None:
-        self._pacer, self._run, self._writer, self._outgoing, self._blocks = pacer, run, writer, outgoing, blocks
-        self._news, self._stirred = News(run), asyncio.Event()
-        self._sends = [state for state in run.core.runners if isinstance(state.node, Send)]
-        self._costs, self._waits = deque([0.0] * 5, maxlen=5), deque([0.0], maxlen=3)
-        self._committed_at = self._looked_at = SYSTEM_CLOCK.now()
-        self._full_at, self._took = -inf, 0.0
-        self._rest: Rest | None = None
-        writer.every = outgoing.commit_seconds = self._every = pacer.every
+        self._pacer = pacer
+        self._run = run
+        self._writer = writer
+        self._outgoing = outgoing
+        """The shard's items for other shards. It `is_full` while the sources wait for those shards to read."""
+        self._blocks = blocks
+        """The items from other shards. Only its `error` is used here."""
+        self._changes = ChangeDetector(run)
+        self._wakeup = asyncio.Event()
+        """Set to end a sleep, because a commit may be due sooner."""
+        self._send_runners = [runner for runner in run.core.runners if isinstance(runner.node, Send)]
+        self._processor_seconds = deque([0.0] * 5, maxlen=5)
+        """Of the last commits. The zeros keep one slow first commit from deciding the median."""
+        self._store_seconds = deque([0.0], maxlen=3)
+        """How long the last commits waited for the store."""
+        self._last_commit_seconds = 0.0
+        self._committed_at = SYSTEM_CLOCK.now()
+        self._interval_began_at = self._committed_at
+        """The time of the last commit, or of the last check that found nothing to commit."""
+        self._full_at = -inf
+        """When the sources last waited for other shards; -inf if they never did."""
+        self._idle_period: IdlePeriod | None = None
+        """None unless the shard is idle."""
+        self._interval = pacer.base_interval
+        """The present number of seconds between two regular commits."""
+        writer.every = self._interval  # the Status shows it
+        outgoing.commit_seconds = self._interval
 
-    async def follow(self) -> None:
+    async def run_forever(self) -> None:
         """Commit whenever that is due. Raises: StateError if a block cannot be decoded."""
-        self._outgoing.stir = self._stirred.set
-        self._run.observe(self._hear)
+        self._outgoing.wake_pacer = self._wakeup.set
+        self._run.observe(self._wake_on_run_event)
         try:
             while self._blocks.error is None:
-                self._stirred.clear()
-                await self._sleep(await self._look())
+                self._wakeup.clear()
+                await self._sleep(await self._commit_if_due())
         finally:
-            self._end_rest()
+            self._end_idle()
         raise self._blocks.error
 
-    def _hear(self, event: EventStatus) -> None:
+    def _wake_on_run_event(self, event: EventStatus) -> None:
         if event.event.startswith("run."):  # it has started or resumed, or a drain has begun
-            self._stirred.set()
+            self._wakeup.set()
 
     async def _sleep(self, seconds: float) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(min(seconds, COMMIT_SECONDS)):
-                await self._stirred.wait()
+                await self._wakeup.wait()
 
-    async def _look(self) -> float:
-        """Commit if that is due. Return the seconds until the next look."""
-        state, now = self._run.lifecycle.state, SYSTEM_CLOCK.now()
+    async def _commit_if_due(self) -> float:
+        """Commit if that is due. Return the seconds until the next check."""
+        state = self._run.lifecycle.state
+        now = SYSTEM_CLOCK.now()
         if state not in (State.RUNNING, State.DRAINING):
-            self._end_rest()
-            return self._every
+            self._end_idle()
+            return self._interval
         if self._outgoing.is_full:
             self._full_at = now
-        every = self._every / _HURRY if self._outgoing.is_full or state is State.DRAINING else self._every
-        early, is_rest_over = self._early_at(), self._rest is not None and self._outgoing.has_items
-        due = (self._committed_at if is_rest_over else self._looked_at) + every
-        if now >= early and not self._pacer.is_busy:
+        is_urgent = self._outgoing.is_full or state is State.DRAINING
+        interval = self._interval / _URGENT_SPEEDUP if is_urgent else self._interval
+        # The first items after an idle period need not wait, if the last commit is an interval ago.
+        has_left_idle = self._idle_period is not None and self._outgoing.has_items
+        regular_at = (self._committed_at if has_left_idle else self._interval_began_at) + interval
+        early_at = self._earliest_early_commit()
+        if now >= early_at and not self._pacer.is_busy:
             await self._commit()
-            self._pacer.early_from = max(self._pacer.early_from, now) + self._writer.seconds / _EARLY_SHARE
-        elif now < due:
-            return min(due - now, early - now if early > now else _EARLY_SECONDS)
-        elif state is State.DRAINING or self._has_reason(now):
+            self._pacer.next_early_at = max(self._pacer.next_early_at, now) + self._writer.seconds / _EARLY_SHARE
+            return 0.0
+        if now < regular_at:
+            # If an early commit is due already, the worker was too busy for it. Try again shortly.
+            until_early = early_at - now if early_at > now else _EARLY_SECONDS
+            return min(regular_at - now, until_early)
+        if state is State.DRAINING or self._needs_commit(now):
             await self._commit()
-        else:
-            self._looked_at = now - max(0.0, every - COMMIT_SECONDS)  # the next change need not wait a whole interval
-            self._begin_rest()
-            if every >= COMMIT_SECONDS:  # resting shards look at the same moments, because each wakeup costs
-                self._looked_at -= now % COMMIT_SECONDS
-            return self._looked_at + every - now
-        return 0.0
+            return 0.0
+        return self._skip_commit(now, interval)
 
-    def _early_at(self) -> float:
+    def _skip_commit(self, now: float, interval: float) -> float:
+        """Note that there is nothing to commit. Return the seconds until the next check."""
+        # Backdate a long interval, so that the next change waits for `COMMIT_SECONDS` at most.
+        self._interval_began_at = now - max(0.0, interval - COMMIT_SECONDS)
+        self._begin_idle()
+        if interval >= COMMIT_SECONDS:  # all idle shards check at the same moments, because each wakeup costs
+            self._interval_began_at -= now % COMMIT_SECONDS
+        return self._interval_began_at + interval - now
+
+    def _earliest_early_commit(self) -> float:
         """Return from when the items that wait for other shards may leave; infinity if only with a regular commit."""
         pacer = self._pacer
-        if not (pacer.commits_early and self._outgoing.has_items) or median(self._costs) > _CHEAP_SECONDS:
+        if not (pacer.commits_early and self._outgoing.has_items) or median(self._processor_seconds) > _CHEAP_SECONDS:
             return inf
-        own = self._committed_at + max(_EARLY_SECONDS, 2 * self._took)
-        return max(own, pacer.early_from, self._full_at + _BEHIND_SECONDS)
+        after_own_commit = self._committed_at + max(_EARLY_SECONDS, 2 * self._last_commit_seconds)
+        return max(after_own_commit, pacer.next_early_at, self._full_at + _BEHIND_SECONDS)
 
-    def _has_reason(self, now: float) -> bool:
-        if self._outgoing.has_items or (self._rest is not None and self._rest.is_in_doubt):
+    def _needs_commit(self, now: float) -> bool:
+        if self._outgoing.has_items:
             return True
-        return self._news.exist(now - self._committed_at) or self._have_receivers_moved()
+        if self._idle_period is not None and self._idle_period.is_unconfirmed:
+            return True
+        return self._changes.needs_commit(now - self._committed_at) or self._have_receivers_advanced()
 
-    def _have_receivers_moved(self) -> bool:
+    def _have_receivers_advanced(self) -> bool:
         """Return whether a commit would tell the senders something new: there is room, or nobody needs more."""
-        listing, outgoing = self._pacer.reader.listed_since(self._committed_at), self._outgoing
-        if listing is None or not self._sends:
+        outgoing = self._outgoing
+        listing = self._pacer.reader.listed_since(self._committed_at)  # the unread blocks in the store
+        if listing is None or not self._send_runners:
             return False
         return listing.readings(self._writer.shard, outgoing.later_edges) != outgoing.readings
 
     async def _commit(self) -> None:
+        """Take a checkpoint, and adapt the interval to its cost."""
         assert self._run.checkpointer is not None  # noqa: S101 - it was started with a writer
-        began, pacer = SYSTEM_CLOCK.now(), self._pacer
-        self._end_rest()
-        self._news.forget()
+        began = SYSTEM_CLOCK.now()
+        pacer = self._pacer
+        self._end_idle()
+        self._changes.reset()
         await self._run.checkpointer.take("interval")
-        self._committed_at = self._looked_at = SYSTEM_CLOCK.now()
-        self._took = self._committed_at - began
-        self._costs.append(self._writer.seconds)
-        affordable = median(self._costs) * len(pacer.runs) / _COMMIT_SHARE
-        self._every = max(pacer.every, round(min(affordable, _LONGEST_INTERVAL), 1))
-        self._writer.every = self._every
+        self._committed_at = self._interval_began_at = SYSTEM_CLOCK.now()
+        self._last_commit_seconds = self._committed_at - began
+        self._processor_seconds.append(self._writer.seconds)
+        affordable_interval = median(self._processor_seconds) * len(pacer.runs) / _COMMIT_SHARE
+        self._interval = max(pacer.base_interval, round(min(affordable_interval, _MAX_INTERVAL_SECONDS), 1))
+        self._writer.every = self._interval
         # With a slow store more items must be on their way, or the receivers would run out of work between commits.
-        self._waits.append(self._writer.waited)
-        self._outgoing.commit_seconds = max(self._every, min(median(self._waits), _LONGEST_INTERVAL))
+        self._store_seconds.append(self._writer.waited)
+        self._outgoing.commit_seconds = max(self._interval, min(median(self._store_seconds), _MAX_INTERVAL_SECONDS))
 
-    def _begin_rest(self) -> None:
-        if self._rest is None:
-            self._rest = self._pacer.resting.begin(self._writer)
-            self._writer.every = max(self._every, CONFIRM_SECONDS)
-            for state in self._sends:  # no barrier will make them look at what the last commit has found
-                state.wake_now()
+    def _begin_idle(self) -> None:
+        if self._idle_period is None:
+            self._idle_period = self._pacer.idle_shards.begin(self._writer)
+            self._writer.every = max(self._interval, CONFIRM_SECONDS)
+            # A Send learns at the next checkpoint what the last commit has found out, but none will come now.
+            for runner in self._send_runners:
+                runner.wake_now()
 
-    def _end_rest(self) -> None:
-        if self._rest is not None:
-            self._pacer.resting.end(self._rest)
-            self._rest = None
+    def _end_idle(self) -> None:
+        if self._idle_period is not None:
+            self._pacer.idle_shards.end(self._idle_period)
+            self._idle_period = None

@@ -1,0 +1,72 @@
+"""Build the Status of a run on workers: the sums over its shards' last answers, and what only the coordinator knows."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.cluster.plan.hot_keys import hot_shards
+from streamweave_lab.engine.lifecycle import State
+from streamweave_lab.engine.readings.build_status import config_status
+from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
+from streamweave_lab.status.document import ClusterStatus, ReasonCause, Status
+from streamweave_lab.status.shards.combined import combine
+
+if TYPE_CHECKING:
+    from streamweave_lab.cluster.coordinator.coordinator import Coordinator
+
+
+def live_status(
+    cluster: Coordinator, *, started_at: float, advice: dict[str, str], has_store: bool, store_outage: str
+) -> Status:
+    """Return the present Status, without its `progress`.
+
+    `advice` says by node how to make it use more shards. `store_outage` is why the coordinator waits for the store, or
+    empty.
+    """
+    now = SYSTEM_CLOCK.wall()
+    plan = cluster.plan
+    roster = cluster.roster
+    health = roster.health([member.name for member in cluster.heartbeats.members.values() if member.is_admitted])
+    reasons = _why_not_ready(cluster, health, store_outage)
+    sums = combine(
+        plan.graph,
+        roster.statuses(),
+        places=plan.places,
+        advice=advice,
+        workers=roster.placed(),
+        has_store=has_store,
+        edited=edited_nodes(cluster.lifecycle),
+    )
+    key_summaries = {number: shard.answer.keys for number, shard in roster.shards.items()}
+    return sums.model_copy(
+        update={
+            "host": "cluster",
+            "state": cluster.lifecycle.state.value,
+            "ready": not reasons,
+            "reasons": tuple(reason for reason, _ in reasons),
+            "causes": tuple(cause for _, cause in reasons),
+            "taken_at": now,
+            "started_at": started_at,
+            "ended_at": None,
+            "uptime": now - started_at,
+            "config": config_status(cluster.config, cluster.reloads),
+            "events": cluster.events.newest,
+            "shards": tuple(shard.document() for shard in roster.shards.values()),
+            "cluster": health,
+            "hot_shards": hot_shards(plan, roster.statuses(), key_summaries),
+            "previous_run": cluster.recording and cluster.recording.previous,
+        }
+    )
+
+
+def _why_not_ready(cluster: Coordinator, health: ClusterStatus, store_outage: str) -> list[tuple[str, ReasonCause]]:
+    """Return each reason as a sentence, with its cause as a keyword. A run that is ready has none."""
+    state = cluster.lifecycle.state
+    if state is State.RUNNING:
+        return list(cluster.roster.why_not_ready(health))
+    if state is State.STARTING:
+        problems = (*(shard.answer.problem for shard in cluster.roster.shards.values()), store_outage)
+        first_problem = next(filter(None, problems), "waiting for the workers")
+        return [(f"starting: {first_problem}", "starting")]
+    return [(state.value, "state")]
