@@ -25,7 +25,7 @@ from streamweave_lab.tracebacks.frames import without_own_frames
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
     from streamweave_lab.graph.drawing.mermaid.export import Style
-    from streamweave_lab.graph.drawing.mermaid.reader import Registry
+    from streamweave_lab.graph.drawing.mermaid.registry import Registry
     from streamweave_lab.launch.types import Checkpoint, Cluster, ClusterRun, LocalRun, ShardedRun, SpreadPlan, Store
 
 # The engine, the drawing and Mermaid are imported in the methods that need them: a program that only draws a graph, or
@@ -366,7 +366,8 @@ class Graph(OwnNames):
         Raises: GraphError, with the line, for text that cannot be read, names that are not in the registry, and ports
         that do not exist; and as for any graph.
         """
-        from streamweave_lab.graph.drawing.mermaid.reader import paths_of, read_mermaid
+        from streamweave_lab.graph.drawing.mermaid.reader import read_mermaid
+        from streamweave_lab.graph.drawing.mermaid.registry import paths_of
 
         drawn = read_mermaid(text, name)
         return cls(drawn.shape.name, *paths_of(drawn, registry), supervise=drawn.notes.supervision)

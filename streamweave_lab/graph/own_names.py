@@ -29,7 +29,7 @@ from streamweave_lab.graph.later_names import (
 from streamweave_lab.typehints import annotations_of
 
 _PACKAGE = "streamweave_lab."
-_PORT_MODULES = (f"{_PACKAGE}graph.node", f"{_PACKAGE}graph.checks.structure")
+_PORT_MODULES = (f"{_PACKAGE}graph.node", f"{_PACKAGE}graph.checks.structure", f"{_PACKAGE}graph.checks.hooks")
 """These set the ports of a node, and look for their methods, on behalf of the user."""
 _FORMER = {today: former for former, today in FORMER_HOOKS.items()}
 _REPLACED = "_streamweave_replaced"

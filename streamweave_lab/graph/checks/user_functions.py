@@ -1,4 +1,8 @@
-"""Check the functions that users give to nodes: each must return a value, not a coroutine or a generator."""
+"""Check the functions that users give to nodes: each must return a value, not a coroutine or a generator.
+
+Calling an `async def` or a function with `yield` runs none of its code, so such a mistake would go unnoticed. Nodes
+check their arguments when they are made. Mistakes that only a call can show get the errors that are built here too.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ from streamweave_lab.errors import GraphError, NotAwaitedError
 from streamweave_lab.showing import show
 
 Kind = Literal["coroutine", "async generator", "generator"]
-"""What a function returns that does not return a plain value."""
+"""The kinds of object that a function may return in the place of a plain value."""
 
 _RUNNING_WORDS = frozenset(
     ("await", "block", "call", "future", "result", "run", "send", "soon", "submit", "sync", "task")
@@ -45,9 +49,10 @@ def check_callback(owner: object, argument: str, f: object) -> None:
 
 def wrong_kind_error(owner: object, argument: str, f: Any, kind: Kind) -> GraphError:
     """Return the error for a function of the wrong kind."""
-    name, main = function_name(f), argument == "f"
+    name = function_name(f)
+    is_main_function = argument == "f"  # as in Map(name, f), and unlike key= or time=
     if kind == "coroutine":
-        where = "" if main else ", drawn before this node, and take the result from its items"
+        where = "" if is_main_function else ", drawn before this node, and take the result from its items"
         problem = f"cannot await {name!r}, a coroutine function; use MapAsync for it{where}"
     elif kind == "async generator":
         problem = (
@@ -55,20 +60,23 @@ def wrong_kind_error(owner: object, argument: str, f: Any, kind: Kind) -> GraphE
             f"returns a list, and use MapAsync for that"
         )
     else:
-        also = ", or use FlatMap to send each item that it yields" if main else ""
+        also = ", or use FlatMap to send each item that it yields" if is_main_function else ""
         problem = f"needs a value, and {name!r} is a generator function; return the value instead of yielding it{also}"
     return GraphError(f"{owner}: {argument}= {problem}")
 
 
 def ignored_result_error(kind: str, hook: Any, answer: object) -> Exception:
-    """Return the error for a hook that returned something, which would be lost. `kind` is the kind of its node."""
+    """Return the error for a method of a node, such as `on_item`, that has returned a value instead of sending it.
+
+    `kind` is the name of the node's class.
+    """
     if type(answer) is CoroutineType:
         return not_awaited_error(kind, answer)
     return TypeError(f"{function_name(hook)} returned {show(answer)}; send it with self.emit(self.out, …) instead")
 
 
 def not_awaited_error(kind: str, coroutine: CoroutineType[Any, Any, Any]) -> NotAwaitedError:
-    """Close a coroutine that a node of this kind does not await, and return the error for it."""
+    """Close a coroutine that a node does not await, and return the error for it. `kind` names the class of the node."""
     coroutine.close()
     return NotAwaitedError(kind, coroutine.__qualname__.rpartition("<locals>.")[2])
 
@@ -85,8 +93,8 @@ def kind_of(f: Any) -> Kind | None:
     if isinstance(f, type):  # calling a class makes an instance
         return None
     f = getattr(f, "__func__", f) if inspect.ismethod(f) else f
-    called = f if inspect.isroutine(f) else getattr(type(f), "__call__", None)  # noqa: B004
-    return _declared(f) or _declared(called) or _hidden(f, called)
+    called = f if inspect.isroutine(f) else getattr(type(f), "__call__", None)  # noqa: B004 - the method itself is needed
+    return _declared_kind(f) or _declared_kind(called) or _wrapped_kind(f, called)
 
 
 def function_name(f: Any) -> str:
@@ -96,7 +104,8 @@ def function_name(f: Any) -> str:
     return getattr(f, "__name__", None) or repr(f)
 
 
-def _declared(f: Any) -> Kind | None:
+def _declared_kind(f: Any) -> Kind | None:
+    """Return the kind that a function's own definition shows, by `async` and `yield`; None if it is plain."""
     if inspect.isasyncgenfunction(f):
         return "async generator"
     # asyncio marks objects such as an AsyncMock, which have no `async def`, with a plain object.
@@ -105,11 +114,11 @@ def _declared(f: Any) -> Kind | None:
     return "generator" if inspect.isgeneratorfunction(f) else None
 
 
-def _hidden(f: Any, called: Any) -> Kind | None:
-    """Return the kind of the function that a decorator has wrapped, if the decorator returns its result unchanged.
+def _wrapped_kind(f: Any, called: Any) -> Kind | None:
+    """Return the kind of the function that the decorator `f` has wrapped, if it seems to return its result unchanged.
 
-    A decorator may also run the coroutine, or turn the generator into a list. Names in its code show the first. Nothing
-    shows the second, so wrapped generators count as values.
+    `called` is the function that a call of `f` runs. A decorator may instead run the coroutine, which the names in its
+    code show. It may also turn a generator into a list, which nothing shows; so wrapped generators count as plain.
     """
     inner = inspect.getattr_static(f, "__wrapped__", None)
     code = getattr(called, "__code__", None)
@@ -120,6 +129,7 @@ def _hidden(f: Any, called: Any) -> Kind | None:
 
 
 def _runs_coroutines(code: CodeType) -> bool:
+    """Return whether code mentions a name, such as `asyncio.run`, by which it probably runs a coroutine."""
     words = {word for name in code.co_names for word in name.lower().split("_")}
     return bool(words & _RUNNING_WORDS) or any(
         _runs_coroutines(part) for part in code.co_consts if isinstance(part, CodeType)

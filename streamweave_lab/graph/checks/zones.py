@@ -1,4 +1,4 @@
-"""Find a time zone by its name or its offset."""
+"""Find the time zone that a user has given as `zone=`, by its name or its offset, with a hint if it is misspelt."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from streamweave_lab.installation import install_command
 from streamweave_lab.showing import show
 
 _OFFSET = re.compile(r"([+-])([01][0-9]|2[0-3])(?::?([0-5][0-9]))?")
-"""As in ISO 8601. "UTC+1" is not taken, because POSIX and PostgreSQL mean the opposite direction by it."""
+"""An offset as in ISO 8601. "UTC+1" is refused, because POSIX and PostgreSQL mean the opposite direction by it."""
 
 
 def find_zone(zone: object) -> tzinfo:
@@ -27,15 +27,15 @@ def find_zone(zone: object) -> tzinfo:
     if name.upper() in ("UTC", "Z"):
         return UTC
     if offset := _OFFSET.fullmatch(name):
-        sign, hours, minutes = offset.groups("0")
+        sign, hours, minutes = offset.groups(default="0")
         return timezone(timedelta(hours=int(sign + hours), minutes=int(sign + minutes)))
     try:
         return ZoneInfo(name)
     except (ZoneInfoNotFoundError, ValueError, OSError):
-        known = {each.lower(): each for each in sorted(available_timezones())}
-    if name.lower() not in known:
-        raise ValueError(f"the time zone {show(name, 80)} is unknown; {_remedy(name, known)}")
-    return ZoneInfo(known[name.lower()])
+        zone_by_lower_name = {each.lower(): each for each in sorted(available_timezones())}
+    if name.lower() not in zone_by_lower_name:
+        raise ValueError(f"the time zone {show(name, 80)} is unknown; {_remedy(name, zone_by_lower_name)}")
+    return ZoneInfo(zone_by_lower_name[name.lower()])
 
 
 def zone_name(zone: object) -> str:
@@ -52,9 +52,12 @@ def zone_name(zone: object) -> str:
     return name
 
 
-def _remedy(name: str, known: dict[str, str]) -> str:
-    if not known:
+def _remedy(name: str, zone_by_lower_name: dict[str, str]) -> str:
+    if not zone_by_lower_name:
         return f"this machine has no time zones, so run: {install_command('tzdata')}"
-    parts = {part: zone for lower, zone in known.items() for part in (lower, lower.rpartition("/")[2])}
-    close = get_close_matches(name.lower(), parts, 1, 0.8)
-    return f'did you mean "{parts[close[0]]}"?' if close else 'use a name such as "Europe/Berlin"'
+    # The user may have written the whole name, or only the city.
+    zone_by_spelling = {
+        spelling: zone for lower, zone in zone_by_lower_name.items() for spelling in (lower, lower.rpartition("/")[2])
+    }
+    close = get_close_matches(name.lower(), zone_by_spelling, n=1, cutoff=0.8)
+    return f'did you mean "{zone_by_spelling[close[0]]}"?' if close else 'use a name such as "Europe/Berlin"'

@@ -1,1 +1,5 @@
-"""Tell whether two pieces of the user's code are the same, wherever and whenever they were compiled."""
+"""Inspect the user's functions and classes by their bytecode, which needs no source text.
+
+The main use is to tell whether code is still the same: after a notebook cell has run again, or when a run resumes from
+a checkpoint. Read `definitions.py` first.
+"""

@@ -1,4 +1,9 @@
-"""Find out from the code of a user's class which of its attributes change while it works."""
+"""Find out from the bytecode of a user's class which of its attributes change while it works.
+
+The engine uses this for nodes that the user has written: to find state that `__init__` has set up and a run would
+change, and state that no `snapshot` saves. It is a heuristic that goes by names. These count as changes of `seen`:
+`self.seen = …`, `self.seen[key] = …`, `self.seen.add(…)` and `heappush(self.seen, …)`.
+"""
 
 from __future__ import annotations
 
@@ -9,11 +14,12 @@ from types import CodeType
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.graph.code.name_uses import NameUses
+from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.own_names import as_defined
 
-_PACKAGE = __name__.partition(".")[0] + "."
-_MAKING = frozenset(("__init__", "__post_init__"))
-_BESIDE_THE_ITEMS = frozenset(("opened", "configure", "restore", "finished", "closed"))
+_CONSTRUCTORS = frozenset(("__init__", "__post_init__"))
+_LIFECYCLE_HOOKS = frozenset(("opened", "configure", "restore", "finished", "closed"))
+"""The methods that begin, configure and end a node. All others are taken to process items."""
 _ADDING = frozenset(("add", "append", "appendleft", "extend", "extendleft", "insert", "setdefault", "update"))
 _REMOVING = frozenset(("clear", "difference_update", "discard", "pop", "popitem", "popleft", "remove", "subtract"))
 _CHANGING_METHODS = _ADDING | _REMOVING | {"intersection_update", "move_to_end", "reverse", "rotate", "sort"}
@@ -29,53 +35,74 @@ class ChangedAttributes:
     by_any_method: frozenset[str]
     """The attributes that a method other than `__init__` sets, or changes in place."""
     by_items: frozenset[str]
-    """The same, without the methods that begin, configure and end a node."""
+    """The attributes that the methods which process items set, or change in place."""
     used: frozenset[str]
-    """The attributes that the methods for items read, and whose own methods they may call."""
+    """All names that the methods which process items mention. They may call methods of such attributes."""
 
 
-_FOUND: WeakKeyDictionary[type, ChangedAttributes] = WeakKeyDictionary()
+_CACHE: WeakKeyDictionary[type, ChangedAttributes] = WeakKeyDictionary()
 
 
 def changed_attributes(kind: type) -> ChangedAttributes:
     """Return what the user's own methods of a class change. Those of this package do not count."""
-    if (found := _FOUND.get(kind)) is None:
-        theirs = [base for base in kind.__mro__ if not base.__module__.startswith(_PACKAGE)]
-        members = [each for base in theirs for each in as_defined(base).items() if each[0] not in _MAKING]
-        all_methods = NameUses(member for _, member in members)
-        for_items = NameUses(member for name, member in members if name not in _BESIDE_THE_ITEMS)
-        found = ChangedAttributes(_changed_by(all_methods), _changed_by(for_items), frozenset(for_items.names()))
-        _FOUND[kind] = found
-    return found
+    if (cached := _CACHE.get(kind)) is not None:
+        return cached
+    user_classes = [base for base in kind.__mro__ if not is_package_module(base.__module__)]
+    # `as_defined` is `vars` of a class as its body has defined it, without what this package has added.
+    members = [
+        (name, member)
+        for base in user_classes
+        for name, member in as_defined(base).items()
+        if name not in _CONSTRUCTORS
+    ]
+    all_methods = NameUses(member for _, member in members)
+    item_methods = NameUses(member for name, member in members if name not in _LIFECYCLE_HOOKS)
+    changed = _CACHE[kind] = ChangedAttributes(
+        by_any_method=_names_changed_by(all_methods),
+        by_items=_names_changed_by(item_methods),
+        used=frozenset(item_methods.names()),
+    )
+    return changed
 
 
-def _changed_by(methods: NameUses) -> frozenset[str]:
-    return frozenset(name for code in methods.codes() for name in _changed_in(code))
+def _names_changed_by(methods: NameUses) -> frozenset[str]:
+    return frozenset(name for code in methods.codes() for name in _names_changed_in(code))
 
 
-def _changed_in(code: CodeType) -> Iterator[str]:
-    steps = [step for step in dis.get_instructions(code) if step.opname not in ("EXTENDED_ARG", "PUSH_NULL")]
-    # `self.seen.add` and `self.cards[name] = …` begin at the same column as the `self.seen` and `self.cards` in them.
-    changing = {_beginning(step) for step in steps if _changes_its_object(step)}
-    for at, step in enumerate(steps):
-        is_changed_in_place = step.opname in _LOADS and (_beginning(step) in changing or _is_handed_on(steps, at))
-        if is_changed_in_place or step.opname == "STORE_ATTR":
-            yield step.argval
+def _names_changed_in(code: CodeType) -> Iterator[str]:
+    instructions = [
+        instruction
+        for instruction in dis.get_instructions(code)
+        if instruction.opname not in ("EXTENDED_ARG", "PUSH_NULL")
+    ]
+    # Source positions link a change to the attribute that it changes: `self.seen.add` and `self.cards[name] = …` begin
+    # at the same line and column as the `self.seen` and `self.cards` in them.
+    changing_positions = {
+        _source_position(instruction) for instruction in instructions if _changes_its_object(instruction)
+    }
+    for index, instruction in enumerate(instructions):
+        is_changed_in_place = instruction.opname in _LOADS and (
+            _source_position(instruction) in changing_positions or _is_passed_to_changing_function(instructions, index)
+        )
+        if is_changed_in_place or instruction.opname == "STORE_ATTR":
+            yield instruction.argval
 
 
-def _changes_its_object(step: dis.Instruction) -> bool:
-    return step.opname in _STORES or (step.opname in _LOADS and step.argval in _CHANGING_METHODS)
+def _changes_its_object(instruction: dis.Instruction) -> bool:
+    return instruction.opname in _STORES or (instruction.opname in _LOADS and instruction.argval in _CHANGING_METHODS)
 
 
-def _is_handed_on(steps: Sequence[dis.Instruction], at: int) -> bool:
-    """Return whether the value that is loaded `at` a step goes to a function such as `heappush`."""
-    called = steps[at - 2].argval if at >= 2 else None
+def _is_passed_to_changing_function(instructions: Sequence[dis.Instruction], index: int) -> bool:
+    """Return whether the attribute that is loaded at `index` is the first argument of a function like `heappush`."""
+    # For `heappush(self.heap, …)`, the instructions load `heappush`, then `self`, and then `heap`.
+    called = instructions[index - 2].argval if index >= 2 else None
     return isinstance(called, str) and called in _CHANGING_FUNCTIONS
 
 
-def _beginning(step: dis.Instruction) -> tuple[int | None, int | None]:
-    place = step.positions
-    return (None, None) if place is None else (place.lineno, place.col_offset)
+def _source_position(instruction: dis.Instruction) -> tuple[int | None, int | None]:
+    """Return the line and column at which the source text of an instruction begins."""
+    positions = instruction.positions
+    return (None, None) if positions is None else (positions.lineno, positions.col_offset)
 
 
 __all__ = ["ChangedAttributes", "changed_attributes"]

@@ -1,4 +1,7 @@
-"""Compile the functions that this package writes as text, because a loop would be slower."""
+"""Compile the functions that this package generates as source text.
+
+A few hot loops are faster if they are written out for their case, such as for a row with exactly five columns.
+"""
 
 from __future__ import annotations
 
@@ -7,16 +10,17 @@ from pathlib import Path
 from typing import Any
 
 GENERATED = str(Path(__file__).with_name("<"))
-"""How the file names of these functions begin."""
+"""The prefix of the made-up file names of these functions, which look like "<this folder>/<dicts>"."""
 
 
 def generated_function(name: str, source: str, names: Mapping[str, Any]) -> Callable[..., Any]:
-    """Return the function `name` that `source` defines, in which `names` are known. No text of the user's may be in it.
+    """Return the function `name` that `source` defines, with `names` as its globals.
 
-    Its file and its module are of this package, so profiles, tracebacks and messages do not take it for the user's.
+    `source` is executed, so it must contain no text from the user. The function's file and module are of this package,
+    so profiles, tracebacks and messages do not take it for the user's.
     """
-    known = {**names, "__name__": __name__}
+    namespace = {**names, "__name__": __name__}
     file = f"{GENERATED}{name}>"
-    exec(compile(source, file, "exec"), known)  # noqa: S102 - the callers write it from numbers alone
-    function: Callable[..., Any] = known.pop(name)
+    exec(compile(source, file, "exec"), namespace)  # noqa: S102 - the callers write it from numbers alone
+    function: Callable[..., Any] = namespace.pop(name)
     return function

@@ -1,4 +1,9 @@
-"""Read what a code object does, apart from its file, its layout, its docstring and the names of its variables.
+"""Summarise the bytecode of a function: a digest of its behaviour, and the names that it reads and writes.
+
+Fingerprints of the user's code are built on this. The digest must stay the same if only the file, the layout, the
+docstring or the names of local variables change. So the bytecode is normalised first: instructions without an effect
+are dropped, variants of an instruction get one name, variables are numbered, and jumps name the index of their target
+instead of its byte offset.
 
 Each version of Python compiles in another way, so the results can only be compared within one version.
 """
@@ -17,17 +22,19 @@ from typing import Any, NamedTuple
 from streamweave_lab.graph.code.values import digest, plain_text
 
 PYTHON = "{}.{}".format(*sys.version_info)
+"""The version of Python, such as "3.12"."""
 
-_FILLERS = frozenset(("EXTENDED_ARG", "NOP", "NOT_TAKEN", "PRECALL", "PUSH_NULL", "RESUME"))
+_IGNORED_OPNAMES = frozenset(("EXTENDED_ARG", "NOP", "NOT_TAKEN", "PRECALL", "PUSH_NULL", "RESUME"))
 """Instructions that depend on line breaks, or on the imports that were compiled together with a function."""
-_SAME_AS = {"LOAD_METHOD": "LOAD_ATTR", "LOAD_FAST_CHECK": "LOAD_FAST"}
-_PAIRS = frozenset(("LOAD_FAST_LOAD_FAST", "STORE_FAST_LOAD_FAST", "STORE_FAST_STORE_FAST"))
+_CANONICAL_OPNAMES = {"LOAD_METHOD": "LOAD_ATTR", "LOAD_FAST_CHECK": "LOAD_FAST"}
+_FUSED_OPNAMES = frozenset(("LOAD_FAST_LOAD_FAST", "STORE_FAST_LOAD_FAST", "STORE_FAST_STORE_FAST"))
 """From Python 3.13 on, two such instructions become one if they are in the same line."""
-_ABOUT_A_CLASS = frozenset(("__doc__", "__firstlineno__", "__qualname__"))
-_WRITING = frozenset(("STORE_ATTR", "STORE_DEREF", "STORE_GLOBAL"))
-_VARIABLES = frozenset((*dis.haslocal, *dis.hasfree))
-_JUMPS = frozenset((*dis.hasjrel, *dis.hasjabs))
-_KINDS = (
+_CLASS_METADATA = frozenset(("__doc__", "__firstlineno__", "__qualname__"))
+"""A class body stores these by itself. Their values are left out, because they say nothing about behaviour."""
+_WRITING_OPNAMES = frozenset(("STORE_ATTR", "STORE_DEREF", "STORE_GLOBAL"))
+_VARIABLE_OPCODES = frozenset((*dis.haslocal, *dis.hasfree))
+_JUMP_OPCODES = frozenset((*dis.hasjrel, *dis.hasjabs))
+_SIGNATURE_FLAGS = (
     inspect.CO_VARARGS
     | inspect.CO_VARKEYWORDS
     | inspect.CO_GENERATOR
@@ -37,12 +44,13 @@ _KINDS = (
 
 
 class Instructions(NamedTuple):
-    """What a code object does, together with the functions and classes inside it."""
+    """The summary of a code object, including the functions and classes inside it."""
 
     digest: str
     globals: tuple[str, ...]
     """The global names that it reads, in the order of their first use."""
     attributes: tuple[str, ...]
+    """The names of the attributes that it reads, of any object."""
     variables: tuple[str, ...]
     """Its own variables and those of its closure, in the order of their first use."""
     writes: frozenset[str]
@@ -50,6 +58,8 @@ class Instructions(NamedTuple):
 
 
 class _Step(NamedTuple):
+    """One normalised instruction. `offset` is its position in bytes, and `name` is its canonical opname."""
+
     offset: int
     name: str
     opcode: int
@@ -58,40 +68,40 @@ class _Step(NamedTuple):
 
 @lru_cache(maxsize=4096)
 def instructions_of(code: CodeType) -> Instructions:
-    """Return what `code` does."""
-    steps = list(_steps(code))
+    """Return the summary of `code`."""
+    steps = list(_normalised_steps(code))
     offsets = [step.offset for step in steps]
     parameters = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
-    used = [step.argument for step in steps if step.opcode in _VARIABLES]
-    variables = {name: number for number, name in enumerate(dict.fromkeys((*parameters, *used)))}
+    used_variables = [step.argument for step in steps if step.opcode in _VARIABLE_OPCODES]
+    variable_numbers = {name: number for number, name in enumerate(dict.fromkeys((*parameters, *used_variables)))}
 
-    def argument_of(step: _Step) -> object:
-        if step.opcode in _JUMPS:
+    def normalised_argument(step: _Step) -> object:
+        if step.opcode in _JUMP_OPCODES:
             return bisect_left(offsets, step.argument)
-        if step.opcode in _VARIABLES:
-            return variables[step.argument]
+        if step.opcode in _VARIABLE_OPCODES:
+            return variable_numbers[step.argument]
         if isinstance(step.argument, CodeType):
             return instructions_of(step.argument).digest
         return plain_text(step.argument)
 
-    handlers = [
+    exception_table = [
         [bisect_left(offsets, offset) for offset in (entry.start, entry.end, entry.target)]
         for entry in dis.Bytecode(code).exception_entries  # type: ignore[attr-defined] # the stubs lack it
     ]
-    shape = (code.co_argcount, code.co_kwonlyargcount, code.co_flags & _KINDS)
-    names = [step.argument for step in steps if step.name in ("LOAD_GLOBAL", "LOAD_NAME")]
+    signature = (code.co_argcount, code.co_kwonlyargcount, code.co_flags & _SIGNATURE_FLAGS)
+    global_names = [step.argument for step in steps if step.name in ("LOAD_GLOBAL", "LOAD_NAME")]
     attributes = [step.argument for step in steps if step.name == "LOAD_ATTR"]
-    writes = {step.argument for step in steps if step.name in _WRITING}
+    writes = {step.argument for step in steps if step.name in _WRITING_OPNAMES}
     for inner in (instructions_of(each) for each in code.co_consts if isinstance(each, CodeType)):
-        names += inner.globals
+        global_names += inner.globals
         attributes += inner.attributes
         writes |= inner.writes
     return Instructions(
-        digest((shape, [(step.name, argument_of(step)) for step in steps], handlers)),
-        tuple(dict.fromkeys(names)),
-        tuple(dict.fromkeys(attributes)),
-        tuple(variables),
-        frozenset(writes.difference(code.co_cellvars)),
+        digest=digest((signature, [(step.name, normalised_argument(step)) for step in steps], exception_table)),
+        globals=tuple(dict.fromkeys(global_names)),
+        attributes=tuple(dict.fromkeys(attributes)),
+        variables=tuple(variable_numbers),
+        writes=frozenset(writes.difference(code.co_cellvars)),  # its own cell variables are local to a call
     )
 
 
@@ -103,21 +113,30 @@ def with_inner(code: CodeType) -> Iterator[CodeType]:
             yield from with_inner(each)
 
 
-def _steps(code: CodeType) -> Iterator[_Step]:
-    found = [each for each in dis.get_instructions(code) if each.opname not in _FILLERS]
-    for each, following in zip(found, [*found[1:], None], strict=True):
-        name = each.opname.replace("_BORROW", "")
-        if name in _PAIRS:
+def _normalised_steps(code: CodeType) -> Iterator[_Step]:
+    instructions = [each for each in dis.get_instructions(code) if each.opname not in _IGNORED_OPNAMES]
+    for each, following in zip(instructions, [*instructions[1:], None], strict=True):
+        name = each.opname.replace("_BORROW", "")  # an optimised variant of Python 3.14
+        if name in _FUSED_OPNAMES:  # STORE_FAST_LOAD_FAST becomes STORE_FAST and LOAD_FAST
             first, _, second = name.partition("_FAST_")
             yield _Step(each.offset, f"{first}_FAST", each.opcode, each.argval[0])
             yield _Step(each.offset, second, each.opcode, each.argval[1])
-        elif following is None or following.opname != "STORE_NAME" or following.argval not in _ABOUT_A_CLASS:
-            yield _Step(each.offset, _SAME_AS.get(name, name), each.opcode, _argument(code, each))
+        elif not _stores_class_metadata(following):  # otherwise `each` loads the value that is to be left out
+            yield _Step(each.offset, _CANONICAL_OPNAMES.get(name, name), each.opcode, _argument(code, each))
+
+
+def _stores_class_metadata(instruction: dis.Instruction | None) -> bool:
+    return instruction is not None and instruction.opname == "STORE_NAME" and instruction.argval in _CLASS_METADATA
 
 
 def _argument(code: CodeType, instruction: dis.Instruction) -> object:
+    """Return the constant, name or jump target that an instruction refers to, or else its raw argument."""
     if instruction.opcode in dis.hasconst:
         return code.co_consts[instruction.arg or 0]
-    if instruction.opcode in dis.hasname or instruction.opcode in _VARIABLES or instruction.opcode in _JUMPS:
+    if (
+        instruction.opcode in dis.hasname
+        or instruction.opcode in _VARIABLE_OPCODES
+        or instruction.opcode in _JUMP_OPCODES
+    ):
         return instruction.argval
     return instruction.arg

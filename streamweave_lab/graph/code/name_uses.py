@@ -1,4 +1,8 @@
-"""Find out from the code of a class which attributes it sets and reads. This works without its source text."""
+"""Find out from the bytecode of a class which attributes it sets and reads. This works without its source text.
+
+The package uses this to tell the attributes of a user's subclass from its own attributes of the same name. For example,
+`NameUses(vars(cls).values()).of("total")` is `{"sets", "reads"}` if a method has `self.total += 1`.
+"""
 
 from __future__ import annotations
 
@@ -14,74 +18,83 @@ from typing import Any, Literal
 from streamweave_lab.graph.first_names import first_names
 
 Use = Literal["sets", "reads", "reads of a base", "spells"]
-"""`self.name = …`; `self.name`; `super().name` or `sw.Step.name`; and a text, as in `hasattr(self, "name")`."""
+"""How code uses an attribute.
+
+- "sets": `self.name = …`
+- "reads": `self.name`
+- "reads of a base": `super().name` or `sw.Step.name`
+- "spells": it has the name as a string, as in `hasattr(self, "name")`
+"""
 
 
 class NameUses:
     """The code of some methods, with the functions inside them and under their decorators."""
 
     def __init__(self, members: Iterable[Any]) -> None:
-        self._selves: dict[CodeType, str] = {}
-        """What each piece of code calls its object."""
+        self._self_names: dict[CodeType, str] = {}
+        """Each code object, with the name that its method gives to its first parameter; usually "self"."""
         for member in members:
-            self._add(member)
+            self._add_member(member)
 
     def codes(self) -> Iterable[CodeType]:
-        """Return each piece of the code."""
-        return self._selves.keys()
+        """Return the code objects of the methods, and of the functions inside them."""
+        return self._self_names.keys()
 
     def names(self) -> set[str]:
         """Return every name that the code may use as an attribute."""
-        return {name for code in self._selves for name in code.co_names}
+        return {name for code in self._self_names for name in code.co_names}
 
     def of(self, name: str) -> set[Use]:
         """Return how the code uses an attribute."""
-        found: set[Use] = set()
-        for code, own in self._selves.items():
+        uses: set[Use] = set()
+        for code, self_name in self._self_names.items():
             if name in code.co_consts:
-                found.add("spells")
+                uses.add("spells")
             if name in code.co_names:
-                found.update(_uses(code, own).get(name, ()))
-        return found
+                uses.update(_uses_by_attribute(code, self_name).get(name, ()))
+        return uses
 
-    def _add(self, member: Any) -> None:
+    def _add_member(self, member: Any) -> None:
         if isinstance(member, property):
-            self._add(member.fget)
-            self._add(member.fset)
+            self._add_member(member.fget)
+            self._add_member(member.fset)
         elif isinstance(member, cached_property):
-            self._add(member.func)
+            self._add_member(member.func)
         elif isinstance(member, classmethod):
-            self._add(member.__func__)
+            self._add_member(member.__func__)
         elif isinstance(member, FunctionType):
             code = member.__code__
-            is_new = code not in self._selves
+            is_new = code not in self._self_names
             self._add_code(code, code.co_varnames[0] if code.co_argcount else "self")
-            self._add(getattr(member, "__wrapped__", None))
-            for cell in (member.__closure__ or ()) if is_new else ():
-                with suppress(ValueError):  # the cell is empty
-                    self._add(cell.cell_contents)
+            self._add_member(getattr(member, "__wrapped__", None))
+            if is_new:  # a closure may refer to its own function
+                for cell in member.__closure__ or ():  # a decorator keeps the method there
+                    with suppress(ValueError):  # the cell is empty
+                        self._add_member(cell.cell_contents)
 
-    def _add_code(self, code: CodeType, own: str) -> None:
-        self._selves[code] = own
+    def _add_code(self, code: CodeType, self_name: str) -> None:
+        self._self_names[code] = self_name
         for inner in code.co_consts:
             if isinstance(inner, CodeType):
-                self._add_code(inner, own)
+                self._add_code(inner, self_name)
 
 
 @lru_cache(maxsize=512)
-def _uses(code: CodeType, own: str) -> dict[str, set[Use]]:
-    found: dict[str, set[Use]] = defaultdict(set)
-    for before, step in pairwise(each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG"):
-        if not step.opname.endswith(("_ATTR", "_METHOD")):
+def _uses_by_attribute(code: CodeType, self_name: str) -> dict[str, set[Use]]:
+    """Judge each access to an attribute by the previous instruction, which loads the object that is accessed."""
+    uses: dict[str, set[Use]] = defaultdict(set)
+    for previous, instruction in pairwise(each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG"):
+        if not instruction.opname.endswith(("_ATTR", "_METHOD")):
             continue
-        loaded = before.argval[-1:] if isinstance(before.argval, tuple) else (before.argval,)  # 3.13 loads two at once
-        if step.opname == "LOAD_SUPER_ATTR" or (before.opname == "CALL" and "super" in code.co_names):
-            found[step.argval].add("reads of a base")
-        elif loaded == (own,):
-            found[step.argval].add("sets" if step.opname == "STORE_ATTR" else "reads")
-        elif str(before.argval) in first_names():
-            found[step.argval].add("reads of a base")
-    return found
+        # From Python 3.13 on, one instruction may load two variables. The attribute is that of the last.
+        loaded = previous.argval[-1:] if isinstance(previous.argval, tuple) else (previous.argval,)
+        if instruction.opname == "LOAD_SUPER_ATTR" or (previous.opname == "CALL" and "super" in code.co_names):
+            uses[instruction.argval].add("reads of a base")
+        elif loaded == (self_name,):
+            uses[instruction.argval].add("sets" if instruction.opname == "STORE_ATTR" else "reads")
+        elif str(previous.argval) in first_names():  # its keys are the names of the public classes, such as "Step"
+            uses[instruction.argval].add("reads of a base")
+    return uses
 
 
 __all__ = ["NameUses"]

@@ -1,4 +1,7 @@
-"""Find the texts that the user's functions have as constants."""
+"""Find the string constants that the user's functions can see.
+
+A source of files uses them as a hint at which columns the functions read, as in `lambda row: row["region"]`.
+"""
 
 from __future__ import annotations
 
@@ -13,18 +16,22 @@ from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.node import Node
 
-_MOST_ELEMENTS = 1000
+_MAX_ELEMENTS = 1000
+"""How many elements of one container are searched."""
 
 
 def texts_in_functions(nodes: Iterable[Node]) -> frozenset[str]:
     """Return the texts in the code, defaults, closures and global variables of the user's functions of these nodes."""
+    # `used` lists, for each node, all functions and classes that it reaches. `subject` is that function or class.
     subjects = (each.subject for used in Definitions(nodes).used.values() for each in used)
     functions = (each for each in subjects if type(each) is FunctionType)
-    own = (each for each in functions if origin_of(each.__globals__.get("__name__")) == "user")
-    return frozenset(text for each in own for value in _values_of(each) for text in _texts_in(value))
+    users_functions = (each for each in functions if origin_of(each.__globals__.get("__name__")) == "user")
+    return frozenset(
+        text for each in users_functions for value in _values_visible_to(each) for text in _texts_in(value)
+    )
 
 
-def _values_of(function: FunctionType) -> Iterator[Any]:
+def _values_visible_to(function: FunctionType) -> Iterator[Any]:
     yield from function.__defaults__ or ()
     yield from (function.__kwdefaults__ or {}).values()
     for cell in function.__closure__ or ():
@@ -36,5 +43,6 @@ def _values_of(function: FunctionType) -> Iterator[Any]:
 
 
 def _texts_in(value: Any) -> list[str]:
-    members = [*islice(value, _MOST_ELEMENTS)] if type(value) in (tuple, list, set, frozenset, dict) else [value]
+    """Return the value if it is a string, or the strings among the elements of a container (of a dict: its keys)."""
+    members = [*islice(value, _MAX_ELEMENTS)] if type(value) in (tuple, list, set, frozenset, dict) else [value]
     return [each for each in members if type(each) is str]

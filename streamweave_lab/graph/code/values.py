@@ -1,4 +1,7 @@
-"""Describe values that cannot change, with the same text in every process."""
+"""Write immutable values as texts that are the same in every process, and hash such texts.
+
+Fingerprints of the user's code use this for constants and defaults. They are stored, so the texts must not change.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +13,10 @@ from pathlib import PurePath
 from re import Pattern
 from typing import Any
 
-_WRITTEN = (type(None), bool, float, str, bytes, range, slice, type(...))
-_LARGEST = 10_000
+_TYPES_WITH_STABLE_REPR = (type(None), bool, float, str, bytes, range, slice, type(...))
+_MAX_ELEMENTS = 10_000
 """A larger collection is data, and only its size counts."""
-_DEEPEST = 8
+_MAX_DEPTH = 8
 
 
 def digest(description: object) -> str:
@@ -21,10 +24,10 @@ def digest(description: object) -> str:
     return sha256(ascii(description).encode()).hexdigest()[:16]
 
 
-def plain_text(value: Any, depth: int = _DEEPEST) -> str | None:
+def plain_text(value: Any, depth: int = _MAX_DEPTH) -> str | None:
     """Return a text that only this value has; None if the value can change, or its type is unknown."""
     kind = type(value)
-    if kind in _WRITTEN:
+    if kind in _TYPES_WITH_STABLE_REPR:
         return repr(value)
     if kind is int:
         return hex(value)  # Python refuses to write a very large number in decimal
@@ -35,12 +38,12 @@ def plain_text(value: Any, depth: int = _DEEPEST) -> str | None:
     if kind is Pattern:
         return repr((value.pattern, value.flags))
     if issubclass(kind, tuple | frozenset):
-        return _collection(value, depth)
+        return _collection_text(value, depth)
     return None
 
 
-def _collection(values: tuple[Any, ...] | frozenset[Any], depth: int) -> str:
-    if len(values) > _LARGEST or not depth:
+def _collection_text(values: tuple[Any, ...] | frozenset[Any], depth: int) -> str:
+    if len(values) > _MAX_ELEMENTS or depth == 0:
         return f"{len(values)} values"
     texts = [plain_text(each, depth - 1) or "?" for each in values]
     if isinstance(values, frozenset):  # each process orders a set in another way

@@ -18,7 +18,7 @@ Role = Literal["source", "step", "sink"]
 
 @dataclass(frozen=True)
 class NodeShape:
-    """A node as it appears in a drawing."""
+    """A node as it appears in a drawing. `kind` is the name of its class, such as "Map"."""
 
     name: str
     kind: str
@@ -73,16 +73,20 @@ def split_port(port: str) -> tuple[str, str]:
 def plain_text(shape: GraphShape) -> str:
     """Return the graph as aligned text with a line for each edge. The same graph always has the same text."""
     kinds = {node.name: node.kind for node in shape.nodes}
-    ends = [(e.source, e.target, kinds[split_port(e.source)[0]], kinds[split_port(e.target)[0]]) for e in shape.edges]
-    source = max((len(end[0]) for end in ends), default=0)
-    target = max((len(end[1]) for end in ends), default=0)
-    lines = [f"  {a:<{source}} -> {b:<{target}}   {kind} -> {other}" for a, b, kind, other in ends]
-    return "\n".join([f"Graph {shape.name}: {size_text(shape.nodes, shape.edges)}", *lines])
+    source_width = max((len(edge.source) for edge in shape.edges), default=0)
+    target_width = max((len(edge.target) for edge in shape.edges), default=0)
+    lines = [f"Graph {shape.name}: {size_text(shape.nodes, shape.edges)}"]
+    for edge in shape.edges:
+        sender, _ = split_port(edge.source)
+        receiver, _ = split_port(edge.target)
+        ports = f"{edge.source:<{source_width}} -> {edge.target:<{target_width}}"
+        lines.append(f"  {ports}   {kinds[sender]} -> {kinds[receiver]}")
+    return "\n".join(lines)
 
 
 def describe(shape: GraphShape) -> str:
     """Return the graph in one sentence, for people who cannot see the drawing."""
-    edges = ", ".join(f"{_short(e.source, 'out')} to {_short(e.target, 'in')}" for e in shape.edges)
+    edges = ", ".join(f"{_short_port_name(e.source, 'out')} to {_short_port_name(e.target, 'in')}" for e in shape.edges)
     return f"Graph {shape.name}, {size_text(shape.nodes, shape.edges)}: {edges}"
 
 
@@ -91,6 +95,6 @@ def size_text(nodes: Sized, edges: Sized) -> str:
     return f"{how_many(len(nodes), 'node')}, {how_many(len(edges), 'edge')}"
 
 
-def _short(port: str, usual: str) -> str:
+def _short_port_name(port: str, default_port: str) -> str:
     node, name = split_port(port)
-    return node if name == usual else port
+    return node if name == default_port else port

@@ -1,4 +1,13 @@
-"""sw.col and its expressions: functions of an item that also say which fields they need."""
+"""`sw.col` and its expressions: functions of an item that also say which fields they need.
+
+Operators on an Expression calculate nothing, but build a tree. `sw.col("temp") > 20` is
+
+    Expression(">", Expression("field", "temp"), Expression("value", 20))
+
+Besides operators and the names of methods, a symbol may be "field" (read by name), "value" (a constant), "part" (a
+nested field) or "tuple" (a list of names, as in `key=["a", "b"]`). `function_of` turns the tree into a function of one
+item. The engine can also evaluate the same tree on whole columns.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +25,7 @@ from streamweave_lab.showing import show
 Function = Callable[[Any], Any]
 
 _METHODS = ("cast", "fill_null", "is_in", "is_null", "round")
-_ELSEWHERE = {
+_HINT_BY_FOREIGN_METHOD = {
     name: f"write {instead}"
     for names, instead in (
         ("isin", ".is_in(…)"),
@@ -30,10 +39,10 @@ _ELSEWHERE = {
     )
     for name in names.split()
 }
-"""What to write for the methods that pandas and Polars have."""
-_MOST_DIGITS = 22
-"""Up to here, a float holds a power of ten exactly."""
-DEEPEST = 100
+"""Advice for users who try a method of pandas or Polars, by the name of that method."""
+_MAX_DIGITS = 22
+"""The most digits for `round`. Up to here, a float holds a power of ten exactly."""
+MAX_DEPTH = 100
 """How many operators may be nested in an expression. Each is a level of calls."""
 
 
@@ -59,13 +68,15 @@ def col(name: str) -> Expression:
 
 
 def _binary(symbol: str, *, reflected: bool = False) -> Callable[[Expression, object], Expression]:
+    """Return the method for an operator, such as `__add__`; with `reflected`, the one for the right side: `__radd__`."""
+
     def method(self: Expression, other: Any) -> Expression:
         if not isinstance(other, Expression):
             if is_missing(other):
-                raise GraphError(f"{self} {symbol} {show(other)} is always missing; write {_inner(self)}.is_null()")
+                raise GraphError(f"{self} {symbol} {show(other)} is always missing; write {_bracketed(self)}.is_null()")
             if isinstance(other, list | set | frozenset) and symbol in ("==", "!="):
-                raise GraphError(f"{self} {symbol} … has several values; write {_inner(self)}.is_in(…)")
-            other = _operand(other)
+                raise GraphError(f"{self} {symbol} … has several values; write {_bracketed(self)}.is_in(…)")
+            other = _as_expression(other)
         return Expression(symbol, *((other, self) if reflected else (self, other)))
 
     return method
@@ -79,8 +90,8 @@ class Expression:
     def __init__(self, symbol: str, *operands: Any) -> None:
         self.symbol, self.operands = symbol, operands
         self._depth: int = 1 + max((each._depth for each in operands if isinstance(each, Expression)), default=0)
-        if self._depth > DEEPEST:
-            raise GraphError(f"an expression may nest {DEEPEST} operators; use is_in(…) or a function instead")
+        if self._depth > MAX_DEPTH:
+            raise GraphError(f"an expression may nest {MAX_DEPTH} operators; use is_in(…) or a function instead")
 
     __lt__, __le__, __gt__, __ge__ = _binary("<"), _binary("<="), _binary(">"), _binary(">=")
     __add__, __radd__ = _binary("+"), _binary("+", reflected=True)
@@ -119,7 +130,7 @@ class Expression:
         """Return a nested field. It is missing if the outer value is."""
         if not isinstance(name, str):
             raise GraphError(
-                f'{_inner(self)}[…] needs the name of a nested field, such as "city", not {show(name, 80)}'
+                f'{_bracketed(self)}[…] needs the name of a nested field, such as "city", not {show(name, 80)}'
             )
         return Expression("part", self, name)
 
@@ -131,7 +142,7 @@ class Expression:
         """
         if not any(to is each for each in TYPES):
             names = ", ".join(each.__name__ for each in TYPES)
-            raise GraphError(f"{_inner(self)}.cast() needs one of the types {names}, not {show(to, 80)}")
+            raise GraphError(f"{_bracketed(self)}.cast() needs one of the types {names}, not {show(to, 80)}")
         return Expression("cast", self, to.__name__)
 
     def fill_null(self, value: Any) -> Expression:
@@ -142,17 +153,17 @@ class Expression:
         Raises: GraphError for None.
         """
         if not isinstance(value, Expression) and (is_missing(value) or callable(value)):
-            raise GraphError(f"{_inner(self)}.fill_null() needs a value or an expression, not {show(value, 80)}")
-        return Expression("fill_null", self, _operand(value))
+            raise GraphError(f"{_bracketed(self)}.fill_null() needs a value or an expression, not {show(value, 80)}")
+        return Expression("fill_null", self, _as_expression(value))
 
     def round(self, digits: int = 0) -> Expression:
         """Return the number with so many digits after the point; -2 gives hundreds. As in SQL, 2.5 becomes 3.
 
         Raises: GraphError unless `digits` is a whole number from -22 to 22.
         """
-        if type(digits) is not int or abs(digits) > _MOST_DIGITS:
+        if type(digits) is not int or abs(digits) > _MAX_DIGITS:
             raise GraphError(
-                f"{_inner(self)}.round() needs a whole number of digits from -{_MOST_DIGITS} to {_MOST_DIGITS}, "
+                f"{_bracketed(self)}.round() needs a whole number of digits from -{_MAX_DIGITS} to {_MAX_DIGITS}, "
                 f"not {show(digits, 80)}"
             )
         return Expression("round", self, digits)
@@ -164,9 +175,11 @@ class Expression:
         except TypeError:
             listed = None
         if listed is None:
-            raise GraphError(f'{_inner(self)}.is_in() needs plain values, such as ["a", "b"], not {show(values, 80)}')
+            raise GraphError(
+                f'{_bracketed(self)}.is_in() needs plain values, such as ["a", "b"], not {show(values, 80)}'
+            )
         if any(map(is_missing, listed)):
-            raise GraphError(f"{_inner(self)}.is_in() finds no missing values; add | {_inner(self)}.is_null()")
+            raise GraphError(f"{_bracketed(self)}.is_in() finds no missing values; add | {_bracketed(self)}.is_null()")
         return Expression("is_in", self, listed)
 
     def is_null(self) -> Expression:
@@ -182,7 +195,9 @@ class Expression:
     if not TYPE_CHECKING:  # type checkers would accept every name
 
         def __getattr__(self, name: str) -> NoReturn:
-            hint = _ELSEWHERE.get(name, f"it has only {', '.join(_METHODS)}; for anything else, write a function")
+            hint = _HINT_BY_FOREIGN_METHOD.get(
+                name, f"it has only {', '.join(_METHODS)}; for anything else, write a function"
+            )
             raise AttributeError(f"an expression has no {name!r}; {hint}", name=name)
 
     def __call__(self, item: Any) -> Any:
@@ -201,18 +216,18 @@ class Expression:
             case "tuple", parts:
                 return f"[{', '.join(map(repr, parts))}]"
             case "is_in", (inner, values):
-                return f"{_inner(inner)}.is_in({show(sorted(values, key=repr))})"
+                return f"{_bracketed(inner)}.is_in({show(sorted(values, key=repr))})"
             case "is_null", (inner,):
-                return f"{_inner(inner)}.is_null()"
+                return f"{_bracketed(inner)}.is_null()"
             case "cast" | "fill_null" | "round", (inner, argument):
-                return f"{_inner(inner)}.{self.symbol}({argument})"
+                return f"{_bracketed(inner)}.{self.symbol}({argument})"
             case "part", (inner, name):
-                return f"{_inner(inner)}[{name!r}]"
+                return f"{_bracketed(inner)}[{name!r}]"
             case "abs", (inner,):
                 return f"abs({inner})"
             case symbol, (inner,):
-                return f"{'-' if symbol == 'negative' else symbol}{_inner(inner)}"
-        return f" {self.symbol} ".join(map(_inner, self.operands))
+                return f"{'-' if symbol == 'negative' else symbol}{_bracketed(inner)}"
+        return f" {self.symbol} ".join(map(_bracketed, self.operands))
 
     @property
     def fields(self) -> tuple[str, ...]:
@@ -222,21 +237,22 @@ class Expression:
     @cached_property
     def function(self) -> Function:
         """A plain function that does the same, and is quicker to call. It has this expression as `expression`."""
-        return self._named(function_of(self))
+        return self._label_function(function_of(self))
 
     @cached_property
     def _condition(self) -> Function:
-        """The same for a node that asks whether the value is true."""
-        return self._named(condition_of(self))
+        """Like `function`, but it gives True, False or None (missing). A Filter calls this one."""
+        return self._label_function(condition_of(self))
 
-    def _named(self, function: Function) -> Function:
+    def _label_function(self, function: Function) -> Function:
+        """Attach this expression to its function, so that nodes can find it there, and name the function after it."""
         vars(function)["expression"] = self
         function.__name__ = function.__qualname__ = repr(self)
         return function
 
     @cached_property
     def _is_member(self) -> Callable[[Any], bool]:
-        """The test of an `is_in`. It is made once, because columns need it for each block and a list may be long."""
+        """The test of an `is_in`. It is made once, because evaluating on columns needs it for each batch and a list may be long."""
         return member_of(repr(self), self.operands[1])
 
     def _fields(self) -> Iterator[str]:
@@ -247,12 +263,14 @@ class Expression:
                 yield from each._fields()
 
 
-def _inner(expression: Expression) -> str:
+def _bracketed(expression: Expression) -> str:
+    """Return the text of an expression for use inside another: in brackets if it is an operator."""
     is_operator = expression.symbol not in ("field", "value", "part", "abs", *_METHODS)
     return f"({expression})" if is_operator else repr(expression)
 
 
-def _operand(value: Any) -> Expression:
+def _as_expression(value: Any) -> Expression:
+    """Wrap a constant in an Expression. A NumPy bool or number becomes Python's own."""
     if isinstance(value, Expression):
         return value
     is_of_numpy = type(value).__module__ == "numpy" and value.dtype.kind in "biuf" and not value.ndim

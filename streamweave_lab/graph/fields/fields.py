@@ -1,4 +1,11 @@
-"""Read a field of an item by its name. Every kind of missing value is read as None."""
+"""Read a field of an item by its name: a key of a mapping, or an attribute of any other object.
+
+Every kind of missing value (NaN, NaT, NA) is read as None.
+
+An item may be an *envelope*: a Message from a source such as Kafka, which is a named tuple with metadata around a
+value. Its method `_inner()` returns that value. A name is looked up in the envelope first, and then in the value.
+`doubt` reports a warning, once, through the node that is running.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +19,14 @@ from types import BuiltinMethodType, MethodType
 from typing import Any
 
 from streamweave_lab.errors import NoSuchFieldError
-from streamweave_lab.graph.values.doubts import doubt, doubts_at_work
+from streamweave_lab.graph.values.doubts import current_node_warnings, doubt
 from streamweave_lab.graph.values.equality import settled
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.showing import show
 
 _NEVER_MISSING = frozenset((str, int, bool, date, bytes, type(None)))
-_MOST_SEARCHED, _MOST_LISTED = 1000, 12
+_MAX_NAMES_SEARCHED = 1000
+_MAX_NAMES_LISTED = 12
 ENVELOPE_NAMES = ("value", "topic", "position", "key", "headers", "time", "partition")
 """The fields of a Message. Each hides a field of its value with the same name."""
 
@@ -26,15 +34,20 @@ ENVELOPE_NAMES = ("value", "topic", "position", "key", "headers", "time", "parti
 def field_reader(
     name: str, *, settle: bool = True, is_nested: bool = False, is_outer: bool = False
 ) -> Callable[[Any], Any]:
-    """Return a function that reads a key of a mapping, or an attribute of any other item.
+    """Return a function that reads the field `name` of an item.
 
-    It returns None for NaN, NaT and pandas' NA, and for a key that a row lacks if the working node excuses that. Else
-    it raises NoSuchFieldError if the item has no such field. With `settle`, times come as `settled` returns them.
-    `is_outer` says that a nested field follows, so that "value" is sure to mean that of an envelope.
+    If an item lacks the field, the function raises NoSuchFieldError, or returns None if the running node takes the
+    field for optional, as it may be in JSON.
+
+    - `settle`: a time in the hour that the clocks repeat gets a fixed offset, so that it can be a key.
+    - `is_nested`: this is the "city" in `sw.col("place")["city"]`.
+    - `is_outer`: this is the "place" in it. Then the name "value" clearly means that of an envelope.
     """
-    found = False
+    found = False  # whether any item has had the field
+    # If an envelope and its value both have this name, the user is warned.
     may_hide = name in ENVELOPE_NAMES and not (is_outer and name == "value")
     field = _field_that_may_hide if may_hide else _field
+    # Values of these types are returned without a further check.
     as_they_are = _NEVER_MISSING if settle else _NEVER_MISSING | {datetime}
 
     def read(item: Any) -> Any:
@@ -42,13 +55,13 @@ def field_reader(
         try:
             value = item[name] if type(item) is dict else field(item, name)
         except KeyError:
-            if not _is_excused(item, name, was_found, is_nested=is_nested):
-                raise _no_field(item, name) from None
+            if not _counts_as_missing(item, name, was_found, is_nested=is_nested):
+                raise _no_field_error(item, name) from None
             return None
         found = True
         kind = type(value)
         if kind is float:
-            return value if value == value else None
+            return value if value == value else None  # NaN
         if kind in as_they_are:
             return value
         if kind is not datetime and is_missing(value):
@@ -77,8 +90,8 @@ def nearest_names(name: str, known: list[str]) -> str:
         return f"did you mean {' or '.join(show(lower[each], 80) for each in close)}?"
     if not known:
         return "it has no named fields, so give a function instead of the name"
-    more = ", …" if len(known) > _MOST_LISTED else ""
-    return f"it has {', '.join(show(each, 40) for each in known[:_MOST_LISTED])}{more}"
+    more = ", …" if len(known) > _MAX_NAMES_LISTED else ""
+    return f"it has {', '.join(show(each, 40) for each in known[:_MAX_NAMES_LISTED])}{more}"
 
 
 @lru_cache(maxsize=256)
@@ -88,6 +101,7 @@ def _has_keys(kind: type) -> bool:
 
 
 def _field(item: Any, name: str) -> Any:
+    """Return the raw value of a field. Raises: KeyError if the item has none."""
     kind: type = type(item)
     if _has_keys(kind):
         try:
@@ -99,9 +113,9 @@ def _field(item: Any, name: str) -> Any:
     except AttributeError as error:
         if error.name not in (name, None):  # a property has failed
             raise
-        return _field_within(item, name)
+        return _field_inside_envelope(item, name)
     if type(value) is BuiltinMethodType or type(value) is MethodType:  # such as "count" of a tuple
-        return _field_within(item, name)
+        return _field_inside_envelope(item, name)
     return value
 
 
@@ -111,7 +125,7 @@ def _field_that_may_hide(item: Any, name: str) -> Any:
 
 
 def doubt_hidden_fields(item: Any, names: Iterable[str] = ENVELOPE_NAMES) -> None:
-    """Warn once if an item is an envelope, and its value has something else under one of these names of its own."""
+    """Warn once if an item is an envelope whose own field hides a different one of the same name in its value."""
     if not _is_envelope(item):
         return
     for name in names:
@@ -125,8 +139,8 @@ def doubt_hidden_fields(item: Any, names: Iterable[str] = ENVELOPE_NAMES) -> Non
                 )
 
 
-def _field_within(item: Any, name: str) -> Any:
-    """Return the field of the value that an envelope has. Raises: KeyError."""
+def _field_inside_envelope(item: Any, name: str) -> Any:
+    """Return the field of the value inside an envelope. Raises: KeyError, also if the item is no envelope."""
     if not _is_envelope(item):
         raise KeyError(name) from None
     return _field(item._inner(), name)
@@ -136,15 +150,18 @@ def _is_envelope(item: Any) -> bool:
     return isinstance(item, tuple) and hasattr(type(item), "_inner")
 
 
-def _is_excused(item: Any, name: str, was_found: Callable[[], bool], *, is_nested: bool) -> bool:
-    """Return whether the field counts as missing. Objects have the fields of their class, so they get no excuse."""
+def _counts_as_missing(item: Any, name: str, was_found: Callable[[], bool], *, is_nested: bool) -> bool:
+    """Return whether a field that an item lacks counts as a missing value, and not as an error.
+
+    The running node decides that for mappings. Other objects all have the fields of their class, so the name is wrong.
+    """
     row = item._inner() if _is_envelope(item) else item
     kind: type = type(row)
-    doubts = doubts_at_work() if _has_keys(kind) else None
-    return doubts is not None and doubts.excuses(name, item, was_found, is_nested=is_nested)
+    node_warnings = current_node_warnings() if _has_keys(kind) else None
+    return node_warnings is not None and node_warnings.excuses(name, item, was_found, is_nested=is_nested)
 
 
-def _no_field(item: Any, name: str) -> NoSuchFieldError:
+def _no_field_error(item: Any, name: str) -> NoSuchFieldError:
     return NoSuchFieldError(f"the {type(item).__name__} has no field {show(name, 80)}; {hint_for(name, item)}")
 
 
@@ -152,7 +169,8 @@ def names_in(item: Any) -> list[str]:
     """Return the names of the fields of an item."""
     kind: type = type(item)
     if _has_keys(kind):
-        return [each for each in islice(item.keys(), _MOST_SEARCHED) if isinstance(each, str)]
+        return [each for each in islice(item.keys(), _MAX_NAMES_SEARCHED) if isinstance(each, str)]
     public = (each for each in dir(item) if not each.startswith("_"))
-    own = [] if kind.__module__ == "builtins" else [n for n in public if not callable(getattr(kind, n, None))]
+    is_builtin = kind.__module__ == "builtins"  # the attributes of a number or a text are no fields
+    own = [] if is_builtin else [name for name in public if not callable(getattr(kind, name, None))]
     return names_in(item._inner()) + own if _is_envelope(item) else own

@@ -1,6 +1,12 @@
-"""Turn an expression into a function of an item. `columns/evaluation.py` gives the same results for whole columns.
+"""Turn a `sw.col` expression into a function of one item. (`columns/evaluation.py` does the same for whole columns.)
 
-Numbers of Python's own types take a short way. For all other values, the package `values` decides.
+An Expression is a tree with a `symbol` and `operands`: `sw.col("a") > 1` has the symbol ">", and the operands "field" a
+and "value" 1. `function_of` builds a closure for each node of the tree. As in SQL, None stands for a missing value, and
+an operator with a missing operand gives None.
+
+The closures run for each item, so they handle Python's own numbers inline, with few calls. All other values go to the
+slower functions of `graph.values`, which have SQL's rules for mixed types. Throughout, `owner` is the text of the
+expression, for messages, and `doubt` reports a warning once through the node that is running.
 """
 
 from __future__ import annotations
@@ -25,7 +31,7 @@ from streamweave_lab.graph.values.comparing import (
 )
 from streamweave_lab.graph.values.doubts import doubt
 from streamweave_lab.graph.values.equality import float32_of, settled
-from streamweave_lab.graph.values.kinds import GIVE_TYPES, as_written, is_numeral, time_in
+from streamweave_lab.graph.values.kinds import GIVE_TYPES, decimal_as_written, is_numeral, time_in
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
@@ -48,7 +54,10 @@ _TEXT_REMEDY = f"; one side is text, so change the constant, or {GIVE_TYPES}"
 
 
 def function_of(expression: Expression, *, settle: bool = True) -> Function:
-    """Return a new function for an expression. With `settle`, its times are fit to be keys; see `settled`."""
+    """Return a new function of an item for an expression.
+
+    With `settle`, a time in the hour that the clocks repeat gets a fixed offset, so that the result can be a key.
+    """
     symbol, operands = expression.symbol, expression.operands
     if symbol == "field":
         return field_reader(operands[0], settle=settle)
@@ -67,6 +76,7 @@ def function_of(expression: Expression, *, settle: bool = True) -> Function:
         return _comparison(expression)
     if symbol in ARITHMETIC:
         return _calculation(expression)
+    # All other symbols have one operand, which `read` evaluates. "part" is a nested field: sw.col("place")["city"].
     if symbol == "part" and operands[0].symbol == "field":
         read = field_reader(operands[0].operands[0], settle=False, is_outer=True)
     else:
@@ -105,8 +115,12 @@ def is_meant_as_text(expression: Expression) -> bool:
 
 
 def of_one_value(expression: Expression) -> Function:
-    """Return what an expression with one operand, such as `cast` or `~`, does with a value that is not missing."""
-    owner, argument = repr(expression), expression.operands[-1]
+    """Return the function that applies an operator with one operand, such as `cast` or `~`, to a value.
+
+    The value must not be missing.
+    """
+    owner = repr(expression)
+    argument = expression.operands[-1]  # the type of `cast`, the digits of `round`, or the constants of `is_in`
     if expression.symbol == "cast":
         return partial(_cast, owner, argument)
     if expression.symbol == "~":
@@ -123,13 +137,13 @@ def of_one_value(expression: Expression) -> Function:
             return apply(value)
         except TypeError as error:
             other = next(iter(argument), None) if expression.symbol == "is_in" else None
-            raise _unfit(owner, value, other, error) from None
+            raise _type_error(owner, value, other, error) from None
 
     return checked
 
 
 def of_two_values(expression: Expression) -> Operator:
-    """Return what a comparison or a calculation does with two values that are not missing."""
+    """Return the function that applies a comparison or a calculation to two values that are not missing."""
     owner = repr(expression)
     apply = _comparing(expression) if expression.symbol in COMPARISONS else _calculating(expression)
 
@@ -137,9 +151,9 @@ def of_two_values(expression: Expression) -> Operator:
         try:
             return apply(one, other)
         except TypeError as error:
-            raise _unfit(owner, one, other, error) from None
+            raise _type_error(owner, one, other, error) from None
         except ArithmeticError as error:
-            _explain(error, owner, one, other)
+            _reword_error(error, owner, one, other)
             raise
 
     return checked
@@ -159,30 +173,40 @@ def _cast(owner: str, to: str, value: Any) -> Any:
 
 
 def _opposite(owner: str, value: Any) -> bool:
+    """Return `~value` for a value that need not be a bool. It is always the logical "not"."""
     if type(value) is int and value not in (0, 1):
         doubt("data.not_of_a_number", f"{owner} asks whether a number is 0, and inverts no bits; write == 0 to say so")
     return not truth_of(owner, value)
 
 
 def _logic(expression: Expression) -> Function:
-    """Return `&` or `|`. If one side has the truth `decides`, that is the result, and the right side is not needed."""
+    """Return `&` or `|` for conditions, in SQL's logic of True, False and missing.
+
+    `decisive` is the truth value that settles the result alone: True for `|`, and False for `&`. If the left side has
+    it, the right side is not evaluated.
+    """
     left, right = map(condition_of, expression.operands)
-    decides = expression.symbol == "|"
+    decisive = expression.symbol == "|"
 
     def logic(item: Any) -> bool | None:
-        if (one := left(item)) is not None and bool(one) is decides:
-            return decides
-        if (other := right(item)) is not None and bool(other) is decides:
-            return decides
-        return None if one is None or other is None else not decides
+        if (one := left(item)) is not None and bool(one) is decisive:
+            return decisive
+        if (other := right(item)) is not None and bool(other) is decisive:
+            return decisive
+        return None if one is None or other is None else not decisive
 
     return logic
 
 
 def _bits_or_logic(expression: Expression) -> Function:
-    """Return `&` or `|` where only the values show whether they are numbers or conditions."""
+    """Return `&` or `|` where only the values show whether they are numbers, with bits, or conditions.
+
+    `decisive` is as in `_logic`.
+    """
     left, right = map(function_of, expression.operands)
-    owner, apply, decides = repr(expression), BITS[expression.symbol], expression.symbol == "|"
+    owner = repr(expression)
+    apply = BITS[expression.symbol]
+    decisive = expression.symbol == "|"
     has_constant = any(each.symbol == "value" for each in expression.operands)
 
     def calculate(item: Any) -> Any:
@@ -192,23 +216,27 @@ def _bits_or_logic(expression: Expression) -> Function:
             if has_constant and len(numbers) < len(values) and numbers:
                 raise TypeError("& and | with a number work on the bits of whole numbers")
         except TypeError as error:
-            raise _unfit(owner, values[0], values[-1], error) from None
+            raise _type_error(owner, values[0], values[-1], error) from None
         if len(numbers) == 2:
             return apply(*numbers)
         # Two columns of 0 and 1 are conditions too, of which one may decide although the other is missing.
-        if numbers and len(values) == 1 and (has_constant or numbers[0] not in (0, 1)):
+        is_lone_number = len(numbers) == 1 and len(values) == 1  # the other side is missing
+        if is_lone_number and (has_constant or numbers[0] not in (0, 1)):
             return None
-        if any(truth_of(owner, value) is decides for value in values):
-            return int(decides) if numbers and len(values) == 1 else decides
-        return not decides if len(values) == 2 else None
+        if any(truth_of(owner, value) is decisive for value in values):
+            return int(decisive) if is_lone_number else decisive
+        return not decisive if len(values) == 2 else None
 
     return calculate
 
 
 def _comparing(expression: Expression) -> Operator:
-    owner, compare, last = repr(expression), COMPARISONS[expression.symbol], expression.operands[1]
+    """Return the slow path of a comparison: a function of two values, with the rules for texts and constants."""
+    owner = repr(expression)
+    compare = COMPARISONS[expression.symbol]
+    right_operand = expression.operands[1]
     is_text = is_meant_as_text(expression)
-    with_constant = comparer(owner, compare, last.operands[0]) if last.symbol == "value" else None
+    with_constant = comparer(owner, compare, right_operand.operands[0]) if right_operand.symbol == "value" else None
 
     def apply(one: Any, other: Any) -> Any:
         if type(one) is str and type(other) is str:
@@ -223,25 +251,29 @@ def _comparing(expression: Expression) -> Operator:
 
 
 def _comparison(expression: Expression) -> Function:
+    """Return a comparison as a function of an item."""
     left, right = (function_of(each, settle=False) for each in expression.operands)
-    compare, carefully, last = COMPARISONS[expression.symbol], of_two_values(expression), expression.operands[1]
+    compare = COMPARISONS[expression.symbol]
+    slow_path = of_two_values(expression)
+    right_operand = expression.operands[1]
 
     def of_two(item: Any) -> Any:
         one, other = left(item), right(item)
         if type(one) in _NUMBERS and type(other) in _NUMBERS:
             return compare(one, other)
-        return None if one is None or other is None else carefully(one, other)
+        return None if one is None or other is None else slow_path(one, other)
 
-    if last.symbol != "value":
+    if right_operand.symbol != "value":
         return of_two
-    constant = last.operands[0]
-    plain, float32 = _plainly_compared(compare, constant), float32_of(constant)
+    constant = right_operand.operands[0]
+    plain = _plainly_compared(compare, constant)
+    float32 = float32_of(constant)  # what a column of float32 holds for it; the slow path takes the two for equal
 
     def with_constant(item: Any) -> Any:  # most filters are this, and it saves a call
         value = left(item)
         if type(value) in plain and (float32 is None or value != float32):
             return compare(value, constant)
-        return None if value is None else carefully(value, constant)
+        return None if value is None else slow_path(value, constant)
 
     return with_constant
 
@@ -257,13 +289,14 @@ def _plainly_compared(compare: Operator, constant: Any) -> tuple[type, ...]:
 
 
 def _calculating(expression: Expression) -> Operator:
+    """Return the slow path of a calculation: a function of two values, with the rules for texts and decimals."""
     owner, apply = repr(expression), ARITHMETIC[expression.symbol]
     left_is_constant, right_is_constant = (each.symbol == "value" for each in expression.operands)
-    doubts_texts = not is_meant_as_text(expression)
+    warns_of_texts = not is_meant_as_text(expression)
 
     def calculate(one: Any, other: Any) -> Any:
         if apply is operator.add:
-            if doubts_texts and is_numeral(one) and is_numeral(other):
+            if warns_of_texts and is_numeral(one) and is_numeral(other):
                 doubt(
                     "data.numbers_as_text",
                     f'{owner} joins numbers as text, so that "10" + "2" is "102"; {GIVE_TYPES}, '
@@ -271,18 +304,20 @@ def _calculating(expression: Expression) -> Operator:
                 )
         elif (isinstance(one, str) and not left_is_constant) or (isinstance(other, str) and not right_is_constant):
             raise TypeError("text cannot be calculated with")
+        # Beside a Decimal, the constant 0.1 means exactly 0.1.
         if left_is_constant and isinstance(one, float) and isinstance(other, Decimal):
-            one = as_written(one)
+            one = decimal_as_written(one)
         if right_is_constant and isinstance(other, float) and isinstance(one, Decimal):
-            other = as_written(other)
+            other = decimal_as_written(other)
         return calculated(apply, one, other)
 
     return calculate
 
 
 def _calculation(expression: Expression) -> Function:
+    """Return a calculation as a function of an item."""
     left, right = (function_of(each, settle=False) for each in expression.operands)
-    apply, carefully = ARITHMETIC[expression.symbol], of_two_values(expression)
+    apply, slow_path = ARITHMETIC[expression.symbol], of_two_values(expression)
 
     def calculate(item: Any) -> Any:
         one, other = left(item), right(item)
@@ -290,20 +325,22 @@ def _calculation(expression: Expression) -> Function:
             try:
                 value = apply(one, other)
             except ArithmeticError as error:
-                _explain(error, repr(expression), one, other)
+                _reword_error(error, repr(expression), one, other)
                 raise
-            return value if value == value and type(value) is not complex else None
-        return None if one is None or other is None else carefully(one, other)
+            return value if value == value and type(value) is not complex else None  # NaN is missing too
+        return None if one is None or other is None else slow_path(one, other)
 
     return calculate
 
 
-def _explain(error: ArithmeticError, owner: str, one: Any, other: Any) -> None:
+def _reword_error(error: ArithmeticError, owner: str, one: Any, other: Any) -> None:
     """Give an error the expression and the remedy as its text. It keeps its class, by which programs may know it."""
+    # Without a zero among the operands, the error can only be an overflow.
     problem = "the result is too large" if one and other else "division by zero"
     error.args = (f"{owner}: {problem}; filter out such items, or connect the port error",)
 
 
-def _unfit(owner: str, one: Any, other: Any, error: TypeError) -> TypeError:
+def _type_error(owner: str, one: Any, other: Any, error: TypeError) -> TypeError:
+    """Return `error` with the expression in its text, and with advice if one of the values is text."""
     has_text = isinstance(one, str) or isinstance(other, str)
     return TypeError(f"{owner}: {error}{_TEXT_REMEDY if has_text else ''}")

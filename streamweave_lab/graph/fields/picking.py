@@ -1,4 +1,9 @@
-"""Turn an argument that picks something from an item into a function: a name, a list of names, or `sw.col`."""
+"""Turn an argument that picks something from an item, such as `key=`, into a function.
+
+The user may give a function, the name of a field, a list of names, or a `sw.col` expression. Names become expressions
+too. The function that is made from an expression keeps it in its attribute `expression`, so that the engine can later
+ask which fields a node reads. `owner` and `argument` name the node and its parameter in messages.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +29,9 @@ def picker(
     owner: object, argument: str, pick: Callable[..., Any] | Names | None, *, needed: bool = False
 ) -> Callable[[Any], Any] | None: ...
 def picker(owner: object, argument: str, pick: Any, *, needed: bool = False) -> Callable[[Any], Any] | None:
-    """Return the function for an argument such as `key=`. A function, or None unless `needed`, is returned as it is.
+    """Return the function for an argument such as `key=`.
+
+    A function is checked and returned as it is. None is returned as it is too, unless the argument is `needed`.
 
     Raises: GraphError that names the owner, the argument and the remedy.
     """
@@ -50,7 +57,7 @@ def predicate_of(owner: object, argument: str, pick: Callable[..., Any] | str) -
         )
     function = picker(owner, argument, pick, needed=True)
     expression = expression_of(function)
-    return function if expression is None else expression._condition
+    return function if expression is None else expression._condition  # it gives True, False or None
 
 
 def is_named(pick: object) -> bool:
@@ -79,7 +86,10 @@ def names_of(f: object) -> tuple[str, ...] | None:
 
 
 def may_be_mistaken_text(f: object) -> bool:
-    """Return whether text from `f` may stand for numbers: it reads by name, and does not say `cast(str)`."""
+    """Return whether text that `f` returns deserves a warning if it looks like a number.
+
+    That is so if `f` reads by name, and the user has not said with `cast(str)` that text is meant.
+    """
     expression = expression_of(f)
     return expression is not None and not is_meant_as_text(expression)
 

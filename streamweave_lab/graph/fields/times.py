@@ -1,4 +1,12 @@
-"""The arguments `time=` and `zone=` of a source, as one function that returns an item's event time."""
+"""Combine the arguments `time=` and `zone=` of a source into one function that returns an item's event time.
+
+An event time is in seconds since 1970. `time=` is a function, or names fields. The function that is made here carries
+up to three attributes for the engine:
+
+- `named_time`: the expression and the zone, if `time=` names fields. With them, times can be computed from columns.
+- `changing_zone`: the zone, if its offset changes, as for summer time.
+- `event_times_at_once`: a faster version for a whole list of items.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +27,11 @@ Zone = str | tzinfo
 
 _EPOCH = datetime(1970, 1, 1)
 _UTC_EPOCH = _EPOCH.replace(tzinfo=UTC)
-_since = datetime.__sub__  # also for a pandas Timestamp, whose own operators are ten times as slow
+_subtract = datetime.__sub__  # also for a pandas Timestamp, whose own operators are ten times as slow
 
 
 class NamedTime(NamedTuple):
-    """Where a function of `time_function` finds the event time."""
+    """The fields that `time=` names, as an expression, and the `zone=` that goes with them."""
 
     expression: Expression
     zone: tzinfo | None
@@ -39,7 +47,7 @@ def time_function(
 
     Raises: GraphError if `pick` is not a function or name, or if `zone` is unknown or is given without `pick`.
     """
-    if kind_of(pick) is not None:
+    if kind_of(pick) is not None:  # it is async or a generator function
         raise not_plain_error(owner, pick)
     read = picker(owner, "time", pick)
     if read is None:
@@ -49,14 +57,14 @@ def time_function(
     expression = expression_of(read)
     if expression is None and zone is None:
         return read
-    known = None if zone is None else _checked(owner, zone)
-    # Only keys need settled times. These become seconds.
-    quick = read if expression is None else function_of(expression, settle=False)
-    function = _in_zone(quick, known, has_parts=expression is not None and expression.symbol == "tuple")
+    resolved_zone = None if zone is None else _resolve_zone(owner, zone)
+    # For keys, an expression gives ambiguous times a fixed offset. Seconds need no such step, so it is left out.
+    read_raw = read if expression is None else function_of(expression, settle=False)
+    function = _in_zone(read_raw, resolved_zone, has_parts=expression is not None and expression.symbol == "tuple")
     if expression is not None:
-        vars(function)["named_time"] = NamedTime(expression, known)
-    if known is not None and known.utcoffset(None) is None:
-        vars(function)["changing_zone"] = known
+        vars(function)["named_time"] = NamedTime(expression, resolved_zone)
+    if resolved_zone is not None and resolved_zone.utcoffset(None) is None:  # its offset depends on the date
+        vars(function)["changing_zone"] = resolved_zone
     function.__name__ = function_name(read)
     return function
 
@@ -80,20 +88,20 @@ def has_own_zone(f: object, item: Any) -> bool:
     named = named_time_of(f)
     if named is None or named.expression.symbol == "tuple":
         return False
-    moment = _moment(named.expression.function(item))
+    moment = _as_datetime(named.expression.function(item))
     return not isinstance(moment, datetime) or moment.tzinfo is not None
 
 
 def named_time_of(f: object) -> NamedTime | None:
     """Return the field and zone of a source's `time`; None if it is a function of the user's."""
     found = getattr(f, "__dict__", {}).get("named_time")
+    # A decorator that uses functools.wraps copies the attribute to another function.
     return found if isinstance(found, NamedTime) and not hasattr(f, "__wrapped__") else None
 
 
-def _checked(owner: object, zone: Zone) -> tzinfo:
-    from streamweave_lab.graph.checks.zones import (
-        find_zone,  # few programs need zoneinfo, whose import takes milliseconds
-    )
+def _resolve_zone(owner: object, zone: Zone) -> tzinfo:
+    # Few programs need zoneinfo, whose import takes milliseconds.
+    from streamweave_lab.graph.checks.zones import find_zone
 
     if isinstance(zone, tzinfo) and type(zone).__module__ in ("datetime", "zoneinfo"):
         return zone
@@ -104,8 +112,13 @@ def _checked(owner: object, zone: Zone) -> tzinfo:
 
 
 def _in_zone(read: Callable[[Any], Any], zone: tzinfo | None, *, has_parts: bool) -> Callable[[Any], float]:
+    """Return a function that gives an item's event time in seconds. Times without a zone are taken to be in `zone`.
+
+    `read` gets the raw value from the item. With `has_parts`, that is a tuple, such as a date and a time of day.
+    """
+    # The offset of the zone if it never changes; otherwise None.
     fixed: timedelta | None = None if zone is None else zone.utcoffset(None)
-    epoch = _EPOCH + (fixed or timedelta())
+    epoch = _EPOCH + (fixed or timedelta())  # what a clock with that offset showed when 1970 began in UTC
 
     def event_time(item: Any) -> float:
         return seconds_of(read(item))
@@ -113,29 +126,32 @@ def _in_zone(read: Callable[[Any], Any], zone: tzinfo | None, *, has_parts: bool
     def at_once(items: list[Any]) -> list[float]:
         values = [read(item) for item in items]
         is_local = fixed is not None and bool(values) and getattr(values[0], "tzinfo", None) is None
-        return seconds_since(epoch if is_local else _UTC_EPOCH, values) or [seconds_of(each) for each in values]
+        seconds = seconds_since(epoch if is_local else _UTC_EPOCH, values)  # None unless all are datetimes alike
+        return [seconds_of(each) for each in values] if seconds is None else seconds
 
     def seconds_of(value: Any) -> float:
         if type(value) is not datetime:
             if type(value) is float or type(value) is int:
                 return to_seconds(value)
-            value = _moment(_joined(value) if has_parts else value)
+            value = _as_datetime(_join_parts(value) if has_parts else value)
             if not isinstance(value, datetime):
                 return to_seconds(value)
         if value.tzinfo is not None:
             return datetime.timestamp(value)
         if zone is None:
-            return to_seconds(value)
-        since: Any = _since(value, epoch)
-        seconds: float = (since if fixed is not None else since - zone.utcoffset(value)).total_seconds()
+            return to_seconds(value)  # raises, with the advice to give a zone
+        since: Any = _subtract(value, epoch)
+        if fixed is None:  # then `epoch` has no offset in it yet
+            since -= zone.utcoffset(value)
+        seconds: float = since.total_seconds()
         return seconds
 
     vars(event_time)["event_times_at_once"] = at_once
     return event_time
 
 
-def _moment(value: Any) -> Any:
-    """Return a datetime for all that stands for one, and anything else as it is."""
+def _as_datetime(value: Any) -> Any:
+    """Return ISO text, a date or a NumPy time as a datetime, and other values as they are. Raises: ValueError."""
     if isinstance(value, str):
         return from_iso(value)
     if type(value).__name__ == "datetime64":
@@ -146,11 +162,14 @@ def _moment(value: Any) -> Any:
     return datetime(value.year, value.month, value.day) if is_day else value
 
 
-def _joined(parts: tuple[Any, ...]) -> Any:
-    if len(parts) == 1 or None in parts:
-        return None if None in parts else parts[0]
+def _join_parts(parts: tuple[Any, ...]) -> Any:
+    """Return the time that several fields give together; None if one is missing."""
+    if None in parts:
+        return None
+    if len(parts) == 1:
+        return parts[0]
     if len(parts) == 2 and isinstance(parts[0], str | date) and isinstance(parts[1], str | time):
-        day, hour = _moment(parts[0]), parts[1]
+        day, hour = _as_datetime(parts[0]), parts[1]
         return datetime.combine(day, time.fromisoformat(hour) if isinstance(hour, str) else hour)
     if 3 <= len(parts) <= 6 and all(isinstance(each, int) for each in parts):
         return datetime(*parts)

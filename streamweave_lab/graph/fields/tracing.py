@@ -1,4 +1,13 @@
-"""Find how a graph uses the fields of its sources, by following their items through the built-in nodes."""
+"""Find out how a graph uses the fields of its sources, by following their items through the built-in nodes.
+
+A source of texts, such as a CSV file without types, needs this to decide which columns to convert to numbers. `Graph`
+calls `field_uses` when it is built. The result has a set of `Use` flags for each field, such as CALCULATED or TEXT.
+
+From each source the edges are followed downstream. A built-in node is examined through its attributes, which hold its
+*readers*: `sw.col` expressions (trees with a `symbol` and `operands`), folds (aggregates such as `sw.sum("x")`), and
+functions of the user's. Of a function, only the string constants are known, as a guess at the fields that it reads. The
+operators lie in a higher layer and cannot be imported here, so they are recognised by the names of their classes.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +22,7 @@ from typing import TYPE_CHECKING, Any, get_args
 
 from streamweave_lab.errors import NoSuchFieldError
 from streamweave_lab.graph.code.instructions import with_inner
+from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import ARITHMETIC, COMPARISONS
 from streamweave_lab.graph.fields.picking import expression_of, names_of
@@ -20,17 +30,18 @@ from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.fields.uses import FieldUses, GivesTexts, Use
 from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.source import Source
+from streamweave_lab.installation import PACKAGE
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.node import Node
     from streamweave_lab.graph.port import Edge
 
-_PACKAGE = "streamweave_lab."
-_FOR_TABLES = ("Lookup", "Assign", "Select")
+_TABLE_NODES = ("Lookup", "Assign", "Select")
 _AGGREGATING = ("Window", "Reduce")
-_MOST_SEARCHED = 1000
-"""In how many entries of a node's dict expressions are looked for. A larger one holds data."""
+_MAX_SEARCHED = 1000
+"""How many entries of a container are examined at most. A larger one holds data."""
 _USE_IN_ATTRIBUTE = {"_by": Use.ORDERED, "_predicates": Use.TRUTH, "_key": Use.KEY, "_keys": Use.KEY}
+"""How a built-in node uses the value of a reader, by the attribute in which it keeps the reader."""
 _USE_IN_FOLD = {
     "count": Use.TESTS_MISSING,
     **dict.fromkeys(("sum", "mean", "std", "quantiles"), Use.CALCULATED),
@@ -45,7 +56,10 @@ _USE_IN_CAST = {
 }
 
 _Route = tuple["Node", ...] | None
-"""The nodes for tables that an item has passed; None once another node may have changed its fields."""
+"""The table nodes that an item has passed, which may have renamed or added fields.
+
+It is None once another node may have changed the item, so that names no longer lead back to the source.
+"""
 
 
 def field_uses(nodes: Iterable[Node], edges: Sequence[Edge]) -> dict[str, FieldUses]:
@@ -53,14 +67,15 @@ def field_uses(nodes: Iterable[Node], edges: Sequence[Edge]) -> dict[str, FieldU
     sources = [node for node in nodes if isinstance(node, Source)]
     if not any(isinstance(source, GivesTexts) for source in sources):
         return {}
-    leaving: dict[str, list[Edge]] = defaultdict(list)
+    edges_by_sender: dict[str, list[Edge]] = defaultdict(list)
     for edge in edges:
-        leaving[edge.source.node.name].append(edge)
-    traces = [_Trace(source, leaving) for source in sources]
-    typed_keys = [(each, place) for each in traces for place, name in each.join_keys if each.may_have_values(name)]
+        edges_by_sender[edge.source.node.name].append(edge)
+    traces = [_Trace(source, edges_by_sender) for source in sources]
+    # If one side of a join has numbers or dates in its key, the other side must convert its texts to match them.
+    typed_keys = [(trace, slot) for trace in traces for slot, name in trace.join_keys if trace.may_have_values(name)]
     for trace in traces:
-        for place, name in trace.join_keys:
-            if any(other is not trace and theirs == place for other, theirs in typed_keys):
+        for slot, name in trace.join_keys:
+            if any(other is not trace and other_slot == slot for other, other_slot in typed_keys):
                 trace.by_name[name] |= Use.JOINED
     return {trace.source.name: trace.uses() for trace in traces if isinstance(trace.source, GivesTexts)}
 
@@ -68,20 +83,27 @@ def field_uses(nodes: Iterable[Node], edges: Sequence[Edge]) -> dict[str, FieldU
 class _Trace:
     """What happens to the items of one source."""
 
-    def __init__(self, source: Source[Any], leaving: Mapping[str, list[Edge]]) -> None:
+    def __init__(self, source: Source[Any], edges_by_sender: Mapping[str, list[Edge]]) -> None:
         self.source = source
         self.by_name: dict[str, Use] = defaultdict(lambda: Use.NONE)
         self.join_keys: list[tuple[tuple[str, int], str]] = []
-        """The fields that are keys of joins, each after the name of the join and its place in the key."""
+        """The fields that are keys of joins, as (slot, field). A slot is the name of a join and an index in its key."""
         self._pairs: list[tuple[str, str]] = []
+        """Fields that are compared with each other or added up, so that they need the same type."""
         self._in_functions: set[str] = set()
-        self._has_unknown_code = self._is_table = self._shows_all = False
-        if source.time is not None and named_time_of(source.time) is None:
+        """The string constants in the user's functions."""
+        self._has_unknown_code = False
+        """Whether the items reach code of the user's that may read any field."""
+        self._is_table = False
+        """Whether they reach a node for tables, which wants values in all columns."""
+        self._shows_all = False
+        """Whether whole rows reach a function or a sink."""
+        if source.time is not None and named_time_of(source.time) is None:  # time= is a function of the user's
             for name in _texts_in(source.time) or ():
-                self.by_name[name] |= Use.TEXT
+                self.by_name[name] |= Use.TEXT  # it parses these fields itself
             self._note_function(source.time)
             self._shows_all = True
-        self._follow(leaving)
+        self._follow(edges_by_sender)
 
     def uses(self) -> FieldUses:
         """Return the findings."""
@@ -98,10 +120,13 @@ class _Trace:
         keeps_text = self.source._keeps_text(name)
         return self.uses().needs_values(name) if keeps_text is None else not keeps_text
 
-    def _follow(self, leaving: Mapping[str, list[Edge]]) -> None:
-        """Visit the later nodes. Once items may have changed, names say nothing, but functions may still get cells."""
+    def _follow(self, edges_by_sender: Mapping[str, list[Edge]]) -> None:
+        """Visit all nodes downstream of the source.
+
+        The walk goes on when the route has become None, because a function there may still get the source's cells.
+        """
         waiting: list[tuple[Edge, _Route]] = [
-            (edge, ()) for edge in leaving[self.source.name] if edge.source.name != "error"
+            (edge, ()) for edge in edges_by_sender[self.source.name] if edge.source.name != "error"
         ]
         seen = set()
         while waiting:
@@ -110,18 +135,19 @@ class _Trace:
             if (node, port, route) in seen:
                 continue
             seen.add((node, port, route))
-            hides_rows = self._visit(node, port, route)
+            sends_only_named = self._visit(node, port, route)
             passes_on = _passes_fields_on(node)
-            if not hides_rows and not (passes_on and leaving[node.name]):
+            rows_travel_on = passes_on and bool(edges_by_sender[node.name])
+            if not sends_only_named and not rows_travel_on:  # the trace of the fields ends here, as at a sink
                 self._note_whole_rows(route)
-            after = route if passes_on else None
-            if after is not None and _is_for_tables(node):
-                after = (*after, node)
-            for later in leaving[node.name]:
-                if later.source.name == "late":
-                    waiting.append((later, route))
-                elif later.source.name != "error" and not hides_rows:
-                    waiting.append((later, after))
+            next_route = route if passes_on else None
+            if next_route is not None and _is_table_node(node):
+                next_route = (*next_route, node)
+            for next_edge in edges_by_sender[node.name]:
+                if next_edge.source.name == "late":  # late items leave as they came
+                    waiting.append((next_edge, route))
+                elif next_edge.source.name != "error" and not sends_only_named:
+                    waiting.append((next_edge, next_route))
 
     def _visit(self, node: Node, port: str, route: _Route) -> bool:
         """Note what a node reads. Return whether it sends on only the fields that it names."""
@@ -134,52 +160,59 @@ class _Trace:
             self._note_function(function)
             self._note_whole_rows(route)
         if route is not None:
-            self._is_table |= _is_for_tables(node)
+            self._is_table |= _is_table_node(node)
             self._note_names(node, port, readers, route)
         if functions:
             return False
         folds = [fold for value in vars(node).values() for fold in _members(value) if _is_fold(fold)]
-        return node.kind == "Map" or (node.kind in _AGGREGATING and bool(folds) and not any(map(_keeps_items, folds)))
+        if node.kind in _AGGREGATING:
+            return bool(folds) and not any(map(_keeps_items, folds))
+        return node.kind == "Map"  # with an expression, as it has no function
 
     def _note_whole_rows(self, route: _Route) -> None:
+        """Note that whole rows are seen here, unless a Select or another node has changed them on the way."""
         if route is not None and not any(node.kind == "Select" for node in route):
             self._shows_all = True
 
     def _note_names(self, node: Node, port: str, readers: list[tuple[Use, object]], route: Sequence[Node]) -> None:
+        """Note the fields that the expressions of a node read from the items of one input port."""
         if len(node.inputs) > 1:  # a join, which has a key for each side
-            readers = [(Use.KEY, key := node.key_for(port))]
+            key = node.key_for(port)
+            readers = [(Use.KEY, key)]
             names = (_name_at_source(name, route) for name in names_of(key) or ())
-            self.join_keys += [((node.name, place), name) for place, name in enumerate(names) if name is not None]
+            self.join_keys += [((node.name, index), name) for index, name in enumerate(names) if name is not None]
         if node.kind == "Lookup":
             readers = list(_keys_of_lookup(node))
         for use, reader in readers:
             if (expression := expression_of(reader)) is not None:
-                self._note(expression, use, route)
+                self._note_expression(expression, use, route)
 
     def _note_function(self, function: object) -> None:
         texts = _texts_in(function)
         self._in_functions |= texts or set()
         self._has_unknown_code |= texts is None
 
-    def _note(self, expression: Expression, use: Use, route: Sequence[Node]) -> None:
+    def _note_expression(self, expression: Expression, use: Use, route: Sequence[Node]) -> None:
         """Note the fields of an expression whose own value is used in this way."""
         if expression.symbol == "field":
             if (name := _name_at_source(expression.operands[0], route)) is not None:
                 self.by_name[name] |= use
             return
         parts = [each for each in expression.operands if isinstance(each, Expression)]
-        if expression.symbol in (*COMPARISONS, "+", "fill_null") and [each.symbol for each in parts] == ["field"] * 2:
+        has_two_fields = [each.symbol for each in parts] == ["field", "field"]
+        if has_two_fields and expression.symbol in (*COMPARISONS, "+", "fill_null"):
             one, other = (_name_at_source(each.operands[0], route) for each in parts)
             if one is not None and other is not None:
                 self._pairs.append((one, other))
         for part in parts:
-            self._note(part, _use_of_operands(expression, parts, use), route)
+            self._note_expression(part, _use_of_operands(expression, parts, use), route)
 
 
 # --- Expressions ---
 
 
 def _use_of_operands(expression: Expression, parts: list[Expression], use: Use) -> Use:
+    """Return how an operator uses its operands, `parts`, given the `use` of its own result."""
     symbol = expression.symbol
     constants = [each.operands[0] for each in parts if each.symbol == "value"]
     if symbol == "tuple":
@@ -206,11 +239,13 @@ def _use_of_operands(expression: Expression, parts: list[Expression], use: Use) 
 def _use_beside(constants: Iterable[object]) -> Use:
     """Return the use of a field that is compared with these constants."""
     use = Use.NONE
-    for constant in islice(constants, _MOST_SEARCHED):
+    for constant in islice(constants, _MAX_SEARCHED):
         if isinstance(constant, str):
             use |= Use.VALUE if _is_iso_time(constant) else Use.TEXT
+        elif isinstance(constant, bool):
+            use |= Use.CALCULATED | Use.TRUTH
         else:
-            use |= Use.CALCULATED | Use.TRUTH if isinstance(constant, bool) else Use.CALCULATED
+            use |= Use.CALCULATED
     return use
 
 
@@ -222,6 +257,7 @@ def _is_iso_time(text: str) -> bool:
 
 
 def _is_text(expression: Expression) -> bool:
+    """Return whether an expression is sure to give text."""
     if expression.symbol == "+":
         return any(map(_is_text, expression.operands))
     if expression.symbol == "cast":
@@ -244,29 +280,31 @@ def _readers_in(node: Node) -> Iterator[tuple[Use, object]]:
 
 
 def _readers_in_fold(fold: Any) -> Iterator[tuple[Use, object]]:
-    for part in (fold.parts or {}).values():
+    for part in (fold.parts or {}).values():  # a fold may combine several others
         yield from _readers_in_fold(part)
+    # `fold.of` picks the value from an item. For these two it picks a pair, whose first part is the order.
     if fold.name in ("first_by", "last_by") and (pair := expression_of(fold.of)) is not None:
         yield Use.SKIPS_MISSING | Use.ORDERED, pair.operands[0]
     if fold.of is not None:
         yield Use.SKIPS_MISSING | _USE_IN_FOLD.get(fold.name, Use.NONE), fold.of
-    elif not _is_ours(fold.step):
+    elif not _is_ours(fold.step):  # the user has written the fold, and its `step` gets whole items
         yield Use.VALUE, fold.step
 
 
 def _keys_of_lookup(node: Any) -> Iterator[tuple[Use, object]]:
     """Yield each field by which a Lookup finds rows. It stays text if the keys of the table are."""
     examples = [key if isinstance(key, tuple) else (key,) for key in node._table.key_examples]
-    for place, name in enumerate(node._on):
-        is_text = bool(examples) and all(isinstance(key[place], str) for key in examples)
+    for index, name in enumerate(node._on):  # the names in its argument on=
+        is_text = bool(examples) and all(isinstance(key[index], str) for key in examples)
         yield Use.TEXT if is_text else Use.CALCULATED, Expression("field", name)
 
 
 def _members(value: object) -> Iterable[Any]:
+    """Return the values inside an attribute of a node that may be readers; by default the attribute itself."""
     if is_dataclass(value) and _is_ours(type(value)) and not _is_fold(value):  # such as the options of a Window
         return [getattr(value, each.name) for each in fields(value)]
     if isinstance(value, dict | tuple):
-        return islice(value.values() if isinstance(value, dict) else value, _MOST_SEARCHED)
+        return islice(value.values() if isinstance(value, dict) else value, _MAX_SEARCHED)
     return (value,)
 
 
@@ -275,40 +313,44 @@ def _is_fold(value: object) -> bool:
 
 
 def _keeps_items(fold: Any) -> bool:
+    """Return whether the result of a fold may contain whole items. A fold without a name is the user's."""
     if fold.parts:
         return any(map(_keeps_items, fold.parts.values()))
     return fold.name in ("", "min_by", "max_by")
 
 
 def _is_ours(value: object) -> bool:
-    return str(getattr(value, "__module__", "")).startswith(_PACKAGE)
+    return is_package_module(str(getattr(value, "__module__", "")))
 
 
-def _is_for_tables(node: Node) -> bool:
-    return type(node).__name__ in _FOR_TABLES or vars(node).get("_flat") is True
+def _is_table_node(node: Node) -> bool:
+    """Return whether a node treats items as rows of a table: Lookup, Assign, Select, or a join with `flat=True`."""
+    return type(node).__name__ in _TABLE_NODES or vars(node).get("_flat") is True
 
 
 def _passes_fields_on(node: Node) -> bool:
     """Return whether a node is built in and sends items with the fields that it got, as Filter and Assign do."""
     kind = type(node)
-    if not kind.__module__.startswith(f"{_PACKAGE}operators.") or kind.__name__ == "Iterate":
+    if not kind.__module__.startswith(f"{PACKAGE}.operators.") or kind.__name__ == "Iterate":
         return False
     item_types = {each for base in getattr(kind, "__orig_bases__", ()) for each in get_args(base)}
-    return _is_for_tables(node) or len(item_types) == 1
+    return _is_table_node(node) or len(item_types) == 1  # it takes and sends the same type, as Step[T, T] does
 
 
 def _name_at_source(name: str, route: Sequence[Node]) -> str | None:
     """Return what the source calls a field that has come along this route; None if a node has made the field."""
     for node in reversed(route):
-        kept = vars(node)
-        if node.kind == "Assign" and name in kept["_expressions"]:
+        # By name, an Assign keeps the fields that it computes, a Lookup those that it adds, and a Select the input
+        # field of each that it sends.
+        attributes = vars(node)
+        if node.kind == "Assign" and name in attributes["_expressions"]:
             return None
-        if node.kind == "Lookup" and name in kept["_table"].added:
+        if node.kind == "Lookup" and name in attributes["_table"].added:
             return None
         if node.kind == "Select":
-            if name not in kept["_sources"]:
+            if name not in attributes["_sources"]:
                 return None
-            name = kept["_sources"][name]
+            name = attributes["_sources"][name]
     return name
 
 
@@ -317,20 +359,21 @@ def _texts_in(function: object) -> set[str] | None:
     if not isinstance(function, FunctionType):
         return None
     codes = list(with_inner(function.__code__))
-    if any(name in ("items", "values") for code in codes for name in code.co_names):
+    if any(name in ("items", "values") for code in codes for name in code.co_names):  # it loops over a row
         return None
     constants = [each for code in codes for constant in code.co_consts for each in _members(constant)]
-    return {each for each in constants if isinstance(each, str) and each != function.__doc__} or None
+    texts = {each for each in constants if isinstance(each, str) and each != function.__doc__}
+    return texts if texts else None  # without any text, it must get its names from elsewhere
 
 
 def _first_value(source: Node, name: str) -> object:
     """Return the first value of a field in a Replay of a list or a table; None if it is not known."""
     items: Any = vars(source).get("_items")
-    if not (isinstance(items, list | tuple) or hasattr(items, "rows_from")):
+    if not (isinstance(items, list | tuple) or hasattr(items, "rows_from")):  # only a table has `rows_from`
         return None
     read = Expression("field", name).function
     with suppress(Exception):  # the run reports an item that cannot be read
-        for item in islice(items, _MOST_SEARCHED):
+        for item in islice(items, _MAX_SEARCHED):
             with suppress(NoSuchFieldError):
                 if (value := read(item)) is not None:
                     return value

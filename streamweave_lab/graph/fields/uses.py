@@ -1,4 +1,9 @@
-"""What a graph does with the fields of a source. A source of text cells needs this to know which are values."""
+"""Record what a graph does with each field of a source.
+
+A CSV file has only text. If the user gives no types, its source decides by the graph which columns to convert: one that
+is summed must become numbers, and one that is compared with "007" must stay text. The graph works out a `FieldUses` for
+each such source when it is built, and the engine hands it to the source before a run.
+"""
 
 from __future__ import annotations
 
@@ -20,14 +25,19 @@ class Use(Flag):
     VALUE = auto()
     """A node reads it by name, and takes any value."""
     KEY = auto()
+    """It is a key, by which items are grouped or joined."""
     TEXT = auto()
     """It is compared or joined up with a text."""
     IN_FUNCTION = auto()
     """A function of the user's may read it."""
     SKIPS_MISSING = auto()
+    """It goes to an aggregate or a cast, which passes over missing values."""
     TESTS_MISSING = auto()
+    """It is tested for missing values, as by `is_null`, `fill_null` or a count."""
     ORDERED = auto()
+    """It is sorted by, or compared with another field."""
     TRUTH = auto()
+    """It is taken as true or false."""
     JOINED = auto()
     """It must equal a key that may be a number or a date."""
     CALCULATED = auto()
@@ -36,8 +46,10 @@ class Use(Flag):
     """It is the event time."""
 
 
-_NEVER_TEXT = Use.CALCULATED | Use.JOINED | Use.TIME
+_NEEDS_VALUES = Use.CALCULATED | Use.JOINED | Use.TIME
+"""With these uses, text would be an error."""
 _MISLED_BY_TEXT = Use.ORDERED | Use.TRUTH | Use.TESTS_MISSING
+"""With these uses, text would work but give wrong results, as "9" > "10" does."""
 
 
 @dataclass(frozen=True)
@@ -59,13 +71,16 @@ class FieldUses:
         return self.by_name.get(name, Use.NONE)
 
     def needs_values(self, name: str) -> bool:
-        """Return whether a field should have numbers, dates or truth values if its texts are such."""
+        """Return whether the texts of a field should be converted to numbers, dates or bools, if they look like such."""
         use = self.of(name)
-        if use & _NEVER_TEXT:
+        if use & _NEEDS_VALUES:
             return True
         if use & Use.TEXT:
             return False
-        return self.is_table or bool(use & _MISLED_BY_TEXT and not use & Use.IN_FUNCTION)
+        if self.is_table:
+            return True
+        # A function of the user's may expect the text, so a field that it reads is left alone.
+        return bool(use & _MISLED_BY_TEXT) and not use & Use.IN_FUNCTION
 
     def needs_missing(self, name: str) -> bool:
         """Return whether an empty text in a field should be None."""
@@ -76,6 +91,7 @@ class FieldUses:
         if (named := named_time_of(time)) is None:
             return self
         expression = named.expression
+        # One field, or a date and a time of day, hold times. Three or more are numbers: year, month, day and so on.
         is_plain = expression.symbol == "field" or (expression.symbol == "tuple" and len(expression.operands) < 3)
         use = Use.TIME if is_plain else Use.CALCULATED
         return replace(self, by_name={**self.by_name, **{name: self.of(name) | use for name in expression.fields}})
@@ -85,7 +101,7 @@ NO_USES = FieldUses()
 
 
 class GivesTexts:
-    """A source whose fields are texts in the file or message."""
+    """A base of sources whose fields are all texts in the file or message, as in CSV."""
 
     _uses: FieldUses = NO_USES
     """The engine sets this on the copy that runs, because a source may be in several graphs."""
@@ -96,7 +112,7 @@ class GivesTexts:
 
 
 def tell_of_uses(nodes: Iterable[Node], uses: Mapping[str, FieldUses]) -> None:
-    """Give the sources among the nodes of a run their uses, which are by name."""
+    """Hand each source of texts among the nodes of a run its entry of `uses`, which is by the name of the source."""
     for node in nodes:
         if isinstance(node, GivesTexts):
             node._uses = uses.get(node.name, NO_USES)

@@ -1,4 +1,8 @@
-"""Copy the lists, dicts and sets that a node sends and keeps, because it may change them later."""
+"""Copy the lists, dicts and sets that a node sends and also keeps, because it may change them later.
+
+A node that calls `self.emit(self.out, self.buffer)` and then `self.buffer.clear()` would otherwise empty an item that
+is still on its way. Copying every item is too slow, so `emit` copies only containers that the node keeps.
+"""
 
 from __future__ import annotations
 
@@ -28,9 +32,12 @@ def _references(item: Any) -> int:
 
 
 REFERENCES_OF_NEW = _references([])
-"""What `getrefcount` returns in a function for an argument that was made for the call. Python versions differ here."""
+"""The reference count, seen inside a function, of an argument that was made for the call, as in `emit(port, {…})`.
 
-_LARGEST_COPIED = 1000
+An item with a higher count may be kept by somebody. The number is measured, because Python versions differ here.
+"""
+
+_MAX_COPIED_ENTRIES = 1000
 """How many entries a dict or set inside an item may have to be copied: a larger one is probably a constant table."""
 
 
@@ -44,12 +51,13 @@ def container_attributes(attributes: dict[str, Any], ignored: Container[str]) ->
 
 
 def copy_containers(item: Any, kept: Iterable[Any]) -> Any:
-    """Return `item` with copies of the containers in `kept`: of the item itself, and of what is directly inside it.
+    """Return `item`, with a copy in the place of each container that is among the `kept` values of a node.
 
-    Other containers are not copied, because the node does not keep them and so will not change them.
+    The item itself and the values directly inside it are examined. Other containers need no copy, because the node does
+    not keep them and so will not change them.
     """
-    containers = {id(value) for value in kept if type(value) in CONTAINER_TYPES}
-    if id(item) in containers:
+    kept_ids = {id(value) for value in kept if type(value) in CONTAINER_TYPES}
+    if id(item) in kept_ids:
         return copy(item)
     if isinstance(item, tuple):
         parts: Any = dict(enumerate(item))
@@ -59,20 +67,23 @@ def copy_containers(item: Any, kept: Iterable[Any]) -> Any:
         parts = vars(item)
     else:
         return item
-    if containers.isdisjoint(map(id, parts.values())):
+    if kept_ids.isdisjoint(map(id, parts.values())):
         return item
-    return _with_parts(item, {name: _copy(part) if id(part) in containers else part for name, part in parts.items()})
+    return _with_parts(
+        item, {name: _copy_unless_large(part) if id(part) in kept_ids else part for name, part in parts.items()}
+    )
 
 
-def _copy(part: Any) -> Any:
-    return part if isinstance(part, dict | set) and len(part) > _LARGEST_COPIED else copy(part)
+def _copy_unless_large(part: Any) -> Any:
+    return part if isinstance(part, dict | set) and len(part) > _MAX_COPIED_ENTRIES else copy(part)
 
 
 def _with_parts(item: Any, parts: dict[Any, Any]) -> Any:
+    """Return a new item like `item`, which is a dict, a tuple or a dataclass, with these values."""
     if isinstance(item, dict):
         return parts
     if isinstance(item, tuple):
-        return item._make(parts.values()) if hasattr(item, "_make") else tuple(parts.values())
+        return item._make(parts.values()) if hasattr(item, "_make") else tuple(parts.values())  # a NamedTuple
     item = copy(item)
     vars(item).update(parts)  # setattr would fail on a frozen dataclass
     return item

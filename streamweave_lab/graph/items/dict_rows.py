@@ -1,4 +1,8 @@
-"""Make a dict of each row of a table that is given as columns."""
+"""Make a dict of each row of a table that is given as columns.
+
+`dict_builder(["a", "b"])([[1, 2], [3, 4]])` returns `[{"a": 1, "b": 3}, {"a": 2, "b": 4}]`. Sources do this for every
+row that they read, so the loop is generated as source text for each number of columns.
+"""
 
 from __future__ import annotations
 
@@ -13,12 +17,12 @@ RowBuilder = Callable[[Sequence[Sequence[Any]]], list[Any]]
 """Makes rows from columns of the same length."""
 
 _WIDEST_COMPILED = 1000
-"""Columns. Compiling takes quadratic time."""
+"""No loop is generated for more columns than this, because compiling takes quadratic time."""
 
 
 def dict_builder(names: Iterable[Any]) -> RowBuilder:
     """Return a function that makes dicts from a column of values for each name."""
-    # A program finds its own text "temp" sooner among keys that are the same object.
+    # Python interns the "temp" in a user's `row["temp"]`, and a dict finds a key faster if it is the same object.
     keys = [sys.intern(name) if type(name) is str else name for name in names]
     return partial(_loop_for(len(keys)), *keys)
 
@@ -30,13 +34,25 @@ def as_dicts(columns: Mapping[Any, Sequence[Any]], count: int) -> list[Any]:
 
 @lru_cache(maxsize=64)
 def _loop_for(width: int) -> Any:
-    """Compile a loop that fills copies of a dict with so many columns. It is much faster than dict(zip(names, row))."""
+    """Return a function `dicts(key0, key1, …, columns)` for so many columns.
+
+    It is much faster than `dict(zip(keys, row))`. For two columns its loop is this, in which the `for` itself assigns
+    the cells to rows that are copies of one empty dict:
+
+        for row, row[k0], row[k1] in zip(rows, *columns): pass
+    """
     if width > _WIDEST_COMPILED:
-        return lambda *given: [dict(zip(given[:-1], row, strict=True)) for row in zip(*given[-1], strict=True)]
-    keys, cells = ("".join(map(part.format, range(width))) for part in ("k{0},", "row[k{0}],"))
+        return _dicts_by_zip
+    keys = "".join(f"k{index}," for index in range(width))
+    cells = "".join(f"row[k{index}]," for index in range(width))
     code = f"""def dicts({keys} columns):
         empty = dict.fromkeys([{keys}]).copy
         rows = [empty() for _ in columns[0]] if columns else []
         for row, {cells} in zip(rows, *columns, strict=True): pass
         return rows"""
-    return generated_function("dicts", code, {})
+    return generated_function("dicts", code, names={})
+
+
+def _dicts_by_zip(*arguments: Any) -> list[Any]:
+    *keys, columns = arguments
+    return [dict(zip(keys, row, strict=True)) for row in zip(*columns, strict=True)]

@@ -1,4 +1,8 @@
-"""Turn the result of a source's `time` function into seconds, and explain why a value is not an event time."""
+"""Turn the result of a source's `time` function into seconds, and explain why a value is not an event time.
+
+An event time is when an item happened, in seconds since 1970. `event_times` computes those of a whole batch. It first
+tries all items at once; if anything is wrong, it goes item by item, to find out which are at fault.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +28,7 @@ _ADD_ZONE = 'give the source the zone in which it was recorded, such as zone="UT
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 _EARLIEST_LIKELY = 1e8
-"""A day in 1973. Another unit is only suspected if it gives a later date."""
+"""Seconds since 1970: a day in 1973. Another unit is only suspected if it gives a later date."""
 
 
 def to_seconds(time: Any) -> float:
@@ -62,12 +66,12 @@ def from_iso(text: str) -> datetime:
 def event_times(
     time: Callable[[Any], Any], ahead: float | None, items: list[Any]
 ) -> tuple[list[Any], dict[int, BaseException]]:
-    """Return the event time of each item, and by index the errors of those whose time is None.
+    """Return the event time of each item, and the errors by the index of their item. Such an item has the time None.
 
     A time that is more than `ahead` seconds in the future is an error.
     """
     errors: dict[int, BaseException] = {}
-    if (times := _all_times(time, items)) is None:
+    if (times := _times_of_whole_batch(time, items)) is None:
         times = [None] * len(items)
         for index, item in enumerate(items):
             try:
@@ -76,22 +80,27 @@ def event_times(
                 errors[index] = error
     if ahead is not None and times:
         now = SYSTEM_CLOCK.wall()  # virtual time begins in 1970, when all real data would be in the future
-        for index, each in enumerate(times) if errors or max(times) > now + ahead else ():
-            if each is not None and each > now + ahead:
-                times[index], errors[index] = None, too_far_ahead(each, now, ahead)
+        if errors or max(times) > now + ahead:  # with errors, some times are None and `max` would fail
+            for index, each in enumerate(times):
+                if each is not None and each > now + ahead:
+                    times[index] = None
+                    errors[index] = too_far_ahead(each, now, ahead)
     return times, errors
 
 
-def _all_times(time: Callable[[Any], Any], items: list[Any]) -> list[Any] | None:
+def _times_of_whole_batch(time: Callable[[Any], Any], items: list[Any]) -> list[Any] | None:
     """Return the event times quickly, or None if one may be wrong."""
     try:
-        at_once = getattr(time, "__dict__", {}).get("event_times_at_once")  # of a function that `time_function` made
+        # The function that the package makes for time="field" carries a version for whole batches. A decorator with
+        # functools.wraps copies that attribute, but may return other times.
+        at_once = getattr(time, "__dict__", {}).get("event_times_at_once")
         if at_once is not None and not hasattr(time, "__wrapped__"):
             converted: list[Any] = at_once(items)
             return converted
         times: list[Any] = [time(item) for item in items]
         if times and isinstance(times[0], datetime):
-            return seconds_since(_EPOCH, times) or list(map(to_seconds, times))
+            seconds = seconds_since(_EPOCH, times)
+            return list(map(to_seconds, times)) if seconds is None else seconds
         return times if isfinite(sum(times, 0.0)) else None  # true only if all are finite and can be added to a float
     except user_failure():
         return None
@@ -102,24 +111,31 @@ def seconds_since(epoch: datetime, values: list[Any]) -> list[float] | None:
     if set(map(type, values)) != {datetime}:
         return None
     try:
-        if len(set(map(id, few := values[:32]))) > len(few) // 2:
+        sample = values[:32]
+        if len(set(map(id, sample))) > len(sample) // 2:  # most values are different objects
             return list(map(timedelta.total_seconds, map(sub, values, repeat(epoch))))
-        # Rows of a table often share their time with their neighbours.
-        last, seconds = None, 0.0
-        return [seconds if each is last else (seconds := ((last := each) - epoch).total_seconds()) for each in values]
-    except TypeError:
+        # Rows of a table often share one object with their neighbours. It is converted once.
+        previous, seconds = None, 0.0
+        converted = []
+        for each in values:
+            if each is not previous:
+                previous = each
+                seconds = (each - epoch).total_seconds()
+            converted.append(seconds)
+        return converted
+    except TypeError:  # only one of a value and `epoch` has a zone
         return None
 
 
 def too_far_ahead(time: float, now: float, ahead: float) -> ValueError:
     """Return the error for an event time that is more than `ahead` seconds after `now`."""
     remedy = "check the clock and the time zone of its sender, or increase ahead="
-    for unit, n in UNITS.items():
-        if _EARLIEST_LIKELY <= time / n <= now + ahead:
-            remedy = f"it looks like {unit}, so divide it by {n:,} in time="
+    for unit, per_second in UNITS.items():
+        if _EARLIEST_LIKELY <= time / per_second <= now + ahead:
+            remedy = f"it looks like {unit}, so divide it by {per_second:,} in time="
             break
-    if form := digits_format(time):
-        remedy = f'it looks like a date in the format "{form}", so parse it in time=, as with datetime.strptime'
+    if date_format := digits_format(time):
+        remedy = f'it looks like a date in the format "{date_format}", so parse it in time=, as with datetime.strptime'
     return ValueError(
         f"the event time {float(time):.15g} is {float(time) - now:,.1f} s in the future, "
         f"and ahead= allows {float(ahead):g} s; {remedy}"

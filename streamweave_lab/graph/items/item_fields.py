@@ -1,4 +1,4 @@
-"""Split an item into its named fields."""
+"""Split an item into its named fields, as a dict, whichever kind of record it is. Sinks and tables use this."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def fields_of(item: Any) -> dict[str, Any]:
         return {field.name: getattr(item, field.name) for field in fields(item)}
     if isinstance(item, BaseModel):
         return {name: getattr(item, name) for name in type(item).model_fields}
-    if isinstance(item, Struct):
+    if isinstance(item, Struct):  # of msgspec, where a field that was not given is UNSET
         return {name: None if (value := getattr(item, name)) is UNSET else value for name in item.__struct_fields__}
     raise TypeError(
         f"{type(item).__name__} has no named fields; send a dict, such as {{'value': item}}, or a dataclass"
@@ -32,7 +32,7 @@ def fields_of(item: Any) -> dict[str, Any]:
 
 
 def fields_or_none(item: Any) -> dict[str, Any] | None:
-    """Return the same with the extra fields of a pydantic model, and None for an item without named fields."""
+    """Return `fields_of(item)`, with the extra fields of a pydantic model; None for an item without named fields."""
     if type(item) in PLAIN_TYPES:
         return None
     try:

@@ -13,7 +13,7 @@ PLAIN_TYPES = frozenset({bool, int, float, str, type(None)})
 
 
 def to_plain(value: Any) -> Any:
-    """Return Python's equal of a NumPy or pandas value, None for NA and NaT, and any other value as it is.
+    """Return the Python equivalent of a NumPy or pandas value, None for NA and NaT, and any other value as it is.
 
     A time with nanoseconds is returned as a value of pandas, because Python's own types would cut them off.
     """
@@ -33,7 +33,7 @@ def to_plain(value: Any) -> Any:
 
 
 def to_cell_value(value: Any) -> Any:
-    """Return the value that stands for an Enum, a UUID, a path, or a value of NumPy or pandas."""
+    """Return a value for a cell of a file or table: `to_plain` of it, the value of an Enum, a UUID or path as text."""
     if isinstance(value, Enum):
         value = value.value
     return str(value) if isinstance(value, UUID | PurePath) else to_plain(value)
@@ -49,15 +49,16 @@ def _from_numpy(value: Any) -> Any:
     if not hasattr(value, "tolist"):
         return value
     kind = value.dtype.kind
-    if kind not in "Mm":
+    if kind not in "Mm":  # NumPy's codes: M is datetime64, and m is timedelta64
         return value.tolist()
     if value.ndim:
         return [_from_numpy(each) for each in value]
-    if not isinstance(plain := value.item(), int):
+    plain = value.item()
+    if not isinstance(plain, int):  # NumPy gives a bare count of its unit if Python's types cannot hold the value
         return plain
     if "ns" not in value.dtype.name:
         raise ValueError(f"Python has no equal of this {value.dtype.name}; convert it to microseconds or to text")
-    if plain % 1000 == 0:
+    if plain % 1000 == 0:  # whole microseconds
         return value.astype(f"{kind}8[us]").item()
     pandas = import_module("pandas")
     return pandas.Timestamp(plain) if kind == "M" else pandas.Timedelta(plain)

@@ -1,4 +1,8 @@
-"""Decide what may be shown of an item, and of an error that may quote it, outside the graph."""
+"""Decide what may be shown of an item, and of an error that may quote it, outside the graph.
+
+Items appear in logs, in the console and over HTTP. A user with confidential data gives `Graph(redact=…)` a function
+that says what may be seen. The default is `show_item`, so `redact is show_item` means that nothing is confidential.
+"""
 
 from __future__ import annotations
 
@@ -25,15 +29,22 @@ Redact = Callable[[str, Any], Any]
 """A function `redact(port, item)`, such as `redact("parse.out", row)`, that returns what may be shown of the item."""
 
 QUOTE_NO_ITEM = (
-    CallTimeoutError, ConfigError, DrilledError, HoldFullError, MissingExtraError, NoEventTimeError, NotAwaitedError,
-    StateError, WorkerLostError,
-)  # fmt: skip
+    CallTimeoutError,
+    ConfigError,
+    DrilledError,
+    HoldFullError,
+    MissingExtraError,
+    NoEventTimeError,
+    NotAwaitedError,
+    StateError,
+    WorkerLostError,
+)
 """Errors of this package whose text never quotes an item."""
 
 TELLING_WORDS = (
     r"passw|passphrase|pwd|secret|token|credential|auth(?!or\b)|cookie|(?:api|access|account|private)[-_]?key"
 )
-"""Words in the names of secrets."""
+"""A regular expression for the words that suggest a secret in the name of a variable or setting."""
 _SECRET_NAME = re.compile(TELLING_WORDS, re.IGNORECASE)
 
 
@@ -63,6 +74,7 @@ def redact_error(redact: Redact, error: BaseException) -> str:
     """
     if redact is show_item or isinstance(error, QUOTE_NO_ITEM):
         return show_error(error)
+    # An Advice is an error of this package that quotes values only in brackets.
     if isinstance(error, Advice):
         return re.sub(r" \(.*\)", "", show_error(error), flags=re.DOTALL)
     text = "<not shown: the graph redacts>"

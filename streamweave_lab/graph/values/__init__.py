@@ -1,5 +1,5 @@
-"""The meaning of a value, which expressions, keys, joins and aggregates share. It is SQL's wherever Python's misleads.
+"""The rules for values that expressions, keys, joins and aggregates share. They are SQL's wherever Python's mislead.
 
 Read `kinds.py` first. `missing.py`, `equality.py` and `ordering.py` each settle one question. `comparing.py`,
-`calculating.py` and `casting.py` have the operators. Where a value is ambiguous, `doubts.py` warns.
+`calculating.py` and `casting.py` have the operators. `doubts.py` delivers the warnings about ambiguous values.
 """

@@ -1,4 +1,7 @@
-"""Calculate with two values as SQL does, where Python's own operators would mislead."""
+"""Arithmetic for `sw.col` expressions, on single values. It follows SQL where Python's own operators would mislead.
+
+For example, a Decimal and a float can be added, and the root of -1 is a missing value (None), not a complex number.
+"""
 
 from __future__ import annotations
 
@@ -23,26 +26,27 @@ def calculated(apply: Callable[[Any, Any], Any], one: Any, other: Any) -> Any:
 
     Times with a zone are instants: an hour later is 3,600 seconds later, also across a clock change.
     """
-    one, other = alike(one, other)
+    one, other = alike(one, other)  # a Decimal beside a float becomes a float, and a date beside a time a time
     if apply is operator.pow and (isinstance(one, Decimal) or isinstance(other, Decimal)) and other % 1:
-        one, other = float(one), float(other)
+        one, other = float(one), float(other)  # a fractional power of a Decimal is calculated in floats
     if isinstance(one, timedelta) and isinstance(other, date) and apply is operator.add:
-        one, other = other, one
+        one, other = other, one  # the cases below expect the time on the left
     if type(one) is date and isinstance(other, timedelta) and other % _DAY:  # Python would leave out the hours
         one = datetime.combine(one, time())
-    if kind_of_value(one) == INSTANT:
-        value = apply(one.astimezone(UTC), other)
-        return settled(value.astimezone(one.tzinfo)) if isinstance(value, datetime) else value
-    value = apply(one, other)
-    if isinstance(value, complex) and not isinstance(one, complex) and not isinstance(other, complex):
+    if kind_of_value(one) == INSTANT:  # a time with a zone
+        result = apply(one.astimezone(UTC), other)
+        # `settled` gives a time a fixed offset if it lies in the hour that the clocks repeat.
+        return settled(result.astimezone(one.tzinfo)) if isinstance(result, datetime) else result
+    result = apply(one, other)
+    if isinstance(result, complex) and not isinstance(one, complex) and not isinstance(other, complex):
         return None
-    return None if is_missing(value) else value
+    return None if is_missing(result) else result
 
 
 def bits_of(value: Any) -> int | None:
-    """Return the whole number that a value is; None if it is not a number. Raises: TypeError for a fraction.
+    """Return an operand of `&` or `|` as an int; None if it is not a number. Raises: TypeError for a fraction.
 
-    pandas keeps whole numbers as floats if some are missing.
+    A float such as 4.0 is accepted, because pandas keeps whole numbers as floats if some are missing.
     """
     if kind_of_value(value) != NUMBER:
         return None
@@ -58,7 +62,7 @@ def rounded(value: Any, digits: int) -> Any:
     if isinstance(value, Integral):
         return value if digits >= 0 else int(rounded(Decimal(int(value)), digits))
     exact = value if isinstance(value, Decimal) else Decimal(float(value))
-    if not exact.is_finite() or -int(exact.as_tuple().exponent) <= digits:
+    if not exact.is_finite() or -int(exact.as_tuple().exponent) <= digits:  # it has no more digits than wanted
         return value
     nearest = exact.quantize(Decimal(1).scaleb(-digits), context=_HALF_UP)
     return nearest if isinstance(value, Decimal) else float(nearest)

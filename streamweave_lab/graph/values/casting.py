@@ -1,4 +1,4 @@
-"""Turn a value into another type, as SQL's CAST does."""
+"""Turn a value into another type, as SQL's CAST does. This is what `sw.col(…).cast(int)` does with each value."""
 
 from __future__ import annotations
 
@@ -10,45 +10,46 @@ from typing import Any
 
 from streamweave_lab.graph.values.calculating import rounded
 from streamweave_lab.graph.values.equality import settled
-from streamweave_lab.graph.values.kinds import NUMBER, TRUTH, as_written, is_numeral, kind_of_value
+from streamweave_lab.graph.values.kinds import NUMBER, TRUTH, decimal_as_written, is_numeral, kind_of_value
 from streamweave_lab.graph.values.missing import is_missing
 
 TRUTH_WORDS = dict.fromkeys(("true", "t", "yes", "y", "1"), True) | dict.fromkeys(("false", "f", "no", "n", "0"), False)
 """The words for true and false, in lower case. Cells of files are read by the same words."""
 _COMPACT_TIMES = {8: "%Y%m%d", 12: "%Y%m%d%H%M", 14: "%Y%m%d%H%M%S"}
+"""The format of a time that is written in digits alone, such as 20240301, by the number of digits."""
 
 
 def cast_value(value: Any, to: str) -> Any:
-    """Return a value that is not missing as the type with the name `to`. Blank text is missing, except as text.
+    """Convert a value, which must not be missing, to the type named `to`. Return None if the result is missing.
 
-    Raises: ValueError if the type has no such value.
+    Blank text becomes None, unless it is cast to "str". Raises: ValueError if the value cannot be converted.
     """
     if isinstance(value, str) and to != "str":
         value = value.strip()
         if not value:
             return None
     try:
-        cast = CASTS[to](value)
+        result = CASTS[to](value)
     except (ArithmeticError, TypeError) as error:
         raise ValueError(str(error)) from None
-    return None if is_missing(cast) else cast
+    return None if is_missing(result) else result
 
 
 def _to_int(value: Any) -> int:
     if isinstance(value, float):
-        return round(value)
+        return round(value)  # as in DuckDB, half a float goes to the even number, and half a decimal away from zero
     return int(rounded(_to_decimal(value), 0))
 
 
 def _to_float(value: Any) -> float:
-    return float(value if isinstance(value, str) else _number(value))
+    return float(value if isinstance(value, str) else _require_number(value))
 
 
 def _to_decimal(value: Any) -> Decimal:
     if isinstance(value, Decimal) or is_numeral(value):
         return Decimal(value)
-    number = _number(value)
-    return Decimal(int(number)) if isinstance(number, Integral) else as_written(float(number))
+    number = _require_number(value)
+    return Decimal(int(number)) if isinstance(number, Integral) else decimal_as_written(float(number))
 
 
 def _to_text(value: Any) -> str:
@@ -57,24 +58,25 @@ def _to_text(value: Any) -> str:
     return format(value, "f") if isinstance(value, Decimal) else str(value)
 
 
-def _to_truth(value: Any) -> bool:
+def _to_bool(value: Any) -> bool:
     if isinstance(value, str) and value.lower() in TRUTH_WORDS:
         return TRUTH_WORDS[value.lower()]
-    return bool(_number(value))
+    return bool(_require_number(value))
 
 
 def _to_date(value: Any) -> date:
-    return value if type(value) is date else _moment(value).date()
+    return value if type(value) is date else _parse_datetime(value).date()
 
 
 def _to_datetime(value: Any) -> Any:
-    return settled(_moment(value))
+    # `settled` gives a time a fixed offset if it lies in the hour that the clocks repeat.
+    return settled(_parse_datetime(value))
 
 
-def _moment(value: Any) -> datetime:
+def _parse_datetime(value: Any) -> datetime:
     if isinstance(value, date):
         return value if isinstance(value, datetime) else datetime.combine(value, time())
-    if not isinstance(value, str) and _number(value) % 1:
+    if not isinstance(value, str) and _require_number(value) % 1:
         raise ValueError("it is a fraction")
     text = value if isinstance(value, str) else str(int(value))
     if not text.isdigit():
@@ -84,7 +86,7 @@ def _moment(value: Any) -> datetime:
     return datetime.strptime(text, _COMPACT_TIMES[len(text)])
 
 
-def _number(value: Any) -> Any:
+def _require_number(value: Any) -> Any:
     if kind_of_value(value) not in (NUMBER, TRUTH):
         raise ValueError("it is not a number")
     return value
@@ -95,7 +97,7 @@ CASTS: dict[str, Callable[[Any], Any]] = {
     "float": _to_float,
     "Decimal": _to_decimal,
     "str": _to_text,
-    "bool": _to_truth,
+    "bool": _to_bool,
     "date": _to_date,
     "datetime": _to_datetime,
 }

@@ -1,4 +1,12 @@
-"""Compare two values as SQL does, where Python's own answer would mislead."""
+"""Comparisons for `sw.col` expressions, on single values. They follow SQL where Python's own answer would mislead.
+
+The main rule is that a constant takes the type of the value that it is compared with: in `sw.col("x") == "9"`, the text
+means the number 9 if x is a number, and "2024-03-01" means a time if x is one. A comparison that is probably a mistake
+raises TypeError, or gives a warning through `doubt`, which reports it once for the node that is running.
+
+In all functions, `compare` is an operator such as `operator.lt`, and `owner` is the text of the expression, for
+messages. `settled` gives a time in the hour that the clocks repeat a fixed offset, so that it compares as an instant.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +26,7 @@ from streamweave_lab.graph.values.kinds import (
     LOCAL_TIME,
     NUMBER,
     alike,
-    as_written,
+    decimal_as_written,
     is_numeral,
     kind_of_value,
     never_equal,
@@ -28,7 +36,7 @@ from streamweave_lab.graph.values.kinds import (
 
 Compare = Callable[[Any, Any], Any]
 
-_TRUTHS = {"true": True, "false": False}
+_BOOL_BY_TEXT = {"true": True, "false": False}
 
 
 def compared(owner: object, compare: Compare, one: Any, other: Any) -> Any:
@@ -42,10 +50,10 @@ def compared(owner: object, compare: Compare, one: Any, other: Any) -> Any:
             return compare(one, other)
         if type(one) is datetime and (one.tzinfo is None) == (other.tzinfo is None):
             return compare(settled(one), settled(other))
-    one, other = _comparable(one, other)
+    one, other = _to_comparable(one, other)
     answer = compare(one, other)
     if why := never_equal(one, other):
-        _doubt_kinds(owner, why)
+        _warn_never_equal(owner, why)
     return answer
 
 
@@ -54,30 +62,35 @@ def comparer(owner: object, compare: Compare, constant: Any) -> Callable[[Any], 
 
     ISO text stands for a time if the value is one, and has the value's zone unless it names its own.
     """
-    stand_in = _stand_in(constant)
-    return lambda value: compared(owner, compare, value, stand_in(value))
+    adapt_constant = _constant_adapter(constant)
+    return lambda value: compared(owner, compare, value, adapt_constant(value))
 
 
 def member_of(owner: object, constants: frozenset[Any]) -> Callable[[Any], bool]:
-    """Return a function that says whether a value equals a constant, as `comparer` judges it.
+    """Return the function for `is_in`: it says whether a value equals one of the constants, as `comparer` judges it.
 
     It raises TypeError if the value can be compared with none of them.
     """
     kinds = set(map(type, constants))
     plain = _plain_types(kinds)
+    # A column of float32 holds 0.1 as a slightly different float, which must be found too.
     with_float32 = constants | set(filter(None, map(float32_of, constants)))
+    # Converting all constants is slow, so the result is kept for the latest kind of value. Kind and result are one
+    # tuple, so that another thread never sees one without the other.
     last: tuple[object, frozenset[Any]] = None, frozenset()
 
     def is_in(value: Any) -> bool:
         nonlocal last
         if type(value) in plain:
             return value in with_float32
-        kind, known = (type(value), getattr(value, "tzinfo", None), is_numeral(value)), last
-        if known[0] != kind:
-            known = last = kind, _in_type_of(value, with_float32)
-        if constants and not known[1]:
-            _doubt_kinds(owner, never_equal(value, next(iter(constants))) or "")
-        return _as_member(value) in known[1]
+        kind = (type(value), getattr(value, "tzinfo", None), is_numeral(value))
+        cached_kind, members = last
+        if cached_kind != kind:
+            members = _constants_in_type_of(value, with_float32)
+            last = kind, members
+        if constants and not members:
+            _warn_never_equal(owner, never_equal(value, next(iter(constants))) or "")
+        return _as_member(value) in members
 
     return is_in
 
@@ -91,11 +104,11 @@ def compared_texts(compare: Compare, one: str, other: str) -> Any:
     first = None if second is None else time_in(one)
     if first is None or second is None or (first.tzinfo is None and second.tzinfo is not None):
         return compare(one, other)
-    return compare(first, _moment_like(first, second))
+    return compare(first, _moment_in_type_of(first, second))
 
 
 def may_be_misordered(value: object) -> bool:
-    """Return whether `doubt_order_of_texts` may warn of this value."""
+    """Return whether a value is text that shows a number or a time with a zone, and so may sort wrongly as text."""
     return number_in(value) is not None or _instant_in(value) is not None
 
 
@@ -105,13 +118,14 @@ def doubt_order_of_texts(owner: object, one: str, other: Any) -> None:
         return
     if _is_misordered(number_in, one, other):
         remedy = GIVE_TYPES if is_numeral(one) else "make numbers of them in a function, without their signs and commas"
-        said = f'{owner} orders numbers as text, in which "9" is greater than "10"; {remedy}'
-        doubt("data.numbers_as_text", f"{said}, or write .cast(str) if text is meant")
+        problem = f'{owner} orders numbers as text, in which "9" is greater than "10"; {remedy}'
+        doubt("data.numbers_as_text", f"{problem}, or write .cast(str) if text is meant")
     elif _is_misordered(_instant_in, one, other):
         doubt("data.times_as_text", f"{owner} orders times as text, although their offsets differ; add .cast(datetime)")
 
 
 def _is_misordered(meaning_of: Callable[[object], Any], one: Any, other: Any) -> bool:
+    """Return whether two texts sort differently than their meanings. `meaning_of` gives None for no meaning."""
     first = meaning_of(one)
     second = None if first is None else meaning_of(other)
     return second is not None and (one < other) != (first < second)
@@ -123,7 +137,7 @@ def _instant_in(text: object) -> datetime | None:
 
 
 def truth_of(owner: object, value: Any) -> bool:
-    """Return whether a value that is not missing counts as true. Text does, unless it is empty or "false"."""
+    """Return whether a value that is not missing counts as true. Text is true unless it is empty or "false"."""
     if not isinstance(value, str):
         return bool(value)
     word = value.strip().lower()
@@ -141,11 +155,12 @@ def is_order(compare: Compare) -> bool:
     return compare not in (operator.eq, operator.ne)
 
 
-def _doubt_kinds(owner: object, why: str) -> None:
+def _warn_never_equal(owner: object, why: str) -> None:
     doubt("data.never_equal", f"in {owner}, {why}; change the constant, or {GIVE_TYPES}")
 
 
-def _comparable(one: Any, other: Any) -> tuple[Any, Any]:
+def _to_comparable(one: Any, other: Any) -> tuple[Any, Any]:
+    """Return two values in types that Python compares correctly. Raises: TypeError as `compared` says."""
     one, other = alike(one, other)
     kinds = {kind_of_value(one), kind_of_value(other)}
     if NUMBER in kinds and (is_numeral(one) or is_numeral(other)):
@@ -163,32 +178,33 @@ def _plain_types(kinds: set[type]) -> tuple[type, ...]:
 
 
 def _as_member(value: Any) -> Any:
+    """Return a value in the form that it has in a set of constants: a date is its midnight there."""
     return datetime.combine(value, time()) if type(value) is date else settled(value)
 
 
-def _in_type_of(value: Any, constants: frozenset[Any]) -> frozenset[Any]:
-    """Return what stands for the constants that a value of this type can equal."""
-    found, problems = set(), []
+def _constants_in_type_of(value: Any, constants: frozenset[Any]) -> frozenset[Any]:
+    """Return the constants that a value of this type can equal, converted for it. Raises: TypeError if none fits."""
+    adapted, errors = set(), []
     for constant in constants:
         try:
-            one, other = _comparable(value, _stand_in(constant)(value))
+            one, other = _to_comparable(value, _constant_adapter(constant)(value))
         except TypeError as error:
-            problems.append(error)
+            errors.append(error)
             continue
         if not never_equal(one, other):
-            found.add(_as_member(other))
-    if problems and len(problems) == len(constants):
-        raise problems[0]
-    return frozenset(found)
+            adapted.add(_as_member(other))
+    if errors and len(errors) == len(constants):
+        raise errors[0]
+    return frozenset(adapted)
 
 
-def _stand_in(constant: Any) -> Callable[[Any], Any]:
-    """Return a function that gives what a value is compared with in the place of `constant`."""
+def _constant_adapter(constant: Any) -> Callable[[Any], Any]:
+    """Return a function that takes a value, and returns `constant` converted for a comparison with that value."""
     if isinstance(constant, str):
-        return _text_stand_in(constant)
+        return _text_adapter(constant)
     if not isinstance(constant, float):
         return lambda _value: constant
-    decimal, float32 = as_written(constant), float32_of(constant)
+    decimal, float32 = decimal_as_written(constant), float32_of(constant)
 
     def for_value(value: Any) -> Any:
         if isinstance(value, Decimal):
@@ -198,21 +214,22 @@ def _stand_in(constant: Any) -> Callable[[Any], Any]:
     return for_value
 
 
-def _text_stand_in(text: str) -> Callable[[Any], Any]:
-    moment = of_day = None
+def _text_adapter(text: str) -> Callable[[Any], Any]:
+    """Return the adapter for a constant text, which may mean a bool, a time, a UUID or a number."""
+    moment = time_of_day = None  # each stays None unless the text can be read in that way
     with suppress(ValueError):
         moment = from_iso(text)
     with suppress(ValueError):
-        of_day = time.fromisoformat(text)
+        time_of_day = time.fromisoformat(text)
     number = Decimal(text) if is_numeral(text) else text
 
     def for_value(value: Any) -> Any:
         if isinstance(value, bool):
-            return _TRUTHS.get(text.lower(), text)
+            return _BOOL_BY_TEXT.get(text.lower(), text)
         if isinstance(value, date) and moment is not None:
-            return _moment_like(value, moment)
-        if isinstance(value, time) and of_day is not None:
-            return of_day
+            return _moment_in_type_of(value, moment)
+        if isinstance(value, time) and time_of_day is not None:
+            return time_of_day
         kind = kind_of_value(value)
         if kind == "UUID":
             with suppress(ValueError):
@@ -222,7 +239,8 @@ def _text_stand_in(text: str) -> Callable[[Any], Any]:
     return for_value
 
 
-def _moment_like(value: date, moment: datetime) -> date:
+def _moment_in_type_of(value: date, moment: datetime) -> date:
+    """Return `moment` as a date if `value` is one, or else as a datetime, by default in the zone of `value`."""
     if isinstance(value, datetime):
         return moment if moment.tzinfo else moment.replace(tzinfo=value.tzinfo)
     if moment.timetz() != time():

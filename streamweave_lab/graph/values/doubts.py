@@ -1,4 +1,9 @@
-"""Let an expression or an aggregate reach the node that is calling it. They are plain functions, and know no node."""
+"""Let an expression or an aggregate report a warning through the node that is calling it.
+
+They are plain functions of an item, and have no reference to a node. So the engine puts its run into the thread-local
+`WORKING` while it runs nodes, and the run knows which node is being called at the moment. Outside a run, warnings are
+dropped. The engine implements the two protocols below.
+"""
 
 from __future__ import annotations
 
@@ -7,38 +12,44 @@ from collections.abc import Callable
 from typing import Any, Protocol
 
 
-class Doubts(Protocol):
-    """What one node of a run does about values that are ambiguous or absent."""
+class NodeWarnings(Protocol):
+    """The part of a run that reports ambiguous or absent values for one node."""
 
     def warn(self, event: str, sentence: str) -> None:
         """Report a warning, unless the node has reported this one already."""
 
     def excuses(self, name: str, row: Any, was_found: Callable[[], bool], *, is_nested: bool) -> bool:
-        """Return whether a row may lack this field. `was_found()` says whether some other row has had it."""
+        """Return whether the field `name`, which `row` lacks, counts as a missing value instead of an error.
+
+        `was_found()` says whether some other row has had it. `is_nested` is True for a field inside another field.
+        """
 
 
 class Run(Protocol):
-    """A run whose nodes take turns."""
+    """A run, which calls its nodes one at a time."""
 
-    def _doubts_at_work(self) -> Doubts | None:
-        """Return the Doubts of the node whose turn it is."""
+    def _doubts_at_work(self) -> NodeWarnings | None:
+        """Return the NodeWarnings of the node that is being called; None if there is none."""
 
 
-class _Working(threading.local):
+class _CurrentRun(threading.local):
     run: Run | None = None
 
 
-WORKING = _Working()
-"""The run whose nodes are taking turns in this thread."""
+WORKING = _CurrentRun()
+"""`WORKING.run` is the run that is calling its nodes in this thread, or None."""
 
 
-def doubts_at_work() -> Doubts | None:
-    """Return the Doubts of the node that is working in this thread; None outside a run."""
+def current_node_warnings() -> NodeWarnings | None:
+    """Return the NodeWarnings of the node that is being called in this thread; None outside a run."""
     run = WORKING.run
     return None if run is None else run._doubts_at_work()
 
 
 def doubt(event: str, sentence: str) -> None:
-    """Warn once through the node that is working. The sentence must quote no value, because nothing redacts it."""
-    if (doubts := doubts_at_work()) is not None:
-        doubts.warn(event, sentence)
+    """Report a warning through the node that is being called, once. `event` is a name such as "data.never_equal".
+
+    The sentence must quote no value of an item: items may be confidential, and nothing redacts this text.
+    """
+    if (node_warnings := current_node_warnings()) is not None:
+        node_warnings.warn(event, sentence)

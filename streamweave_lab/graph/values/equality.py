@@ -1,4 +1,8 @@
-"""Which values are equal. These functions return stand-ins, for which Python's `==` and `hash` are right."""
+"""Decide which values are equal, where Python's `==` differs from SQL's `=`.
+
+Keys of windows and joins live in dicts, so the rules cannot be a function of two values. Instead each function here
+converts one value to a form for which Python's own `==` and `hash` give SQL's answer.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,7 @@ from functools import lru_cache
 from struct import pack, unpack
 from typing import Any
 
-from streamweave_lab.graph.values.kinds import as_written
+from streamweave_lab.graph.values.kinds import decimal_as_written
 from streamweave_lab.graph.values.missing import is_missing
 
 _LAST_DAY = date.max.toordinal()
@@ -18,18 +22,21 @@ _WRITTEN_DIGITS = 11
 
 
 def settled(value: Any) -> Any:
-    """Return a time in an hour that the clocks repeat with a fixed offset, and any other value as it is.
+    """Give a datetime a fixed UTC offset if its clock time is ambiguous. Return any other value as it is.
 
-    Python compares two times of one zone by their clocks, and finds such a time equal to none in another zone.
+    When summer time ends, the clocks repeat an hour. Python compares two times of one zone by their clocks, so it takes
+    the two 02:30 for equal, and it finds each equal to no time in another zone. With fixed offsets both are right.
     """
     if not isinstance(value, datetime):
         return value
     zone = value.tzinfo
     if zone is None or type(zone) is timezone:
         return value
+    # A quick way out for most days. The cache behind it needs a zone that can be hashed.
     if type(zone).__hash__ is not None and not _clocks_change_near(zone, value.toordinal()):
         return value
     offset = value.utcoffset()
+    # `fold` says which of two equal clock times is meant. If the other has the same offset, there is only one.
     if offset is None or offset == datetime.combine(value, value.timetz().replace(fold=1 - value.fold)).utcoffset():
         return value
     return value.replace(tzinfo=timezone(offset), fold=0)
@@ -37,6 +44,7 @@ def settled(value: Any) -> Any:
 
 @lru_cache(maxsize=4096)
 def _clocks_change_near(zone: tzinfo, day: int) -> bool:
+    """Return whether the offset of a zone changes within a day of `day`, which is an ordinal."""
     before, after = (date.fromordinal(each) for each in (max(1, day - 1), min(_LAST_DAY, day + 2)))
     return datetime.combine(before, time(), zone).utcoffset() != datetime.combine(after, time(), zone).utcoffset()
 
@@ -55,9 +63,10 @@ def join_key(value: Any) -> Any:
     if is_missing(value):
         return None
     if isinstance(value, Decimal):
+        # Decimal("0.1") must find the float 0.1. Python already finds a whole Decimal equal to its int.
         nearest = float(value)
         is_whole = value == value.to_integral_value()
-        return nearest if not is_whole and as_written(nearest) == value else value
+        return nearest if not is_whole and decimal_as_written(nearest) == value else value
     if isinstance(value, datetime):
         is_midnight = value.tzinfo is None and value == datetime.combine(value, time())
         return value.date() if is_midnight else settled(value)
@@ -65,14 +74,14 @@ def join_key(value: Any) -> Any:
 
 
 def float32_of(constant: Any) -> float | None:
-    """Return the value that a column of float32 has for a number, if that differs and can have no other origin.
+    """Return the float that a column of float32 holds for `constant`, so that a comparison can accept it too.
 
     Rows hold Python's floats, so a comparison does not see the column's type. But 0.10000000149011612 can only be the
-    float32 for 0.1, and so it equals that constant.
+    float32 for 0.1, and so it equals that constant. Return None if the float32 is exact, or could be a real value.
     """
     if not isinstance(constant, int | float) or not abs(constant) < _LARGEST_FLOAT32:
         return None
     nearest: float = unpack("f", pack("f", constant))[0]
     if nearest == constant or nearest.is_integer():
         return None
-    return nearest if len(as_written(nearest).as_tuple().digits) > _WRITTEN_DIGITS else None
+    return nearest if len(decimal_as_written(nearest).as_tuple().digits) > _WRITTEN_DIGITS else None

@@ -1,4 +1,8 @@
-"""The kinds of values, and how two values of different types become comparable."""
+"""Sort values into kinds, such as number and text, and give two comparable values the same type.
+
+A kind is wider than a type: int, float and Decimal are all numbers. Values of different kinds are never equal, so a
+comparison or a join of them is probably a mistake. The name of a kind is used in the message about that.
+"""
 
 from __future__ import annotations
 
@@ -9,14 +13,18 @@ from functools import lru_cache
 from numbers import Number
 from typing import Any
 
-NUMBER, TEXT, TRUTH = "number", "text", "truth value"
-LOCAL_TIME, INSTANT = "time without a zone", "time with a zone"
+NUMBER = "number"
+TEXT = "text"
+TRUTH = "truth value"
+LOCAL_TIME = "time without a zone"
+INSTANT = "time with a zone"
 
 GIVE_TYPES = "give the column its type, with types= of a file or with a cast such as .cast(float)"
-"""The remedy for text that stands for something else."""
+"""The advice in messages about text that stands for a number, a time or a truth value."""
 
 _NUMERAL = re.compile(r"\s*[+-]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][+-]?[0-9]{1,4})?\s*")
 _AMOUNT = re.compile(r"\s*([+-]?)[$€£¥]? ?([0-9]{1,3}(?:,[0-9]{3})+|[0-9]+)(\.[0-9]+)? ?[$€£¥%]?\s*")
+"""An amount such as "$1,200.50" or "45%". The groups are its sign, its whole part and its fraction."""
 _ISO_DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _KINDS: tuple[tuple[Any, str], ...] = (
     (str, TEXT),
@@ -27,6 +35,7 @@ _KINDS: tuple[tuple[Any, str], ...] = (
     (time, "time of day"),
     (bytes, "string of bytes"),
 )
+"""The first base class that fits gives the kind, so bool stands before Number."""
 
 
 def kind_of_value(value: Any) -> str | None:
@@ -39,13 +48,17 @@ def kind_of_value(value: Any) -> str | None:
 
 @lru_cache(maxsize=256)
 def _kind_of_type(kind: type) -> str | None:
+    # By name, so that this module need not import uuid.
     if kind.__name__ == "UUID":
         return "UUID"
     return next((name for base, name in _KINDS if issubclass(kind, base)), None)
 
 
 def never_equal(one: Any, other: Any) -> str | None:
-    """Return a sentence if the kinds of two values, or of the parts of two tuples, rule out that they are equal."""
+    """Return why two values can never be equal, such as "a number never equals text"; None if they can.
+
+    Two tuples are judged part by part.
+    """
     if type(one) is tuple and type(other) is tuple:
         return next(filter(None, map(never_equal, one, other)), None)
     first, second = kind_of_value(one), kind_of_value(other)
@@ -70,7 +83,10 @@ def number_in(text: object) -> Decimal | None:
     if is_numeral(text):
         return Decimal(text)
     found = _AMOUNT.fullmatch(text)
-    return None if found is None else Decimal("".join(filter(None, found.groups())).replace(",", ""))
+    if found is None:
+        return None
+    sign, whole, fraction = found.groups(default="")
+    return Decimal(sign + whole.replace(",", "") + fraction)
 
 
 def time_in(text: object) -> datetime | None:
@@ -83,7 +99,7 @@ def time_in(text: object) -> datetime | None:
         return None
 
 
-def as_written(number: float) -> Decimal:
+def decimal_as_written(number: float) -> Decimal:
     """Return the decimal that people mean by a float: 0.1, and not the nearest binary fraction."""
     return Decimal(float.__repr__(number))
 

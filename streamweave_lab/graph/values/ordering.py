@@ -1,4 +1,8 @@
-"""The rule for which values can be ordered. Every node and fold that compares values follows it."""
+"""The rule for which values can be ordered. Every node and aggregate that sorts or takes a minimum follows it.
+
+Python accepts some comparisons that give no order, such as those with NaN or between sets. The result would then depend
+on the order in which items arrive, so such values are refused.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ from streamweave_lab.showing import show
 
 V = TypeVar("V")
 
-_ORDERED = {int, bool, str, bytes, Fraction, dt.date, dt.datetime, dt.time, dt.timedelta}
+_ORDERED_TYPES = {int, bool, str, bytes, Fraction, dt.date, dt.datetime, dt.time, dt.timedelta}
 """Types whose values can all be ordered."""
 
 
@@ -50,22 +54,22 @@ def check_order(value: V) -> V:
     """Return `value` if it can be ordered.
 
     Values of different kinds, such as 1 and "one", raise a TypeError later, when they are compared. So for every node
-    and fold that compares, an item leaves by `error` if its value is None or NaN, or cannot be compared with those
+    and aggregate that compares, an item leaves by `error` if its value is None or NaN, or cannot be compared with those
     before it.
 
     Raises: UnorderedError for None, NaN, sets, and objects that do not define `<`, also inside tuples and lists.
     """
     kind = type(value)
-    if kind in _ORDERED or (kind is float and value == value):
+    if kind in _ORDERED_TYPES or (kind is float and value == value):  # a float, unless it is NaN
         return value
-    if why := _fault(value):
+    if why := _why_unordered(value):
         raise UnorderedError(show(value, 80), why)
     return value
 
 
 def check_orders(values: list[V]) -> list[V]:
     """Return `values` if each of them can be ordered. Faster than `check_order` for many. Raises: UnorderedError."""
-    if not _all_finite(values) and not set(map(type, values)) <= _ORDERED:
+    if not _all_finite(values) and not set(map(type, values)) <= _ORDERED_TYPES:
         for value in values:
             check_order(value)
     return values
@@ -79,29 +83,29 @@ def _all_finite(values: list[Any]) -> bool:
         return False
 
 
-def _fault(value: object) -> str:
+def _why_unordered(value: object) -> str:
     """Return why a value cannot be ordered; "" if it can."""
     if value is None:
         return "it has no value to compare"
     if isinstance(value, Set | Mapping):
         return "of two such collections, often neither is less"
     if isinstance(value, tuple | list):
-        return _fault_inside(value)
+        return _why_part_unordered(value)
     try:
         if value != value:
             return "it does not even equal itself"
-        if value < value:  # type: ignore[operator]
+        if value < value:  # type: ignore[operator]  # any object may define it; if not, that is caught below
             return "it is less than itself"
     except Exception as error:
         return f"comparing it raises {type(error).__name__}"
     if is_dataclass(value):
-        return _fault_inside(getattr(value, field.name) for field in fields(value) if field.compare)
+        return _why_part_unordered(getattr(value, field.name) for field in fields(value) if field.compare)
     return ""
 
 
-def _fault_inside(parts: Iterable[object]) -> str:
+def _why_part_unordered(parts: Iterable[object]) -> str:
     """Return why a part cannot be ordered. A tuple with NaN or None can be compared with some tuples, but not all."""
     for part in parts:
-        if type(part) not in _ORDERED and (why := _fault(part)):
+        if type(part) not in _ORDERED_TYPES and (why := _why_unordered(part)):
             return f"it contains {show(part, 40)}, and {why}"
     return ""

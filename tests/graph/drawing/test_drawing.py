@@ -175,7 +175,7 @@ def contrast(one: str, other: str) -> float:
     return (light + 0.05) / (dark + 0.05)
 
 
-FILLS = [*drawing._ROLES.values(), *drawing._TONES.values()]
+FILLS = [*drawing._ROLE_COLOURS.values(), *drawing._TONE_COLOURS.values()]
 
 
 LABELS = [*drawing._SPECIAL_LABELS.values(), drawing._LABEL_COLOUR]

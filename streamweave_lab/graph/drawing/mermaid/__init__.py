@@ -1,1 +1,4 @@
-"""Write graphs as Mermaid text, and read them back."""
+"""Write graphs as text for Mermaid, a language for flowcharts, and read them back.
+
+Read `export.py` first.
+"""

@@ -1,4 +1,15 @@
-"""Write a graph as Mermaid text, in the form that StreamWeave graphs are exchanged in."""
+"""Write a graph as a flowchart in Mermaid, a text language for diagrams.
+
+Facts that a flowchart cannot show are written as comments, in the form that the Rust project StreamWeave uses, so that
+the graph can be read back:
+
+    %% streamweave: graph shop
+    %% streamweave: node parse kind=Map
+    flowchart LR
+        read -->|out->in| parse
+
+In Mermaid each box has an *id*, which allows fewer characters than the name of a node. The id is the name if possible.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +25,9 @@ from streamweave_lab.graph.supervision import ESCALATE, Supervision
 Style = Literal["edges", "boxes"]
 
 COMMENT = "%% streamweave:"
-"""How the comments begin that have what Mermaid cannot draw."""
-MODES = ("concurrent", "deterministic")
+"""The prefix of the comments that carry what Mermaid cannot draw."""
+DEFAULT_MODE = "concurrent"
+MODES = (DEFAULT_MODE, "deterministic")
 NUMBERS = ("max_restarts", "backoff", "quiet")
 """The fields of a Supervision that are numbers. Comments use the same names."""
 
@@ -31,11 +43,14 @@ class Binding:
 
 @dataclass(frozen=True)
 class MermaidNotes:
-    """Everything that comments say, except for the kinds of nodes, which are in the shape of the graph."""
+    """The facts in the comments, except for the kinds of nodes, which are in the shape of the graph.
+
+    A Graph has only `supervision` and `capacities`. The others come from texts of the Rust project.
+    """
 
     inputs: tuple[Binding, ...] = ()
     outputs: tuple[Binding, ...] = ()
-    execution_mode: str = "concurrent"
+    execution_mode: str = DEFAULT_MODE
     shard: tuple[int, int] | None = None
     """The number of this shard, counted from 0, and the number of all shards."""
     supervision: Mapping[str, Supervision] = field(default_factory=dict)
@@ -47,35 +62,59 @@ class MermaidNotes:
 
     def lines(self) -> list[str]:
         """Return the comments."""
-        texts = [f"input {b.name} -> {b.port}" for b in self.inputs]
-        texts += [f"output {b.name} <- {b.port}" for b in self.outputs]
-        texts += [f"execution_mode={self.execution_mode}"] if self.execution_mode != MODES[0] else []
-        texts += ["shard_config={}/{}".format(*self.shard)] if self.shard else []
-        for node, each in self.supervision.items():
-            policy = each.policy.title().replace("_", "")  # the names of the Rust project StreamWeave
-            group = f" supervision_group={each.group}" if each.group else ""
-            texts.append(f"node {node} supervision_policy={policy}{group}{_numbers(each)}")
+        texts = [f"input {binding.name} -> {binding.port}" for binding in self.inputs]
+        texts += [f"output {binding.name} <- {binding.port}" for binding in self.outputs]
+        if self.execution_mode != DEFAULT_MODE:
+            texts.append(f"execution_mode={self.execution_mode}")
+        if self.shard:
+            texts.append("shard_config={}/{}".format(*self.shard))
+        for node, supervision in self.supervision.items():
+            policy = supervision.policy.title().replace("_", "")  # the names of the Rust project StreamWeave
+            group = f" supervision_group={supervision.group}" if supervision.group else ""
+            texts.append(f"node {node} supervision_policy={policy}{group}{_changed_numbers(supervision)}")
         texts += [f"subgraph_unit {unit}" for unit in self.units]
-        texts += [f"edge {_port(e.source)} -> {_port(e.target)} capacity={n}" for e, n in self.capacities.items()]
+        texts += [
+            f"edge {_quoted_port(e.source)} -> {_quoted_port(e.target)} capacity={n}"
+            for e, n in self.capacities.items()
+        ]
         return [f"{COMMENT} {line}" for line in texts]
 
 
-def _numbers(supervision: Supervision) -> str:
+def _changed_numbers(supervision: Supervision) -> str:
     """Return the numbers of a Supervision that differ from the defaults."""
+    # ESCALATE is the default Supervision.
     values = {name: getattr(supervision, name) for name in NUMBERS}
     return "".join(f" {name}={value!r}" for name, value in values.items() if value != getattr(ESCALATE, name))
 
 
-def _port(port: str) -> str:
+def _quoted_port(port: str) -> str:
     node, name = split_port(port)
     return f"{node}.{quoted(name)}"
 
 
-_PLAIN = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+_VALID_ID = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _RESERVED = {
-    "_blank", "_parent", "_self", "_top", "accdescr", "acctitle", "call", "class", "classdef", "click", "default",
-    "direction", "end", "flowchart", "graph", "href", "interpolate", "linkstyle", "style", "subgraph",
-}  # fmt: skip
+    "_blank",
+    "_parent",
+    "_self",
+    "_top",
+    "accdescr",
+    "acctitle",
+    "call",
+    "class",
+    "classdef",
+    "click",
+    "default",
+    "direction",
+    "end",
+    "flowchart",
+    "graph",
+    "href",
+    "interpolate",
+    "linkstyle",
+    "style",
+    "subgraph",
+}
 """Words in lower case that Mermaid, or some program that reads it, does not accept as the name of a node."""
 
 
@@ -93,82 +132,92 @@ def to_mermaid(shape: GraphShape, style: Style = "edges", notes: MermaidNotes | 
     if style not in ("edges", "boxes"):
         raise ValueError(f"the style must be 'edges' or 'boxes', not {style!r}")
     notes = notes or MermaidNotes()
-    ids = _ids([node.name for node in shape.nodes], apart=style == "boxes")
+    ids = _node_ids([node.name for node in shape.nodes], reserve_prefixes=style == "boxes")
     lines = [f"{COMMENT} graph {shape.name}", *notes.lines()]
     lines += [f"{COMMENT} node {node.name} kind={''.join(node.kind.split())}" for node in shape.nodes if node.kind]
     lines += [f"{COMMENT} node_id {ids[name]}={name}" for name in ids if ids[name] != name]
     lines += ["flowchart LR"]
-    lines += _on_edges(shape, ids) if style == "edges" else _in_boxes(shape, ids, notes)
+    lines += _lines_with_labelled_edges(shape, ids) if style == "edges" else _lines_with_port_boxes(shape, ids, notes)
     return "\n".join(lines) + "\n"
 
 
-def _on_edges(shape: GraphShape, ids: dict[str, str]) -> list[str]:
+def _lines_with_labelled_edges(shape: GraphShape, ids: dict[str, str]) -> list[str]:
     """Return the lines of the style "edges"."""
-    drawn = {split_port(port)[0] for edge in shape.edges for port in (edge.source, edge.target)}
+    connected = {split_port(port)[0] for edge in shape.edges for port in (edge.source, edge.target)}
     lines = [f'    {ids[name]}["{name}"]' for name in ids if ids[name] != name]
-    lines += [f"    {name}" for name in ids if ids[name] == name and name not in drawn]
+    lines += [f"    {name}" for name in ids if ids[name] == name and name not in connected]
     for edge in shape.edges:
         (source, out), (target, into) = split_port(edge.source), split_port(edge.target)
         lines.append(f"    {ids[source]} -->|{edge_label(out, into)}| {ids[target]}")
     return lines
 
 
-def _in_boxes(shape: GraphShape, ids: dict[str, str], notes: MermaidNotes) -> list[str]:
+def _lines_with_port_boxes(shape: GraphShape, ids: dict[str, str], notes: MermaidNotes) -> list[str]:
     """Return the lines of the style "boxes". Inputs and outputs of the whole graph get nodes of their own."""
-    outside = dict.fromkeys(binding.name for binding in (*notes.inputs, *notes.outputs))
-    free = (f"io{n}" for n in count() if not any(i.startswith(f"io{n}") for i in ids.values()))
-    names = dict(zip(outside, free, strict=False))
-    ins = _boxes(ids, "in", [edge.target for edge in shape.edges] + [b.port for b in notes.inputs])
-    outs = _boxes(ids, "out", [edge.source for edge in shape.edges] + [b.port for b in notes.outputs])
-    lines = [f'    {names[name]}["{quoted(name)}"]' for name in outside]
+    outer_names = dict.fromkeys(binding.name for binding in (*notes.inputs, *notes.outputs))
+    free_ids = (f"io{n}" for n in count() if not any(i.startswith(f"io{n}") for i in ids.values()))
+    outer_ids = dict(zip(outer_names, free_ids, strict=False))
+    input_ids = _port_box_ids(
+        ids, "in", [edge.target for edge in shape.edges] + [binding.port for binding in notes.inputs]
+    )
+    output_ids = _port_box_ids(
+        ids, "out", [edge.source for edge in shape.edges] + [binding.port for binding in notes.outputs]
+    )
+    lines = [f'    {outer_ids[name]}["{quoted(name)}"]' for name in outer_names]
     for node in shape.nodes:
-        lines += _box(node, ids[node.name], ins, outs)
-    lines += [f"    {names[b.name]} --> {ins[b.port]}" for b in notes.inputs]
-    lines += [f"    {outs[edge.source]} --> {ins[edge.target]}" for edge in shape.edges]
-    return lines + [f"    {outs[b.port]} --> {names[b.name]}" for b in notes.outputs]
+        lines += _subgraph_lines(node, ids[node.name], input_ids, output_ids)
+    lines += [f"    {outer_ids[binding.name]} --> {input_ids[binding.port]}" for binding in notes.inputs]
+    lines += [f"    {output_ids[edge.source]} --> {input_ids[edge.target]}" for edge in shape.edges]
+    return lines + [f"    {output_ids[binding.port]} --> {outer_ids[binding.name]}" for binding in notes.outputs]
 
 
-def _box(node: NodeShape, own: str, ins: dict[str, str], outs: dict[str, str]) -> list[str]:
-    inputs = {port: i for port, i in ins.items() if split_port(port)[0] == node.name}
-    outputs = {port: i for port, i in outs.items() if split_port(port)[0] == node.name}
+def _subgraph_lines(node: NodeShape, node_id: str, input_ids: dict[str, str], output_ids: dict[str, str]) -> list[str]:
+    """Return the subgraph of one node: a box for each port, joined to a box `<id>_core` in the middle."""
+    inputs = {port: box_id for port, box_id in input_ids.items() if split_port(port)[0] == node.name}
+    outputs = {port: box_id for port, box_id in output_ids.items() if split_port(port)[0] == node.name}
     return [
-        f'    subgraph {own}["{quoted(node.kind or node.name)}"]',
+        f'    subgraph {node_id}["{quoted(node.kind or node.name)}"]',
         "        direction LR",
-        *(f'        {i}["{quoted(split_port(port)[1])}"]' for port, i in inputs.items()),
-        f'        {own}_core["{node.name}"]',
-        *(f'        {i}["{quoted(split_port(port)[1])}"]' for port, i in outputs.items()),
-        *(f"        {i} --> {own}_core" for i in inputs.values()),
-        *(f"        {own}_core --> {i}" for i in outputs.values()),
+        *(f'        {box_id}["{quoted(split_port(port)[1])}"]' for port, box_id in inputs.items()),
+        f'        {node_id}_core["{node.name}"]',
+        *(f'        {box_id}["{quoted(split_port(port)[1])}"]' for port, box_id in outputs.items()),
+        *(f"        {box_id} --> {node_id}_core" for box_id in inputs.values()),
+        *(f"        {node_id}_core --> {box_id}" for box_id in outputs.values()),
         "    end",
     ]
 
 
-def _boxes(ids: dict[str, str], way: str, ports: list[str]) -> dict[str, str]:
-    """Return the name of each port's box, such as `a_in_left`. A number replaces a port's name that Mermaid rejects."""
-    named: dict[str, str] = {}
+def _port_box_ids(ids: dict[str, str], direction: str, ports: list[str]) -> dict[str, str]:
+    """Return the id of each port's box, such as `a_in_left`. A number replaces a port's name that Mermaid rejects."""
+    box_ids: dict[str, str] = {}
     for port in dict.fromkeys(ports):
         node, name = split_port(port)
-        safe = name if re.fullmatch(r"[A-Za-z0-9_]+", name) else f"_{len(named)}"
-        first = f"{ids[node]}_{way}_{safe}"
-        named[port] = next(i for n in count() if (i := first + "_" * n) not in named.values())
-    return named
+        safe_name = name if re.fullmatch(r"[A-Za-z0-9_]+", name) else f"_{len(box_ids)}"
+        box_id = f"{ids[node]}_{direction}_{safe_name}"
+        while box_id in box_ids.values():
+            box_id += "_"
+        box_ids[port] = box_id
+    return box_ids
 
 
-def _ids(names: list[str], *, apart: bool) -> dict[str, str]:
-    """Return the name of each node in the flowchart. With `apart`, no name begins with another one and an underscore.
+def _node_ids(names: list[str], *, reserve_prefixes: bool) -> dict[str, str]:
+    """Return the id of each node by its name. A name that cannot be an id gets a substitute such as `v3`.
 
-    This leaves room for names of ports, such as `<name>_in_left`.
+    With `reserve_prefixes`, no name begins with an id and an underscore. This leaves room for the ids of ports, such as
+    `<id>_in_left`.
     """
 
-    def free(candidate: str) -> bool:
-        return candidate not in names and not (apart and any(name.startswith(f"{candidate}_") for name in names))
+    def is_free(candidate: str) -> bool:
+        return candidate not in names and not (
+            reserve_prefixes and any(name.startswith(f"{candidate}_") for name in names)
+        )
 
     ids: dict[str, str] = {}
-    for place, name in enumerate(names):
-        usable = _PLAIN.fullmatch(name) and name.lower() not in _RESERVED
-        crowded = apart and any(other.startswith(f"{name}_") for other in names)
-        others = (f"v{'_' * n}{place}" for n in count())
-        ids[name] = name if usable and not crowded else next(filter(free, others))
+    for index, name in enumerate(names):
+        is_valid = _VALID_ID.fullmatch(name) and name.lower() not in _RESERVED
+        is_prefix_of_other = reserve_prefixes and any(other.startswith(f"{name}_") for other in names)
+        substitutes = (f"v{'_' * n}{index}" for n in count())
+        ids[name] = name if is_valid and not is_prefix_of_other else next(filter(is_free, substitutes))
     return ids
 
 
@@ -188,12 +237,12 @@ def edge_label(out: str, into: str) -> str:
 def ports_of(text: str) -> tuple[str, str] | None:
     """Return the two ports that a label names, or None if it has no `->`."""
     text = unquoted(text)
-    at = 0
-    while at < len(text) and not text.startswith("->", at):
-        at += 2 if text[at] == "\\" else 1
-    if at >= len(text):
+    index = 0
+    while index < len(text) and not text.startswith("->", index):
+        index += 2 if text[index] == "\\" else 1  # skip an escaped character
+    if index >= len(text):
         return None
-    out, into = (re.sub(r"\\(\\|->)", r"\1", part) for part in (text[:at], text[at + 2 :]))
+    out, into = (re.sub(r"\\(\\|->)", r"\1", part) for part in (text[:index], text[index + 2 :]))
     return out, into
 
 
@@ -213,6 +262,7 @@ def unquoted(text: str) -> str:
 
 __all__ = [
     "COMMENT",
+    "DEFAULT_MODE",
     "MODES",
     "NUMBERS",
     "Binding",

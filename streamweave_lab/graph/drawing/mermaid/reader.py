@@ -1,35 +1,58 @@
-"""Read a graph from Mermaid text: first its shape, then its nodes from a registry."""
+"""Read a Mermaid flowchart into the names of its nodes and edges. `Graph.from_mermaid` makes real nodes of them.
+
+Mermaid draws *boxes*, each with an id, and *links* between them. A node of a graph is drawn in one of two ways:
+
+- As one box. The label of a link then names the ports: `a -->|late->left| b`.
+- As a subgraph `a` with a box `a_core` (or `a`) and a box for each port, such as `a_out_late`. Links then join the
+  boxes of ports: `a_out_late --> b_in_left`.
+
+Any other subgraph is only a *frame* around several nodes. Comments that begin with `%% streamweave:` add what Mermaid
+cannot draw, such as the kinds of nodes, and *bindings*: the inputs and outputs of the whole graph.
+
+Reading takes two passes. `_Statements` collects boxes, links and subgraphs. `_Interpreter` then finds nodes and edges.
+"""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from difflib import get_close_matches
-from typing import Any
+from typing import NamedTuple
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.drawing.mermaid.comments import Comments
-from streamweave_lab.graph.drawing.mermaid.export import COMMENT, Binding, MermaidNotes, ports_of, unquoted
+from streamweave_lab.graph.drawing.mermaid.export import COMMENT, MermaidNotes, ports_of, unquoted
 from streamweave_lab.graph.drawing.mermaid.syntax import Link, flowchart_in, read_statement, statements
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape, Role, split_port
-from streamweave_lab.graph.node import Node
-from streamweave_lab.graph.port import ClosedPath, Edge
+
+_HEADER = re.compile(r"(?:flowchart(?:-elk)?|graph)(?:\s+(?:LR|RL|TD|TB|BT|[<>^v]))?")
+"""The first statement, such as `flowchart LR`."""
+_SUBGRAPH = re.compile(
+    r"""subgraph\s+(?P<id>[^\s\["]+)?\s*(?:\[?\s*"(?P<quoted>[^"]*)"\s*\]?|\[(?P<bare>[^\]]*)\])?.*"""
+)
+"""The beginning of a subgraph: `subgraph id`, `subgraph id[label]` or `subgraph "label"`."""
+_STYLE = re.compile(r"(?:style|classDef|class|linkStyle|click)\s|direction\s+(?:LR|RL|TB|TD|BT)\b")
+"""How lines begin that draw nothing. In `direction --> b`, however, `direction` is a node."""
+_PORT_BOX = re.compile(r"_(in|out)_(.*)", re.DOTALL)
+"""The id of a port's box, after the id of its subgraph."""
 
 
 @dataclass(frozen=True)
-class Drawn:
-    """What a Mermaid text draws and says."""
+class Flowchart:
+    """The contents of a Mermaid text: its nodes and edges as `shape`, and the facts from its comments as `notes`."""
 
     shape: GraphShape
     notes: MermaidNotes
     lines: Mapping[object, int] = field(compare=False)
     """The line, counted from 1, in which each node (by its name), edge and Binding first appears."""
-    one_port: frozenset[EdgeShape] = frozenset()
-    """Edges whose label names one port. The shape has it as the output port; only the nodes can tell whose it is."""
+    edges_with_one_port: frozenset[EdgeShape] = frozenset()
+    """Edges whose label names only one port, as in `a -->|late| b`.
+
+    The shape has it as the output port; only the real nodes can tell whether it is theirs or the input port.
+    """
 
 
-def read_mermaid(text: str, name: str = "imported") -> Drawn:
+def read_mermaid(text: str, name: str = "imported") -> Flowchart:
     """Read a Mermaid flowchart, drawn by hand or by `to_mermaid`. Styles, and frames around nodes, are ignored.
 
     An edge without a label leads from `out` to `in`. A node has the kind that a comment gives it, or none. The graph
@@ -37,105 +60,24 @@ def read_mermaid(text: str, name: str = "imported") -> Drawn:
 
     Raises: GraphError, with the number of the line, for text that cannot be read or does not fit together.
     """
-    reader = _Reader()
+    parsed = _Statements()
     text, title = flowchart_in(text)
-    for number, line in statements(text):
+    for line, statement in statements(text):
         try:
-            reader.read(line, number)
+            parsed.read(statement, line)
         except GraphError as error:
-            raise GraphError(f"line {number}: {error}") from None
-    return reader.drawn(reader.comments.graph or title or name)
+            raise GraphError(f"line {line}: {error}") from None
+    if not parsed.has_header:
+        raise GraphError("line 1: there is no flowchart in this text")
+    return _Interpreter(parsed).flowchart(graph_name=parsed.comments.graph or title or name)
 
 
-Registry = Mapping[str, Node | Callable[[str], Node]]
-"""For the name or the kind of a node: the node itself, or a function that makes it from its name."""
+class _Port(NamedTuple):
+    """The port that a box stands for."""
 
-
-def paths_of(drawn: Drawn, registry: Registry) -> list[ClosedPath | Node]:
-    """Return the drawn paths, between nodes from the registry.
-
-    Raises: GraphError, with the number of the line, for a node that is not in the registry, or a port that it lacks.
-    """
-    nodes = {n.name: _make_node(n.name, n.kind, registry, drawn.lines[n.name]) for n in drawn.shape.nodes}
-    paths: list[ClosedPath | Node] = []
-    for edge in drawn.shape.edges:
-        (source, out), (target, into) = split_port(edge.source), split_port(edge.target)
-        if edge in drawn.one_port:
-            out, into = _ports_meant(out, nodes[source], nodes[target], drawn.lines[edge])
-        path = _edge(nodes[source], out, nodes[target], into, drawn.lines[edge])
-        items = drawn.notes.capacities.get(edge)
-        paths.append(path if items is None else path.capacity(items))
-    outside: dict[str, Node] = {}
-
-    def outer_node(binding: Binding) -> Node:
-        if binding.name not in outside:
-            outside[binding.name] = _make_node(binding.name, "", registry, drawn.lines[binding])
-        return outside[binding.name]
-
-    for binding in drawn.notes.inputs:
-        node, into = split_port(binding.port)
-        paths.append(_edge(outer_node(binding), "out", nodes[node], into, drawn.lines[binding]))
-    for binding in drawn.notes.outputs:
-        node, out = split_port(binding.port)
-        paths.append(_edge(nodes[node], out, outer_node(binding), "in", drawn.lines[binding]))
-    return [*paths, *nodes.values()]
-
-
-def _make_node(name: str, kind: str, registry: Registry, line: int) -> Node:
-    entry = registry.get(name) or registry.get(kind)
-    if entry is None:
-        of_kind = f" of the kind {kind!r}" if kind else ""
-        raise GraphError(
-            f"line {line}: the registry has nothing for {name!r}{of_kind}; {_nearest((name, kind), registry)}"
-        )
-    node: Any = entry if isinstance(entry, Node) else entry(name)
-    if not isinstance(node, Node):
-        raise GraphError(
-            f"line {line}: the function in the registry for {name!r} returned {node!r}, which is not a node"
-        )
-    if node.name != name:
-        raise GraphError(f"line {line}: the registry has {node!r} for {name!r}; the names must be equal")
-    return node
-
-
-def _ports_meant(label: str, source: Node, target: Node, line: int) -> tuple[str, str]:
-    """Return the output and the input port of an edge whose label names one of them."""
-    if label in source.outputs:
-        return label, label if label in target.inputs and "in" not in target.inputs else "in"
-    if label in target.inputs:
-        return "out", label
-    raise GraphError(
-        f"line {line}: the label {label!r} is not an output port of {source!r} or an input port of {target!r}; "
-        f"an edge from out to in needs no label; {_nearest((label,), [*source.outputs, *target.inputs])}"
-    )
-
-
-def _edge(source: Node, out: str, target: Node, into: str, line: int) -> ClosedPath:
-    if out not in source.outputs:
-        raise GraphError(f"line {line}: {source!r} has no output port {out!r}; {_nearest((out,), source.outputs)}")
-    if into not in target.inputs:
-        raise GraphError(f"line {line}: {target!r} has no input port {into!r}; {_nearest((into,), target.inputs)}")
-    return ClosedPath((Edge(source.outputs[out], target.inputs[into]),))
-
-
-def _nearest(names: Iterable[str], existing: Iterable[str]) -> str:
-    """Return a hint: the existing name that is nearest to one of `names`, or all existing ones."""
-    known = list(existing)
-    for name in names:
-        if close := get_close_matches(name, known, n=1):
-            return f"did you mean {close[0]}?"
-    return f"use one of {', '.join(known)}" if known else "there are none"
-
-
-# --- The whole text ---
-
-_HEADER = re.compile(r"(?:flowchart(?:-elk)?|graph)(?:\s+(?:LR|RL|TD|TB|BT|[<>^v]))?")
-_SUBGRAPH = re.compile(
-    r"""subgraph\s+(?P<id>[^\s\["]+)?\s*(?:\[?\s*"(?P<quoted>[^"]*)"\s*\]?|\[(?P<bare>[^\]]*)\])?.*"""
-)
-_STYLE = re.compile(r"(?:style|classDef|class|linkStyle|click)\s|direction\s+(?:LR|RL|TB|TD|BT)\b")
-"""How lines begin that draw nothing. In `direction --> b`, however, `direction` is a node."""
-_PORT_BOX = re.compile(r"_(in|out)_(.*)", re.DOTALL)
+    direction: str
+    """Either "in" or "out"."""
+    name: str
 
 
 @dataclass
@@ -143,149 +85,182 @@ class _Subgraph:
     """A subgraph: either one node with a box for each port, or a frame around several nodes."""
 
     id: str
-    label: str | None
-    members: dict[str, None] = field(default_factory=dict)
+    box_ids: list[str] = field(default_factory=list)
 
-    def port(self, member: str) -> tuple[str, str] | None:
-        """Return "in" or "out" and the name of the port if a member is the box of a port, or None."""
-        found = _PORT_BOX.fullmatch(member.removeprefix(self.id)) if member.startswith(self.id) else None
-        return (found[1], found[2]) if found else None
+    def port_of(self, box_id: str) -> _Port | None:
+        """Return the port that the id of a box names, as `a_in_left` does in the subgraph `a`; None if it is none."""
+        if not box_id.startswith(self.id):
+            return None
+        match = _PORT_BOX.fullmatch(box_id.removeprefix(self.id))
+        return _Port(direction=match[1], name=match[2]) if match else None
 
     def is_node(self) -> bool:
-        """Return whether this is one node and not a frame."""
-        cores = {self.id, f"{self.id}_core"} & self.members.keys()
-        return bool(cores) and all(member in cores or self.port(member) for member in self.members)
+        """Return whether this is one node and not a frame: it has a core box, and all its other boxes are ports."""
+        core_ids = {self.id, f"{self.id}_core"}.intersection(self.box_ids)
+        return bool(core_ids) and all(box_id in core_ids or self.port_of(box_id) for box_id in self.box_ids)
 
 
-class _Reader:
-    """Collects what the lines draw, and then makes nodes and edges of it."""
+class _Statements:
+    """The first pass: collects the boxes, links, subgraphs and comments of a text, statement by statement."""
 
     def __init__(self) -> None:
+        self.has_header = False
         self.comments = Comments()
-        self.labels: dict[str, str | None] = {}
+        self.label_by_box: dict[str, str | None] = {}
+        """All boxes by id, in the order of their first appearance. A box without a label has None."""
+        self.line_by_box: dict[str, int] = {}
         self.links: list[tuple[Link, int]] = []
-        self.lines: dict[object, int] = {}
+        """Each link with the number of its line."""
         self.subgraphs: list[_Subgraph] = []
-        self.inside: list[_Subgraph] = []
-        self.link_ids: set[str | None] = set()
-        self.one_port: set[EdgeShape] = set()
-        self.begun = False
+        self._open_subgraphs: list[_Subgraph] = []
+        """The subgraphs whose `end` has not come yet, the innermost last."""
+        self._link_ids: set[str | None] = set()
 
-    def read(self, line: str, number: int) -> None:
-        if line.startswith(COMMENT):
-            self.comments.read(line.removeprefix(COMMENT).strip(), number)
-        elif line.startswith("%%"):
+    def read(self, statement: str, line: int) -> None:
+        if statement.startswith(COMMENT):
+            self.comments.read(statement.removeprefix(COMMENT).strip(), line)
+        elif statement.startswith("%%"):  # an ordinary comment
             return
-        elif not self.begun:
-            if not _HEADER.fullmatch(line):
-                raise GraphError(f"expected the beginning of a flowchart, such as `flowchart LR`, not {line!r}")
-            self.begun = True
-        elif found := _SUBGRAPH.fullmatch(line):
-            label = found["quoted"] or found["bare"]
-            self.inside.append(_Subgraph(found["id"] or label or f"line {number}", label))
-            self.subgraphs.append(self.inside[-1])
-        elif line == "end":
-            if not self.inside:
+        elif not self.has_header:
+            if not _HEADER.fullmatch(statement):
+                raise GraphError(f"expected the beginning of a flowchart, such as `flowchart LR`, not {statement!r}")
+            self.has_header = True
+        elif match := _SUBGRAPH.fullmatch(statement):
+            label = match["quoted"] or match["bare"]
+            subgraph = _Subgraph(id=match["id"] or label or f"line {line}")
+            self.subgraphs.append(subgraph)
+            self._open_subgraphs.append(subgraph)
+        elif statement == "end":
+            if not self._open_subgraphs:
                 raise GraphError("this `end` does not belong to a subgraph")
-            self.inside.pop()
-        elif not _STYLE.match(line):
-            self._draw(line, number)
+            self._open_subgraphs.pop()
+        elif not _STYLE.match(statement):
+            self._read_boxes_and_links(statement, line)
 
-    def _draw(self, line: str, number: int) -> None:
-        for found in read_statement(line):
-            if isinstance(found, Link):
-                self.links.append((found, number))
-                self.link_ids.add(found.id)
-                continue
-            if found.id in self.link_ids:  # the statement styles a link
-                continue
-            if self.labels.get(found.id) is None:
-                self.labels[found.id] = found.label
-            self.lines.setdefault(found.id, number)
-            if self.inside:
-                self.inside[-1].members[found.id] = None
+    def _read_boxes_and_links(self, statement: str, line: int) -> None:
+        for part in read_statement(statement):
+            if isinstance(part, Link):
+                self.links.append((part, line))
+                self._link_ids.add(part.id)
+            elif part.id not in self._link_ids:  # otherwise it only looks like a box, and styles the link of that id
+                self._add_box(part.id, part.label, line)
 
-    def drawn(self, name: str) -> Drawn:
-        if not self.begun:
-            raise GraphError("line 1: there is no flowchart in this text")
-        self._reduce()
+    def _add_box(self, box_id: str, label: str | None, line: int) -> None:
+        if self.label_by_box.get(box_id) is None:
+            self.label_by_box[box_id] = label
+        self.line_by_box.setdefault(box_id, line)
+        if self._open_subgraphs:
+            self._open_subgraphs[-1].box_ids.append(box_id)
+
+
+class _Interpreter:
+    """The second pass: decides which boxes are nodes and which are ports, and makes edges of the links.
+
+    The id of a node is that of its box or its subgraph. Its name is the same, unless a comment gives another.
+    """
+
+    def __init__(self, parsed: _Statements) -> None:
+        self._parsed = parsed
+        self._comments = parsed.comments
+        self._line_by_id = dict(parsed.line_by_box)
+        node_subgraphs = [subgraph for subgraph in parsed.subgraphs if subgraph.is_node()]
+        self._node_id_by_box = {box_id: subgraph.id for subgraph in node_subgraphs for box_id in subgraph.box_ids}
+        """Only for the nodes that are drawn as subgraphs. The id of such a subgraph stands for itself."""
+        self._port_by_box: dict[str, _Port] = {}
+        for subgraph in node_subgraphs:
+            self._node_id_by_box[subgraph.id] = subgraph.id
+            self._line_by_id.setdefault(subgraph.id, min(self._line_by_id[box_id] for box_id in subgraph.box_ids))
+            self._add_ports(subgraph)
+        self._frame_ids = {subgraph.id for subgraph in parsed.subgraphs} - set(self._node_id_by_box)
+        self._edges_with_one_port: set[EdgeShape] = set()
+
+    def flowchart(self, graph_name: str) -> Flowchart:
+        line_by_edge: dict[EdgeShape, int] = {}
+        for link, line in self._parsed.links:
+            if self._is_edge(link, line):
+                line_by_edge.setdefault(self._make_edge(link, line), line)
+        edges = tuple(line_by_edge)
+        node_ids = list(dict.fromkeys(map(self._node_id, self._parsed.label_by_box)))
+        names = [self._node_name(node_id) for node_id in node_ids if not self._is_binding(node_id)]
+        kind_by_name = self._comments.kinds_of(names)
+        notes = self._comments.notes(names, line_by_edge)
+        nodes = tuple(NodeShape(name, kind, _role_of(name, edges, notes)) for name, kind in kind_by_name.items())
+
         lines: dict[object, int] = {}
-        edges: dict[EdgeShape, None] = {}
-        for edge, number in self._edges():
-            edges[edge] = None
-            lines.setdefault(edge, number)
-        names = [self._name(node) for node in self.nodes if not self._is_outside(node)]
-        kinds = self.comments.of_nodes(names)
-        lines |= {self._name(node): self.lines[node] for node in self.nodes} | self.comments.lines
-        notes = self.comments.notes(names, edges)
-        shapes = tuple(NodeShape(node, kind, _role(node, edges, notes)) for node, kind in kinds.items())
-        return Drawn(GraphShape(name, shapes, tuple(edges)), notes, lines, frozenset(self.one_port))
+        lines.update(line_by_edge.items())
+        lines.update((self._node_name(node_id), self._line_by_id[node_id]) for node_id in node_ids)
+        lines.update(self._comments.lines)
+        return Flowchart(GraphShape(graph_name, nodes, edges), notes, lines, frozenset(self._edges_with_one_port))
 
-    def _reduce(self) -> None:
-        """Find out for each drawn box whether it is a node, the port of a node, or a frame."""
-        whole = [subgraph for subgraph in self.subgraphs if subgraph.is_node()]
-        self.of: dict[str, str] = {member: s.id for s in whole for member in s.members} | {s.id: s.id for s in whole}
-        self.ports: dict[str, tuple[str, str]] = {}
-        for subgraph in whole:
-            self.lines.setdefault(subgraph.id, min(self.lines[member] for member in subgraph.members))
-            for member in subgraph.members:
-                if way_and_name := subgraph.port(member):
-                    way, written = way_and_name
-                    text = self.labels[member]
-                    self.ports[member] = way, written if text is None else unquoted(text)
-        self.nodes = list(dict.fromkeys(self.of.get(i, i) for i in self.labels))
-        self.frames = {subgraph.id for subgraph in self.subgraphs} - set(self.of)
+    def _add_ports(self, subgraph: _Subgraph) -> None:
+        for box_id in subgraph.box_ids:
+            if port := subgraph.port_of(box_id):
+                # A label can hold any name of a port, which an id cannot. So the label counts, if there is one.
+                label = self._parsed.label_by_box[box_id]
+                self._port_by_box[box_id] = port if label is None else _Port(port.direction, unquoted(label))
 
-    def _edges(self) -> Iterator[tuple[EdgeShape, int]]:
-        for link, number in self.links:
-            source, target = (self.of.get(end, end) for end in (link.source, link.target))
-            if link.source in self.of and source == target:
-                continue  # between a node and the box of its own port
-            if framed := {source, target} & self.frames:
-                raise GraphError(
-                    f"line {number}: {framed.pop()!r} is a frame around nodes; draw the edge to a node inside it"
-                )
-            if self._is_outside(source) or self._is_outside(target):
-                continue  # a comment has the same edge
-            ports = ("out", "in") if link.label is None else ports_of(link.label)
-            names_one = ports is None
-            ports = ports or (unquoted(link.label or ""), "in")
-            out, into = self._port(link.source, "out", ports[0]), self._port(link.target, "in", ports[1])
-            if out is None or into is None:
-                raise GraphError(
-                    f"line {number}: an edge must lead from the box of an output port to the box of an input port"
-                )
-            edge = EdgeShape(f"{self._name(source)}.{out}", f"{self._name(target)}.{into}")
-            if names_one:
-                if "." in out:
-                    raise GraphError(f"line {number}: the label {out!r} is not the name of a port; remove it")
-                self.one_port.add(edge)
-            yield edge, number
+    def _is_edge(self, link: Link, line: int) -> bool:
+        """Return whether a link stands for an edge between nodes. Raises: GraphError if it touches a frame."""
+        source, target = self._node_id(link.source), self._node_id(link.target)
+        if link.source in self._node_id_by_box and source == target:
+            return False  # it joins the core of a node and one of its ports
+        if frames := {source, target} & self._frame_ids:
+            raise GraphError(
+                f"line {line}: {frames.pop()!r} is a frame around nodes; draw the edge to a node inside it"
+            )
+        return not self._is_binding(source) and not self._is_binding(target)  # the comment of a binding has its edge
 
-    def _port(self, end: str, way: str, otherwise: str) -> str | None:
-        boxed = self.ports.get(end)
-        if boxed is None:
-            return otherwise
-        return boxed[1] if boxed[0] == way else None
+    def _make_edge(self, link: Link, line: int) -> EdgeShape:
+        ports = ("out", "in") if link.label is None else ports_of(link.label)  # None if the label has no "->"
+        names_one_port = ports is None
+        if ports is None:
+            ports = (unquoted(link.label or ""), "in")
+        labelled_out, labelled_in = ports
+        out = self._port_name(link.source, "out", default=labelled_out)
+        into = self._port_name(link.target, "in", default=labelled_in)
+        if out is None or into is None:
+            raise GraphError(
+                f"line {line}: an edge must lead from the box of an output port to the box of an input port"
+            )
+        source = self._node_name(self._node_id(link.source))
+        target = self._node_name(self._node_id(link.target))
+        edge = EdgeShape(f"{source}.{out}", f"{target}.{into}")
+        if names_one_port:
+            if "." in out:
+                raise GraphError(f"line {line}: the label {out!r} is not the name of a port; remove it")
+            self._edges_with_one_port.add(edge)
+        return edge
 
-    def _is_outside(self, node: str) -> bool:
-        """Return whether a drawn node is an input or output of the whole graph."""
-        names = {self._name(node), unquoted(self.labels.get(node) or "")}
-        return (
-            node not in self.of and self._name(node) not in self.comments.kinds and bool(names & self.comments.outside)
-        )
+    def _port_name(self, box_id: str, direction: str, *, default: str) -> str | None:
+        """Return the port of a box; `default` if the box is a whole node; None if the port has the other direction."""
+        port = self._port_by_box.get(box_id)
+        if port is None:
+            return default
+        return port.name if port.direction == direction else None
 
-    def _name(self, node: str) -> str:
-        return self.comments.names.get(node, node)
+    def _is_binding(self, node_id: str) -> bool:
+        """Return whether a box is no node, but only shows an input or output of the whole graph."""
+        name = self._node_name(node_id)
+        if node_id in self._node_id_by_box or name in self._comments.kinds:
+            return False
+        label = unquoted(self._parsed.label_by_box.get(node_id) or "")
+        return name in self._comments.outer_names or label in self._comments.outer_names
+
+    def _node_id(self, box_id: str) -> str:
+        return self._node_id_by_box.get(box_id, box_id)
+
+    def _node_name(self, node_id: str) -> str:
+        return self._comments.name_by_id.get(node_id, node_id)
 
 
-def _role(node: str, edges: Mapping[EdgeShape, None], notes: MermaidNotes) -> Role:
-    fed = [edge.target for edge in edges] + [binding.port for binding in notes.inputs]
-    drained = [edge.source for edge in edges] + [binding.port for binding in notes.outputs]
-    if not any(port.rpartition(".")[0] == node for port in fed):
+def _role_of(node_name: str, edges: Sequence[EdgeShape], notes: MermaidNotes) -> Role:
+    """Return the role of a node: a source has no edge into it, and a sink none out of it but `error` and `late`."""
+    input_ports = [edge.target for edge in edges] + [binding.port for binding in notes.inputs]
+    output_ports = [edge.source for edge in edges] + [binding.port for binding in notes.outputs]
+    if not any(node == node_name for node, _ in map(split_port, input_ports)):
         return "source"
-    ports = {port.rpartition(".")[2] for port in drained if port.rpartition(".")[0] == node}
-    return "step" if ports - {"error", "late"} else "sink"
+    own_outputs = {port for node, port in map(split_port, output_ports) if node == node_name}
+    return "step" if own_outputs - {"error", "late"} else "sink"
 
 
-__all__ = ["Drawn", "Registry", "paths_of", "read_mermaid"]
+__all__ = ["Flowchart", "read_mermaid"]

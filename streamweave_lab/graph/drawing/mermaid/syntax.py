@@ -1,4 +1,12 @@
-"""The syntax of Mermaid flowcharts: divide a text into statements, and a statement into nodes and links."""
+"""The syntax of Mermaid flowcharts: divide a text into statements, and a statement into boxes and links.
+
+The statement `a[Orders] -->|late| b` gives `Named("a", "Orders")`, `Named("b", None)` and `Link("a", "b", "late")`. The
+caller decides what these mean for a graph. Text that is removed is replaced by its line ends, so that errors can name
+the right line.
+
+The patterns use possessive repeats (`*+`, `++`) and atomic groups (`(?>…)`), so that bad input cannot make them
+backtrack for long.
+"""
 
 from __future__ import annotations
 
@@ -10,22 +18,24 @@ from streamweave_lab.errors import GraphError
 
 # --- The statements of a text ---
 
+# A block of Mermaid in a Markdown page.
 _FENCED = re.compile(r"^ *(?:```+|~~~+) *\{?mermaid\b.*\n(?P<inside>(?s:.*?))(?:^ *(?:```|~~~)|\Z)", re.MULTILINE)
+# Settings between two lines of ---, before the flowchart.
 _FRONT_MATTER = re.compile(r"\s*+---[ \t]*\n(?:.*\n)*?[ \t]*---[ \t]*(?=\n)")
 _TITLE = re.compile(r"""^[ \t]*title:[ \t]*["']?([A-Za-z0-9_.-]+)["']?[ \t]*$""", re.MULTILINE)
 # Before Python 3.11.5, a possessive repeat loses its place if a lookahead in it fails. An atomic group does not.
 _STATEMENT = re.compile(
     r"""
     (?P<ignored> %%\{ (?>(?:[^%]|%(?!%))*) (?<=\})%% | accDescr\s*\{[^{}]*+\} | acc(?:Title|Descr)[ \t]*:.* )
-    | %%.*
-    | (?:style|classDef|linkStyle)[ ][^;\n]*
-    | (?=\S) (?>(?:
+    | %%.*                                          # a comment; `ignored` has directives and texts for screen readers
+    | (?:style|classDef|linkStyle)[ ][^;\n]*        # a style
+    | (?=\S) (?>(?:                                 # any other statement is a row of these:
         "[^"]*+"                                    # a label may have line ends, semicolons and percent signs
         | \[ (?:"[^"]*+"|[^"\[\]])*+ \]
         | \( (?:"[^"]*+"|[^"()])*+ \)
         | \{ (?:"[^"]*+"|[^"{}])*+ \}
         | \| (?:"[^"]*+"|[^"|\n])*+ \|
-        | \#\w++;
+        | \#\w++;                                    # an entity, whose semicolon does not end the statement
         | (?:-->|==>|\.->)\s*+ | \s++(?=--|==|-\.)    # a line may end before or after an arrow
         | [ \t]++
         | (?!%%)[^;\n]
@@ -47,31 +57,43 @@ def flowchart_in(text: str) -> tuple[str, str | None]:
     if not front:
         return text, None
     title = _TITLE.search(front[0])
-    return "\n" * front[0].count("\n") + text[front.end() :], title[1] if title else None
+    flowchart = "\n" * front[0].count("\n") + text[front.end() :]
+    return flowchart, title[1] if title else None
 
 
 def statements(text: str) -> Iterator[tuple[int, str]]:
     """Yield each statement and comment with the number of the line in which it begins."""
-    number, at = 1, 0
+    line_number = 1
+    previous_start = 0
     for found in _STATEMENT.finditer(text):
-        number, at = number + text.count("\n", at, found.start()), found.start()
+        line_number += text.count("\n", previous_start, found.start())
+        previous_start = found.start()
         if not found["ignored"]:
-            yield number, found[0].strip()
+            yield line_number, found[0].strip()
 
 
-# --- One statement ---
+# --- One statement. Above each pattern stands an example of what it matches. ---
 
+# orders
 _ID = re.compile(r"\s*(?P<id>[\w.]+(?:-\w[\w.]*)*)")
+# [text], (text), {text}, [(text)], >text] and the other shapes; the text may be in quotes
 _BOX = re.compile(r"""\s*(?:[\[({]++[/\\]?|>)\s*+(?:"(?P<quoted>[^"]*)"\s*|(?P<bare>[^"\[\](){}]*?))[/\\]?[\])}]+""")
+# :::warning
 _CLASS = re.compile(r":::[\w-]+")
+# @{ shape: cyl, label: "text" }
 _PROPERTIES = re.compile(r"""@\{(?:"[^"]*+"|[^"}])*+\}""")
 _LABEL_PROPERTY = re.compile(r"""\blabel:\s*(?:"(?P<quoted>[^"]*)"|(?P<bare>[^,}\n]*))""")
+# the e1@ in: a e1@--> b
 _LINK_ID = re.compile(r"\s+(\w+)@")
+# ~~~
 _INVISIBLE = re.compile(r"\s*~{3,}(?:\s*\|[^|]*\|)?")
 _AND = re.compile(r"\s*&")
+# -->, ==> and -.->; also ---, <--> and --x, which are refused later
 _LINK = re.compile(r"""\s*(?P<back><|[ox](?=-))?(?:-{2,}|={2,}|-\.+-)(?P<head>[>ox]?)""")
+# |text| after an arrow
 _LABEL = re.compile(r"""\s*\|\s*(?:"(?P<quoted>[^"]*)"|(?P<bare>[^|]*?))\s*\|""")
-_WRITTEN_IN = re.compile(
+# -- text -->, == text ==> and -. text .->
+_LINK_WITH_TEXT = re.compile(
     r"""\s*(?:--(?![->ox])|==(?![=>ox])|-\.(?![-.]))\s*+"""
     r"""(?:"(?P<quoted>[^"]*)"\s*|(?P<bare>\S.*?))(?:-{2,}|={2,}|\.+-)(?P<head>>?)"""
 )
@@ -98,60 +120,67 @@ class Link:
 
 def read_statement(text: str) -> Iterator[Named | Link]:
     """Yield the nodes and links of a statement in order. Raises: GraphError for the part that cannot be read."""
-    befores, at = yield from _group(text, 0)
-    while at < len(text):
-        if invisible := _INVISIBLE.match(text, at):  # such a link only arranges the drawing
-            befores, at = yield from _group(text, invisible.end())
+    sources, position = yield from _read_boxes(text, 0)
+    while position < len(text):
+        if invisible := _INVISIBLE.match(text, position):  # such a link only arranges the drawing
+            sources, position = yield from _read_boxes(text, invisible.end())
             continue
-        named = _LINK_ID.match(text, at)
-        label, at = _arrow(text, named.end() if named else at)
-        afters, at = yield from _group(text, at)
-        for source in befores:
-            for target in afters:
-                yield Link(source, target, label, named[1] if named else None)
-        befores = afters
+        link_id = None
+        if id_match := _LINK_ID.match(text, position):
+            link_id, position = id_match[1], id_match.end()
+        label, position = _read_arrow(text, position)
+        targets, position = yield from _read_boxes(text, position)
+        for source in sources:
+            for target in targets:
+                yield Link(source, target, label, link_id)
+        sources = targets
 
 
-def _group(text: str, at: int) -> Generator[Named, None, tuple[list[str], int]]:
+def _read_boxes(text: str, position: int) -> Generator[Named, None, tuple[list[str], int]]:
     """Yield nodes that are joined by `&`. Return their names, and where the text continues."""
     ids = []
     while True:
-        found = _ID.match(text, at)
+        found = _ID.match(text, position)
         if not found:
-            raise GraphError(f"cannot read {text[at:].strip() or 'the end of the line'!r}; expected a node")
-        at, box = found.end(), _BOX.match(text, found.end())
+            raise GraphError(f"cannot read {text[position:].strip() or 'the end of the line'!r}; expected a node")
         ids.append(found["id"])
-        at = box.end() if box else at
-        at = named.end() if (named := _CLASS.match(text, at)) else at
-        if properties := _PROPERTIES.match(text, at):
-            at, box = properties.end(), _LABEL_PROPERTY.search(properties[0]) or box
-        yield Named(found["id"], _text(box) if box else None)
-        more = _AND.match(text, at)
+        position = found.end()
+        if label := _BOX.match(text, position):
+            position = label.end()
+        if style_class := _CLASS.match(text, position):
+            position = style_class.end()
+        if properties := _PROPERTIES.match(text, position):
+            position = properties.end()
+            label = _LABEL_PROPERTY.search(properties[0]) or label
+        yield Named(found["id"], _label_text(label) if label else None)
+        more = _AND.match(text, position)
         if not more:
-            return ids, at
-        at = more.end()
+            return ids, position
+        position = more.end()
 
 
-def _arrow(text: str, at: int) -> tuple[str | None, int]:
+def _read_arrow(text: str, position: int) -> tuple[str | None, int]:
     """Return the label of an arrow, and where the text continues."""
-    if found := _WRITTEN_IN.match(text, at):
+    if found := _LINK_WITH_TEXT.match(text, position):
         if not found["head"]:
-            raise _undirected(found[0])
-        return _text(found), found.end()
-    link = _LINK.match(text, at)
+            raise _undirected_error(found[0])
+        return _label_text(found), found.end()
+    link = _LINK.match(text, position)
     if not link:
-        raise GraphError(f"cannot read {text[at:].strip()!r}; expected an arrow, such as -->|out->in|")
+        raise GraphError(f"cannot read {text[position:].strip()!r}; expected an arrow, such as -->|out->in|")
     if link["back"] or link["head"] != ">":
-        raise _undirected(link[0])
+        raise _undirected_error(link[0])
     found = _LABEL.match(text, link.end())
-    return (_text(found) or None, found.end()) if found else (None, link.end())
+    if not found:
+        return None, link.end()
+    return _label_text(found) or None, found.end()
 
 
-def _undirected(link: str) -> GraphError:
+def _undirected_error(link: str) -> GraphError:
     return GraphError(f"{link.strip()!r} does not lead from one node to another; draw an edge with -->")
 
 
-def _text(found: re.Match[str]) -> str:
+def _label_text(found: re.Match[str]) -> str:
     """Return a label without its quotes."""
     text = found["quoted"] if found["quoted"] is not None else found["bare"]
     return text.strip().strip("`")
