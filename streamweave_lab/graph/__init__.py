@@ -1,4 +1,4 @@
-"""A graph as a value: its nodes, ports and edges, the checks when it is drawn, and its drawings.
+"""A graph as a value: its nodes, ports and edges, the checks when it is built, and its drawings. Nothing runs here.
 
-Begin with `node.py`, `source.py` and `graph.py`.
+To "draw" a graph means to build it with `>>`. Read `node.py` first, then `source.py` and `graph.py`.
 """

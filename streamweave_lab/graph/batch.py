@@ -1,4 +1,9 @@
-"""Batch, Watermark and Barrier: what travels on an edge. Failure: an item that a node refused."""
+"""The things that travel on an edge: batches of items and, between them, two kinds of marks.
+
+A `Watermark` says how far event time (when things happened) has come. A `Barrier` carries a change, such as a
+checkpoint, through the whole graph; the stretch between two barriers is an epoch. `Failure` is an item that a node
+refused, and `BehindTime` flags the event time of an item that may be late.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +63,7 @@ class Failure(Generic[T]):
 class Watermark:
     """A promise: no item with an event time earlier than `time` (seconds) follows on this edge.
 
-    If `time` is None, the sender is idle. Until its next item it holds back nobody's frontier.
+    If `time` is None, the sender is idle. Until its next item, receivers do not wait for its watermark.
     """
 
     __slots__ = ("time",)
@@ -73,8 +78,9 @@ class Watermark:
 class BehindTime(float):
     """The event time of an item that was already behind the watermark when it left its source.
 
-    `watermark` is how far the source had come before this item, in seconds. A window that ended by then is over for the
-    item, even if earlier items are still on their way in the same batch.
+    It is a float, so it can stand in `Batch.times` among ordinary times. `watermark` is the source's watermark just
+    before this item, in seconds. The item is late for a window that had ended by then, even if the Watermark that
+    closes the window is only sent after this batch.
     """
 
     __slots__ = ("watermark",)

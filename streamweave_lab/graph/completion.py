@@ -1,6 +1,6 @@
-"""Complete `run["out"].` in IPython with what that very node offers.
+"""Tab completion in IPython: after `run["out"].`, offer the attributes of that very node.
 
-Jedi reads only the source of `__getitem__`, so it cannot know which kind of node has which name.
+Jedi, IPython's own completer, reads only the source of `__getitem__`, so it cannot know which class the node has.
 """
 
 from __future__ import annotations
@@ -10,49 +10,57 @@ import sys
 from functools import cache
 from typing import Any
 
+from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.source import AsyncSource, Source
 from streamweave_lab.tracebacks.debugger import running_shell
 
-_NODE_AND_DOT = re.compile(r"""(?<![\w.])(?P<variable>\w+)\[(["'])(?P<node>[^"']+)\2\]\.(?P<begun>\w*)$""")
-_FOR_USERS = frozenset({"name", "holds"})
+_NODE_AND_DOT = re.compile(r"""(?<![\w.])(?P<variable>\w+)\[(["'])(?P<node>[^"']+)\2\]\.(?P<prefix>\w*)$""")
+_OFFERED_NODE_NAMES = frozenset({"name", "holds"})
 """The names of `Node` that completion offers. The others are hooks."""
 
 
 @cache  # `%reload_ext` runs the package's __init__ again
 def complete_nodes() -> None:
     """Add the completion to IPython, if that is running."""
-    if (shell := running_shell()) is None or (completer := sys.modules.get("IPython.core.completer")) is None:
+    shell = running_shell()
+    completer = sys.modules.get("IPython.core.completer")
+    if shell is None or completer is None:
         return
 
     def match(context: Any) -> dict[str, Any]:
-        begun, names = completions(context.text_until_cursor, shell.user_ns)
+        prefix, names = completions(context.text_until_cursor, shell.user_ns)
         found = [completer.SimpleCompletion(name, type="property") for name in names]
-        return {"completions": found, "matched_fragment": begun, "suppress": bool(found)}
+        return {"completions": found, "matched_fragment": prefix, "suppress": bool(found)}
 
     shell.Completer.custom_matchers.append(completer.context_matcher(identifier="sw.nodes")(match))
 
 
 def completions(line: str, variables: dict[str, Any]) -> tuple[str, list[str]]:
-    """Return the begun word at the end of `line`, and the attributes that it may become; none if no node is before it.
+    """Return the unfinished word at the end of `line`, and the attributes of the node before it that begin so.
 
-    Hooks, such as `on_batch`, are offered only if nothing else fits.
+    Return no attributes unless the line ends like `run["out"].it`. Hooks, which are the methods that the engine calls,
+    such as `on_batch`, are offered only if nothing else fits.
     """
     found = _NODE_AND_DOT.search(line)
-    if found is None or (node := _node(variables.get(found["variable"]), found["node"])) is None:
+    if found is None:
         return "", []
-    begun = found["begun"]
-    fitting = [name for name in dir(node) if name.startswith(begun) and (begun or not name.startswith("_"))]
-    hooks = {name for base in (Node, Step, Sink, Source, AsyncSource) for name in dir(base)} - _FOR_USERS
-    return begun, [name for name in fitting if name not in hooks] or fitting
+    node = _find_node(variables.get(found["variable"]), found["node"])
+    if node is None:
+        return "", []
+    prefix = found["prefix"]
+    matching = [name for name in dir(node) if name.startswith(prefix) and (prefix or not name.startswith("_"))]
+    hooks = {name for base in (Node, Step, Sink, Source, AsyncSource) for name in dir(base)} - _OFFERED_NODE_NAMES
+    without_hooks = [name for name in matching if name not in hooks]
+    return prefix, without_hooks if without_hooks else matching
 
 
-def _node(holder: object, name: str) -> object:
+def _find_node(holder: object, name: str) -> object:
     """Return the node of a graph or a run, or an object with its attributes, without asking a store or a server."""
-    if not type(holder).__module__.startswith(f"{__name__.partition('.')[0]}."):
+    if not is_package_module(type(holder).__module__):
         return None
-    if (ask := getattr(holder, "_node_to_complete", None)) is not None:
+    if (ask := getattr(holder, "_node_to_complete", None)) is not None:  # a run may answer this itself
         return ask(name)
     graph = holder if isinstance(holder, Graph) else getattr(holder, "graph", None)
     return graph.nodes.get(name) if isinstance(graph, Graph) else None

@@ -1,16 +1,22 @@
-"""Find the nodes whose results change if a run is drained, and the next one continues with more input."""
+"""Find the nodes whose results change if a run is drained, and the next run continues with more input.
+
+A drain ends a run by finishing everything: open windows send what they have so far. That result is *cut short*, because
+the next run sends a second one for the same window. Deployments and restarts use this to warn.
+"""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
 
-_OURS = __name__.partition(".")[0] + "."
+_END_HOOKS = ("finished", "on_timer", "on_timeout")
+"""A user's node that defines one of these methods may send results when its inputs end."""
 
 
 def cut_short_by_drain(graph: Graph) -> tuple[str, ...]:
@@ -26,8 +32,9 @@ def is_known_to_end(graph: Graph) -> bool:
 def _is_cut_short(node: Node) -> bool:
     if isinstance(node, Sink):
         return False
-    own = {name for kind in type(node).__mro__ if not kind.__module__.startswith(_OURS) for name in vars(kind)}
-    return node.cut_short_at_end or not own.isdisjoint(("finished", "on_timer", "on_timeout"))
+    user_classes = [kind for kind in type(node).__mro__ if not is_package_module(kind.__module__)]
+    has_end_hook = any(hook in vars(kind) for kind in user_classes for hook in _END_HOOKS)
+    return node.cut_short_at_end or has_end_hook
 
 
 __all__ = ["cut_short_by_drain", "is_known_to_end"]

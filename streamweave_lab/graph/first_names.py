@@ -1,7 +1,11 @@
-"""The names that subclasses of the public classes could know from the beginning.
+"""The attribute names that each public base class, such as `Step`, had when it was first published.
 
-`first_names.txt` has the names with which each class was first published, without those of its public bases. A subclass
-shares these with the package, as usual in Python. Never add a name to a line of that file.
+A later release may add a name to a base class that a user's subclass already has for something else. `own_names.py`
+keeps the two meanings apart, but only for such later names. The first names are shared with subclasses, as usual in
+Python, because their authors could know them.
+
+Each line of `first_names.txt` has the name of a class and then its first names, without those of its public bases.
+Never add a name to a line of that file.
 """
 
 from __future__ import annotations
@@ -22,7 +26,10 @@ def first_names() -> dict[str, list[str]]:
 
 
 def first_names_of(classes: Iterable[type], extended: Container[type]) -> set[str]:
-    """Return the names that a subclass of `extended` could know, if `classes` are all its bases in this package."""
+    """Return the names that the author of a user's subclass could know.
+
+    `classes` are all its bases in this package, and `extended` are those from which the user's classes derive directly.
+    """
     known = [each for each in classes if each.__name__ not in _LATER_BASES or each in extended]
     return {name for each in known for name in first_names().get(each.__name__, ())}
 

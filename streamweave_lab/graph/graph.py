@@ -1,4 +1,9 @@
-"""Graph: nodes and the edges between them, checked when they are drawn. A graph can start itself."""
+"""Graph: nodes and the edges between them, checked when they are drawn with `>>`.
+
+A Graph is a value that a run never changes. Its methods hand it to other parts of the package: `start` and `run_to_end`
+to the engine, and `svg` and `mermaid` to the drawing code. On a cluster, each *shard* (a part of the keys) runs a copy
+of the graph, on which the attributes marked "Of a shard" are set.
+"""
 
 from __future__ import annotations
 
@@ -94,9 +99,11 @@ class Graph(OwnNames):
         if not paths:
             raise GraphError(f"graph {name!r} is empty: give it at least one path, such as source >> sink")
         check_callback(f"graph {name!r}", "redact", redact)
-        self.name, self.redact, self.drills = name, redact, drills
+        self.name = name
+        self.redact = redact
+        self.drills = drills
         self.nodes, self.edges = check_drawing(name, paths)
-        self._field_uses = field_uses(self.nodes.values(), self.edges)
+        self._field_uses = field_uses(self.nodes.values(), self.edges)  # tells a CSV source which columns to convert
         self.supervise = as_supervisions(name, self.nodes, supervise or {})
         self._quiet = as_quiet(name, self.nodes, quiet or {})
 
@@ -238,6 +245,7 @@ class Graph(OwnNames):
                 record=record,
             )
         except StreamweaveError as error:
+            # The traceback then ends at the user's call, without the frames of this package.
             raise without_own_frames(error) from error.__cause__
 
     @overload
@@ -346,14 +354,19 @@ class Graph(OwnNames):
 
         shape = shape_of(self)
         edges = zip(shape.edges, self.edges, strict=True)
-        capacities = {drawn: edge.capacity for drawn, edge in edges if edge.capacity is not None}
+        capacities = {edge_shape: edge.capacity for edge_shape, edge in edges if edge.capacity is not None}
         return to_mermaid(shape, style, MermaidNotes(supervision=self.supervise, capacities=capacities))
 
     @classmethod
     def from_mermaid(cls, text: str, registry: Registry, *, name: str = "imported") -> Graph:
         """Return the graph that a Mermaid flowchart draws: by hand, by `mermaid` or by the Rust project StreamWeave.
 
-        The label of an edge names one of its ports, as in `a -->|late| b`, or both, as in `a -->|late->left| b`.
+        `text` may also be a Markdown page with one such diagram. The id of a box is the name of its node; shapes, texts
+        and styles do not change the graph. A link needs exactly one arrowhead. Its label names the ports:
+
+        - `a --> b` leads from `out` to `in`.
+        - `a -->|late| b` leads from the output port `late`; if `a` has none, to the input port of that name.
+        - `a -->|late->left| b` leads from `late` to `left`.
 
         `registry` has the nodes: for the name of a node, or for the kind that a comment gives it, either a node or a
         function that makes one from the name, as in `{"parse": parse, "Collect": sw.Collect}`. Inputs and outputs of
@@ -369,8 +382,8 @@ class Graph(OwnNames):
         from streamweave_lab.graph.drawing.mermaid.reader import read_mermaid
         from streamweave_lab.graph.drawing.mermaid.registry import paths_of
 
-        drawn = read_mermaid(text, name)
-        return cls(drawn.shape.name, *paths_of(drawn, registry), supervise=drawn.notes.supervision)
+        flowchart = read_mermaid(text, name)
+        return cls(flowchart.shape.name, *paths_of(flowchart, registry), supervise=flowchart.notes.supervision)
 
     def shown(self, port: str, item: Any) -> Any:
         """Return what `redact` lets be seen of an item at a port, such as "parse.out"."""

@@ -1,4 +1,13 @@
-"""Node, Step and Sink: the classes from which you derive a node of your own."""
+"""Node, Step and Sink: the classes from which you derive a node of your own.
+
+A run calls the methods of a node in this order: `opened`; `restore` if it resumes; `on_batch` for each batch of items,
+which by default calls `on_item`; `finished` when all inputs have ended; and `closed`. Between batches it may call
+`configure`, `advanced`, `woken` and `snapshot`.
+
+An item may have an *event time*, at which it happened. A *watermark* on an edge promises that no earlier item follows,
+and the *frontier* of a node is the earliest watermark of its inputs. A *barrier* is a mark that carries a checkpoint or
+a new configuration through the graph. On several workers, each *shard* of the graph handles a part of the keys.
+"""
 
 from __future__ import annotations
 
@@ -96,8 +105,11 @@ class Node(DeclaredPorts):
         for port in (*self.inputs.values(), *self.outputs.values()):
             setattr(self, attribute_of(port.name), port)
         self._outbox: Outbox | None = None
+        """The engine's side of this node. It is None except on the copy that runs."""
         self._item_time: float | None = None
+        """The event time of the item that is being processed, which `emit` uses by default."""
         self._emitted: dict[str, tuple[list[Any], list[Any]]] = {}
+        """By output port: the items and their event times that `emit` has collected and `flush` has not sent yet."""
         if timeout is not None:
             self._call_timeout = seconds_above_zero(self, "timeout", timeout)
 
@@ -123,12 +135,13 @@ class Node(DeclaredPorts):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Process the items of one batch. By default, call `on_item` or `on_<port>` for each of them."""
-        take = self.on_item if port == "in" else getattr(self, f"on_{port}")
-        times = batch.times or [None] * len(batch.items)  # type: ignore[list-item]
+        handle_item = self.on_item if port == "in" else getattr(self, f"on_{port}")
+        times = batch.times or [None] * len(batch.items)  # type: ignore[list-item]  # None stands for no time
+        # The loop assigns `self._item_time` itself, which saves a statement for each item.
         for item, self._item_time in zip(batch.items, times, strict=True):
             try:
-                if (answer := take(item)) is not None:
-                    raise ignored_result_error(self.kind, take, answer)
+                if (answer := handle_item(item)) is not None:
+                    raise ignored_result_error(self.kind, handle_item, answer)
             except user_failure() as error:
                 type(self).reject(self, item, error, self._item_time)  # the node may have a port named reject
         self.flush()
@@ -171,10 +184,11 @@ class Node(DeclaredPorts):
             items, times = self._emitted.setdefault(port.name, ([], []))
         except AttributeError:
             raise TypeError(f"emit takes an output port first, such as self.out, not {port!r}") from None
-        if time != time:
+        if time != time:  # NaN
             raise ValueError("an event time must be a number of seconds, not nan")
         kind = type(item)
-        # Most items are dictionaries that were made for this call. Nothing else refers to them, so they need no copy.
+        # Could this node still keep the item? A dict that was made for this call has no further reference, so it needs
+        # no copy. Any other item needs none if the node keeps no containers. This is one expression for speed.
         if kind not in IMMUTABLE_TYPES and (
             getrefcount(item) > REFERENCES_OF_NEW if kind is dict else self._container_names != ()
         ):
@@ -232,7 +246,7 @@ class Node(DeclaredPorts):
     from one item to the next. A node that defines `key_for` gets the items of one key together, on any shard."""
 
     hears_marks: bool = False
-    """Whether `forward_watermark` is called with each watermark. For sinks of this package."""
+    """Whether the run passes each watermark to a method `forward_watermark`. Only for sinks of this package."""
 
     pickled_state: bool = False
     """Whether to save the state with pickle, which can save almost any object.
@@ -329,10 +343,11 @@ class Node(DeclaredPorts):
         raise NotImplementedError(f"{type(self).__name__} must define work")
 
     _call_timeout: float | None = None
+    """The seconds of `timeout=`; None if calls may take any time."""
 
     @property
     def _can_time_out(self) -> bool:
-        """Whether the run goes on while this node's calls are under way."""
+        """Whether `timeout=` can work: the run goes on during this node's calls, and so can give up on one."""
         return self.awaits
 
     def _timeout_error(self) -> CallTimeoutError:
@@ -392,7 +407,7 @@ class Node(DeclaredPorts):
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
-        _, *parameters = signature_of(cls.__init__).parameters.values()
+        _, *parameters = signature_of(cls.__init__).parameters.values()  # without `self`
         cls.__signature__ = Signature(parameters)  # type: ignore[attr-defined] # else Shift-Tab shows that of __new__
 
     if not TYPE_CHECKING:  # type checkers go by the parameters of __init__
@@ -401,8 +416,12 @@ class Node(DeclaredPorts):
             """Keep the arguments, and check that the name comes first."""
             if args and callable(args[0]) and next(iter(signature_of(cls).parameters), None) == "name":
                 raise GraphError(f'the name of a node comes first: {cls.__name__}("name", …)')
-            learn_array_types()  # here, because a run copies its nodes when it starts, also on a worker
-            keep_apart(cls)  # here, because decorators such as @dataclass have finished the class by now
+            # Let `emit` copy arrays too if NumPy or pandas is imported by now. A run copies its nodes when it starts,
+            # also on a worker, and so comes by here.
+            learn_array_types()
+            # Protect the subclass's own attributes from names that Node got in later releases. This cannot be done in
+            # `__init_subclass__`, because decorators such as @dataclass change the class after that.
+            keep_apart(cls)
             node = super().__new__(cls)
             node._arguments = args, kwargs
             return node
@@ -422,12 +441,12 @@ class Node(DeclaredPorts):
         names = self._container_names
         if names is None:  # looked up once, because going through all attributes takes longer than sending an item
             names = self._container_names = container_attributes(vars(self), self._internal_attributes)
-        own = vars(self)
+        attributes = vars(self)
         for name in names:
-            if own.get(name) is item:
+            if attributes.get(name) is item:
                 return copy(item)
         if names and isinstance(item, tuple) and not CONTAINER_TYPES.isdisjoint(map(type, item)):
-            item = copy_containers(item, [own.get(name) for name in names])
+            item = copy_containers(item, [attributes.get(name) for name in names])
         return item
 
 
@@ -506,7 +525,7 @@ class Sink(Node, Inlet[I_contra]):
     def _head(self) -> In[Any]:
         return self.in_
 
-    if not TYPE_CHECKING:
+    if not TYPE_CHECKING:  # only for the message; type checkers must go on refusing `sink >> …`
 
         def __rshift__(self, target: object) -> object:
             raise GraphError(f"{self.name} is a sink: draw {target!r} from a node before it")

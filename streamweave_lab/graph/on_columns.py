@@ -1,15 +1,21 @@
-"""How the built-in nodes that work on columns say so. This module imports neither NumPy nor pyarrow.
+"""The base classes by which built-in nodes declare that they can work on whole columns instead of single rows.
 
-Between such nodes, `Batch.items` may be a `Columns` and `Batch.times` a `Times`. Every other node gets lists.
+A batch is normally a list of rows. Between nodes that can take columns, `Batch.items` may instead be a `Columns`, and
+`Batch.times` a `Times`, which hold arrays and are much faster. Before a run, the engine asks the nodes through the
+private methods below where that is possible. If a batch turns out to need rows, a node raises `NeedsRows`, and the
+engine tries again with smaller batches or with rows. This module imports neither NumPy nor pyarrow.
 """
 
 from __future__ import annotations
 
+from math import ceil
 from typing import Any, NamedTuple
 
 from streamweave_lab.graph.batch import Batch
 
-_FEW_ROWS, _PIECES = 256, 6
+_FEW_ROWS = 256
+"""A batch of at most this size is not divided further."""
+_PARTS_PER_SPLIT = 6
 
 
 class Wanted(NamedTuple):
@@ -18,7 +24,7 @@ class Wanted(NamedTuple):
     fields: frozenset[str]
     """The columns that nodes read by name. The others are needed only for items that become rows."""
     becomes_rows: bool
-    """Whether the items that pass its Filters become rows, because some node needs those."""
+    """Whether a later node needs rows, so that the items which pass the Filters are converted with all their fields."""
 
 
 class InColumns:
@@ -49,7 +55,7 @@ class GivesColumns(OnColumns):
         return True
 
     def _why_rows(self, wanted: Wanted) -> str | None:
-        """Return why this source gives rows, as the end of a sentence such as "it is paced"; None if it need not."""
+        """Return why this source must give rows, as a clause such as "it is paced"; None if it can give columns."""
         raise NotImplementedError
 
 
@@ -60,11 +66,14 @@ class TakesColumns(OnColumns):
     """Whether its port `out` then has columns too."""
 
     def _fields_needed(self) -> frozenset[str] | str:
-        """Return the fields that it reads, or else why it needs rows, as the end of a sentence."""
+        """Return the set of fields that this step reads. If it needs rows, return the reason instead, as a clause."""
         raise NotImplementedError
 
     def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
-        """Return the fields of its input that become the fields `later` of its output. Those that it adds have none."""
+        """Return which input fields this step needs in order to send the output fields `later`.
+
+        A field that the step adds itself needs no input field.
+        """
         return later
 
     def _take_columns(self, columns: Any, times: Any) -> None:
@@ -73,20 +82,20 @@ class TakesColumns(OnColumns):
 
 
 def smaller_pieces(batch: Batch) -> list[Batch]:
-    """Return the pieces in which to try a batch again that needs rows, so that one odd row makes only a few.
+    """Divide a batch that has raised NeedsRows, so that each part can be tried as columns again.
 
-    If it is small already, return its rows.
+    One odd row then turns only its neighbours into rows. If the batch is small already, return it as rows.
     """
     if len(batch) <= _FEW_ROWS:
         return [as_rows(batch)]
-    size = max(_FEW_ROWS, -(-len(batch) // _PIECES))
+    size = max(_FEW_ROWS, ceil(len(batch) / _PARTS_PER_SPLIT))
     parts = (slice(start, start + size) for start in range(0, len(batch), size))
     return [Batch(batch.items[part], batch.times and batch.times[part]) for part in parts]
 
 
 def as_rows(batch: Batch) -> Batch:
     """Return a batch whose items and times are lists."""
-    columns: Any = batch
+    columns: Any = batch  # the annotations of Batch know only lists
     if not isinstance(columns.items, InColumns):
         return batch
     return Batch(columns.items.tolist(), None if batch.times is None else columns.times.tolist())

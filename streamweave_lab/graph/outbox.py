@@ -1,4 +1,8 @@
-"""Outbox: what a node in a run can ask of the engine."""
+"""Outbox: the interface through which a running node calls the engine.
+
+Nodes know nothing else of the engine. When a run starts, it gives each node an Outbox as `node._outbox`. The *frontier*
+of a node is the event time up to which it expects no more items; an item behind it may be *late*.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,10 @@ class Outbox(Protocol):
     """The engine's side of one node. The methods of `Node` with the same names call these."""
 
     rows_behind: bool
-    """Whether event times may be a `BehindTime`, for nodes with `judges_rows`."""
+    """Whether some incoming event times may be a `BehindTime`, which flags an item that was behind the watermark.
+
+    A node that decides by that flag whether items are late (`judges_rows`) need not look for it otherwise.
+    """
 
     def send(self, port: str, items: list[Any], times: list[float] | None) -> None:
         """Send items on an output port."""
@@ -25,7 +32,7 @@ class Outbox(Protocol):
         """Report an event of the node."""
 
     def left_in_pipe(self, items: int) -> None:
-        """Count items that a source which is being closed has not sent, and cannot read again."""
+        """Count items as lost that a closing source has read but not sent, and cannot read again, as from a pipe."""
 
     def wake_at(self, when: float) -> None:
         """Call the node's `woken` at `when`, in seconds of its clock."""
@@ -34,11 +41,12 @@ class Outbox(Protocol):
         """End the sources that no other node needs."""
 
     def release_frontier(self, time: float, send_before: Callable[[], None]) -> None:
-        """Promise the new frontier `time` downstream now, in the middle of a batch.
+        """Move the node's outgoing frontier to `time` now, in the middle of a batch.
 
-        Call this when the item that held the frontier back is gone. If `time` passes an instant at which a window needs
-        an exact frontier, this calls `send_before`, which must send everything that comes before it, and then informs
-        the receivers. Which items they find late does then not depend on where the batch ends.
+        A node that holds items back also holds its frontier back. It calls this when the oldest such item is gone. If
+        `time` passes the end of a window downstream, the engine calls `send_before`, in which the node must send all
+        output that it has collected so far, and then sends the watermark. So which items are late downstream does not
+        depend on where the batch ends.
         """
 
 

@@ -1,9 +1,16 @@
-"""Keep the methods and attributes of a user's subclass apart from names that its base class got later.
+"""Keep the attributes of a user's subclass apart from names that its base class got in a later release.
 
-Where the two collide, the subclass gets a `_TwoMeanings` under that name. The package's code then finds the package's
-attribute there, and all other code finds the user's. A class without a collision gets none, and loses no speed.
+Suppose that a user's node has always set `self.spread = 0.5`, and a new release adds the setting `Node.spread`. Neither
+side may see the other's value. So each subclass is examined once, by its bytecode. Where names collide, the subclass
+gets a descriptor, `_TwoMeanings`, under that name. The descriptor looks at the module of its caller: the package's code
+finds the package's attribute, and all other code finds the user's. A class without a collision gets no descriptor, and
+loses no speed.
 
-So in the package, read attributes of nodes with a dot or `getattr`: `vars(node)` has the user's values.
+Here, "ours" is the package's and "theirs" is the user's. `first_names` are those that a base class has always had,
+which never collide. `later_names.py` decides whether a user's member is an intended override.
+
+So in the package, read attributes of nodes with a dot or `getattr`: `vars(node)` has the user's values. Existing
+programs depend on each decision here. Do not change or extend them.
 """
 
 from __future__ import annotations
@@ -12,11 +19,13 @@ import sys
 import warnings
 from collections.abc import Iterable
 from contextlib import suppress
+from dataclasses import dataclass
 from functools import lru_cache
 from threading import RLock
 from typing import Any
 
 from streamweave_lab.graph.code.name_uses import NameUses
+from streamweave_lab.graph.code.origins import MODULE_PREFIX, is_package_module
 from streamweave_lab.graph.first_names import first_names, first_names_of
 from streamweave_lab.graph.later_names import (
     FORMER_HOOKS,
@@ -28,12 +37,14 @@ from streamweave_lab.graph.later_names import (
 )
 from streamweave_lab.typehints import annotations_of
 
-_PACKAGE = "streamweave_lab."
-_PORT_MODULES = (f"{_PACKAGE}graph.node", f"{_PACKAGE}graph.checks.structure", f"{_PACKAGE}graph.checks.hooks")
+_PORT_MODULES = (f"{MODULE_PREFIX}graph.node", f"{MODULE_PREFIX}graph.checks.hooks")
 """These set the ports of a node, and look for their methods, on behalf of the user."""
-_FORMER = {today: former for former, today in FORMER_HOOKS.items()}
+_FORMER_NAME_BY_HOOK = {present: former for former, present in FORMER_HOOKS.items()}
 _REPLACED = "_streamweave_replaced"
-"""In each class that was examined: for each name set here, what the class body had, as a tuple of one or none."""
+"""The attribute that marks a class as examined. It is a dict of the names that this module has set on the class.
+
+Each value is what the class body had under that name: a tuple of that one member, or an empty tuple.
+"""
 _LOCK = RLock()
 
 
@@ -46,7 +57,7 @@ class OwnNames:
 
 
 def keep_apart(kind: type) -> None:
-    """Examine a class and its bases, unless that was done before."""
+    """Separate the colliding names of a class and its bases, unless that was done before."""
     with _LOCK:
         if _REPLACED in vars(kind):
             return
@@ -55,23 +66,23 @@ def keep_apart(kind: type) -> None:
                 keep_apart(base)
         setattr(kind, _REPLACED, {})
         _separate(kind)
-        if hasattr(kind, "_in_names"):
+        if hasattr(kind, "_in_names"):  # it is a class of nodes
             _adopt_former_hooks(kind)
 
 
 def keep_attributes_apart(node: object) -> None:
-    """Do the same for public attributes that a node got from outside its class, or by `setattr`."""
+    """Separate the public attributes that a node got from outside its class, or by `setattr`."""
     if not _is_ours(type(node)):
         with _LOCK:
             _separate(type(node), {name for name in vars(node) if not name.startswith("_")})
 
 
 def as_defined(kind: type) -> dict[str, Any]:
-    """Return `vars(kind)` as the class body has defined it."""
+    """Return `vars(kind)` as the class body has defined it, without the changes of this module."""
     members = dict(vars(kind))
-    for name, before in members.pop(_REPLACED, {}).items():
-        if before:
-            members[name] = before[0]
+    for name, original in members.pop(_REPLACED, {}).items():
+        if original:
+            members[name] = original[0]
         else:
             del members[name]
     return members
@@ -80,9 +91,12 @@ def as_defined(kind: type) -> dict[str, Any]:
 def declares(owner: Any, name: str) -> bool:
     """Return whether a class or a node itself defines the package's `name`, and not something else of that name."""
     is_class = isinstance(owner, type)
-    members, both = (as_defined(owner), vars(owner)) if is_class else (vars(owner), vars(type(owner)))
-    if name not in members or not isinstance(meanings := both.get(name), _TwoMeanings):
-        return name in members
+    members = as_defined(owner) if is_class else vars(owner)
+    if name not in members:
+        return False
+    meanings = vars(owner if is_class else type(owner)).get(name)
+    if not isinstance(meanings, _TwoMeanings):
+        return True
     return meanings.overrides if is_class else is_our_value(name, members[name], is_read=meanings.is_read)
 
 
@@ -93,18 +107,23 @@ def users_hook(node: object, hooks: Iterable[str]) -> str | None:
 
 
 def _is_ours(kind: type) -> bool:
-    return kind.__module__.startswith(_PACKAGE)
+    return is_package_module(kind.__module__)
 
 
 def _replace(kind: type, name: str, value: Any) -> None:
+    """Set an attribute of a class, and remember what its body had, for `as_defined`."""
     vars(kind)[_REPLACED].setdefault(name, (vars(kind)[name],) if name in vars(kind) else ())
     setattr(kind, name, value)
 
 
-def _defined(classes: Iterable[type], name: str) -> list[Any]:
-    """Return what the bodies of these classes define as `name`."""
-    having = [members for members in map(vars, classes) if name in members]
-    return [member for members in having for member in members.get(_REPLACED, {}).get(name, (members[name],))]
+def _definitions_of(classes: Iterable[type], name: str) -> list[Any]:
+    """Return what the bodies of these classes define as `name`, in the order of the classes."""
+    definitions: list[Any] = []
+    for members in map(vars, classes):
+        if name in members:
+            replaced = members.get(_REPLACED, {})
+            definitions += replaced.get(name, (members[name],))
+    return definitions
 
 
 @lru_cache(maxsize=256)
@@ -112,56 +131,104 @@ def _code_of(kind: type) -> NameUses:
     return NameUses(vars(kind).values())
 
 
-def _sets(kind: type, name: str) -> bool:
+def _sets_attribute(kind: type, name: str) -> bool:
     """Return whether one of our classes sets an attribute on its objects."""
     return name in vars(kind).get("_out_names", ()) or "sets" in _code_of(kind).of(name)
 
 
-def _separate(kind: type, given: set[str] | None = None) -> None:
-    """Give two meanings to the names that collide: among those `given` to an object, or else among all."""
+@dataclass(frozen=True)
+class _Subclass:
+    """The facts about a user's class from which collisions are found."""
+
+    kind: type
+    ours: list[type]
+    """Its bases in this package."""
+    theirs: list[type]
+    """The class itself, and all its other bases."""
+    uses: NameUses
+    """How the methods of `theirs` use each attribute."""
+    defined: set[str]
+    """The names in the bodies of `theirs`."""
+    ports: set[str]
+    """The names of its ports, except the output ports that our classes declare."""
+    fields: set[str]
+    """The annotated attributes, as of a dataclass."""
+    names: set[str]
+    """All names that the user's code has or mentions."""
+
+
+def _separate(kind: type, instance_names: set[str] | None = None) -> None:
+    """Give two meanings to the names that collide.
+
+    With `instance_names`, the attributes of one object, only those are examined. Otherwise all names of the class are.
+    """
     ours = [each for each in kind.__mro__ if _is_ours(each)]
     theirs = [each for each in kind.__mro__ if not _is_ours(each)]
     extended = [base for each in theirs for base in each.__bases__ if _is_ours(base)]
     if not extended or any(base.__name__ not in first_names() for base in extended):
         return  # whoever extends an internal class means its internal names
-    first = first_names_of(ours, extended)
+    shared_names = first_names_of(ours, extended)
     uses = NameUses(member for each in theirs for member in as_defined(each).values())
     defined = {name for each in theirs for name in as_defined(each)}
-    inputs, outputs = (getattr(kind, name, ()) for name in ("_in_names", "_out_names"))
+    inputs, outputs = getattr(kind, "_in_names", ()), getattr(kind, "_out_names", ())
     ports = {*inputs, *outputs} - {port for each in ours for port in getattr(each, "_out_names", ())}
     fields = {name for each in theirs for name in annotations_of(each)} - {*outputs}
-    names = defined | ports | fields | uses.names() | (given or set())
-    for name in (given or names) - first:
-        if name.startswith(("__", "_abc_")) or isinstance(vars(kind).get(name), _TwoMeanings):
-            continue
-        used = uses.of(name)
-        is_set = bool(given) or name in ports or "sets" in used or name in fields
-        if not is_set and name not in defined:
-            continue
-        we_set = any(_sets(each, name) for each in ours)
-        if (given and we_set) or not (we_set or name in LOOKED_FOR or any(name in vars(each) for each in ours)):
-            continue
-        if name == "ahead" and "checks_ahead" in names and "reads" not in uses.of("checks_ahead"):
-            continue  # that setting says that `ahead` is ours
-        is_read, handles_port = "reads" in used, name.startswith("on_") and name[3:] in inputs
-        overrides = not handles_port and all(_overrides(each, name, is_read=is_read) for each in theirs)
-        if is_set or not overrides:
-            meanings = _TwoMeanings(name, _defined(theirs, name), _defined(kind.__mro__ if overrides else ours, name))
-            meanings.overrides, meanings.is_read, meanings.is_probed = overrides, is_read, "spells" in used
-            meanings.is_port, meanings.handles_port = name in ports, handles_port
-            if meanings.theirs and not overrides and not handles_port:
-                meanings.doubt = doubt_about(name, meanings.theirs[0], next(iter(meanings.ours), None))
-            _replace(kind, name, meanings)
+    names = defined | ports | fields | uses.names() | (instance_names or set())
+    subclass = _Subclass(kind, ours, theirs, uses, defined, ports, fields, names)
+    for name in (instance_names or names) - shared_names:
+        is_of_python = name.startswith(("__", "_abc_"))
+        if not is_of_python and not isinstance(vars(kind).get(name), _TwoMeanings):
+            _separate_name(subclass, name, is_on_instance=bool(instance_names))
+
+
+def _separate_name(subclass: _Subclass, name: str, *, is_on_instance: bool) -> None:
+    """Put a `_TwoMeanings` on the class if both sides have `name`, unless the user's is simply an override."""
+    used = subclass.uses.of(name)
+    they_set = is_on_instance or name in subclass.ports or "sets" in used or name in subclass.fields
+    if not they_set and name not in subclass.defined:
+        return  # the user's code only reads it
+    if not _means_something_to_us(subclass, name, is_on_instance=is_on_instance):
+        return
+    is_read = "reads" in used
+    handles_port = name.startswith("on_") and name.removeprefix("on_") in getattr(subclass.kind, "_in_names", ())
+    overrides = not handles_port and all(_overrides(each, name, is_read=is_read) for each in subclass.theirs)
+    if overrides and not they_set:
+        return
+    classes_for_us = subclass.kind.__mro__ if overrides else subclass.ours
+    meanings = _TwoMeanings(name, _definitions_of(subclass.theirs, name), _definitions_of(classes_for_us, name))
+    meanings.overrides = overrides
+    meanings.is_read = is_read
+    meanings.is_probed = "spells" in used  # the code has the name as a string
+    meanings.is_port = name in subclass.ports
+    meanings.handles_port = handles_port
+    if meanings.theirs and not overrides and not handles_port:
+        meanings.warning = doubt_about(name, meanings.theirs[0], next(iter(meanings.ours), None))
+    _replace(subclass.kind, name, meanings)
+
+
+def _means_something_to_us(subclass: _Subclass, name: str, *, is_on_instance: bool) -> bool:
+    """Return whether the package has a meaning for a name that may differ from the user's."""
+    we_set = any(_sets_attribute(each, name) for each in subclass.ours)
+    if is_on_instance and we_set:
+        return False  # the object has the attribute because our own code has set it
+    we_define = name in LOOKED_FOR or any(name in vars(each) for each in subclass.ours)
+    if not we_set and not we_define:
+        return False
+    if name == "ahead":  # a source that sets `checks_ahead` says that its `ahead` is our setting
+        sets_checks_ahead = "checks_ahead" in subclass.names and "reads" not in subclass.uses.of("checks_ahead")
+        return not sets_checks_ahead
+    return True
 
 
 def _overrides(kind: type, name: str, *, is_read: bool) -> bool:
     """Return False if the body of a user's class defines something of its own as `name`."""
-    if not _defined([kind], name):
+    if not _definitions_of([kind], name):
         return True
     members = as_defined(kind)
     # A class that knows a hook by its former name does not mean that hook by the present one.
-    if (former := _FORMER.get(name)) and (former in members or "reads" in NameUses(members.values()).of(former)):
-        return "reads of a base" in NameUses([members[name]]).of(name)
+    former = _FORMER_NAME_BY_HOOK.get(name)
+    if former and (former in members or "reads" in NameUses(members.values()).of(former)):
+        return "reads of a base" in NameUses([members[name]]).of(name)  # unless it calls `super().<name>`
     return is_our_member(name, members[name], is_read=is_read)
 
 
@@ -171,18 +238,18 @@ def _adopt_former_hooks(kind: type) -> None:
     The engine then finds a hook with a former name, and `super().secure()` still calls what the base class does.
     """
     bodies = [(base, as_defined(base)) for base in kind.__mro__]
-    for former, today in FORMER_HOOKS.items():
-        meanings = vars(kind).get(today)
-        is_taken = isinstance(meanings, _TwoMeanings) and not meanings.overrides
-        for base, members in bodies:
-            names = (former,) if is_taken and not _is_ours(base) else (former, today)
+    for former, present in FORMER_HOOKS.items():
+        meanings = vars(kind).get(present)
+        is_taken = isinstance(meanings, _TwoMeanings) and not meanings.overrides  # for something of the user's own
+        for base, members in bodies:  # the nearest class that defines one of the names decides
+            names = (former,) if is_taken and not _is_ours(base) else (former, present)
             if hooks := [members[name] for name in names if name in members]:
                 if getattr(kind, former) is not hooks[0]:
                     _replace(kind, former, hooks[0])
                 if isinstance(meanings, _TwoMeanings):
                     meanings.ours = hooks[-1:]
-                elif getattr(kind, today) is not hooks[-1]:
-                    _replace(kind, today, hooks[-1])
+                elif getattr(kind, present) is not hooks[-1]:
+                    _replace(kind, present, hooks[-1])
                 break
 
 
@@ -191,61 +258,74 @@ class _TwoMeanings:
 
     overrides = False
     """Whether what the user's class bodies define under this name is meant for the package."""
-    is_read = is_probed = False
-    """Whether the user's code reads it, and whether it may ask for it with `hasattr` or `getattr`."""
-    is_port = handles_port = False
-    doubt: str | None = None
-    """The warning to give when the package first passes the user's method over."""
+    is_read = False
+    """Whether the user's code reads it."""
+    is_probed = False
+    """Whether the user's code may ask for it with `hasattr` or `getattr`, and so must not find ours."""
+    is_port = False
+    """Whether it is a port of the user's."""
+    handles_port = False
+    """Whether it is the user's method `on_<port>` for the items of an input port."""
+    warning: str | None = None
+    """The warning to give, once, when the package ignores a method of the user's that looks like an override."""
 
     def __init__(self, name: str, theirs: list[Any], ours: list[Any]) -> None:
-        self.name, self.our_key = name, f"_streamweave_{name}"
-        self.theirs, self.ours = theirs[:1], ours[:1]
-        """What the classes of each side define, if they do."""
+        self.name = name
+        self.our_key = f"_streamweave_{name}"
+        """The key of the package's value in `vars(node)`. The user's value is under `name`."""
+        self.theirs = theirs[:1]
+        """The member that the user's classes define, as a list of one; empty if they define none."""
+        self.ours = ours[:1]
+        """The same for the package's classes."""
 
     def __get__(self, node: Any, kind: type | None = None) -> Any:
         caller = sys._getframe(1)
         if caller.f_code.co_name == "__getattr__" and caller.f_back:  # it repeats a lookup that has failed
             caller = caller.f_back
-        module, name = caller.f_globals.get("__name__", ""), self.name
+        module = caller.f_globals.get("__name__", "")
+        name = self.name
         values = {} if node is None else vars(node)
-        if not module.startswith(_PACKAGE) or (self.handles_port and module in _PORT_MODULES):
+        is_for_user = not module.startswith(MODULE_PREFIX) or (self.handles_port and module in _PORT_MODULES)
+        if is_for_user:  # they get their own attribute; if they have none, they get ours
             if name in values or self.theirs or self.is_probed or node is None:
                 return self._find(self.theirs, name, node, kind)
-        elif name in values:
+        elif name in values:  # the package gets the user's value only if that is meant for it
             if is_our_value(name, values[name], is_read=self.is_read):
                 return values[name]
         elif node is not None and may_be_ours(name) and self.theirs and isinstance(self.theirs[0], property):
             with suppress(Exception):  # a property of their own may need what `opened` sets up
                 if is_our_value(name, value := self.theirs[0].__get__(node), is_read=self.is_read):
                     return value
-        if self.doubt is not None and module != __name__:
-            said, self.doubt, code = self.doubt, None, self.theirs[0].__code__
+        if self.warning is not None and module != __name__:
+            message = self.warning
+            self.warning = None
+            code = self.theirs[0].__code__
             with suppress(RuntimeWarning):  # where warnings are errors, a class that has worked must go on working
-                warnings.warn_explicit(said, RuntimeWarning, code.co_filename, code.co_firstlineno)
+                warnings.warn_explicit(message, RuntimeWarning, code.co_filename, code.co_firstlineno)
         return self._find(self.ours, self.our_key, node, kind)
 
     def __set__(self, node: Any, value: Any) -> None:
-        defined, key = self._side()
+        defined, key = self._side_of_caller()
         if defined and hasattr(defined[0], "__set__"):
             defined[0].__set__(node, value)
         else:
             vars(node)[key] = value
 
     def __delete__(self, node: Any) -> None:
-        defined, key = self._side()
+        defined, key = self._side_of_caller()
         if defined and hasattr(defined[0], "__delete__"):
             defined[0].__delete__(node)
-        elif vars(node).pop(key, self) is self:
+        elif vars(node).pop(key, self) is self:  # it had no such value
             raise AttributeError(self.name)
 
-    def _side(self) -> tuple[list[Any], str]:
+    def _side_of_caller(self) -> tuple[list[Any], str]:
         """Return the definition and the key in `vars` for the code that sets or deletes the attribute."""
-        module = sys._getframe(2).f_globals.get("__name__", "")
-        is_ours = module.startswith(_PACKAGE) and not (self.is_port and module in _PORT_MODULES)
+        module = sys._getframe(2).f_globals.get("__name__", "")  # of the caller of `__set__` or `__delete__`
+        is_ours = module.startswith(MODULE_PREFIX) and not (self.is_port and module in _PORT_MODULES)
         return (self.ours, self.our_key) if is_ours else (self.theirs, self.name)
 
     def _find(self, defined: list[Any], key: str, node: Any, kind: type | None) -> Any:
-        """Look the attribute up as Python does."""
+        """Look an attribute up as Python does: a data descriptor, else `vars(node)[key]`, else the class member."""
         if node is not None and key in vars(node) and not (defined and hasattr(defined[0], "__set__")):
             return vars(node)[key]
         if not defined:

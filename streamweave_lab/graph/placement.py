@@ -1,4 +1,8 @@
-"""Tell a node on which shard it runs."""
+"""Make the copy of a node that runs on one shard, and tell it where it is.
+
+A graph on several workers is divided into shards: copies of the graph that each handle a part of the keys. A node can
+adapt itself to its shard in three hooks, for example to write a file of its own. Each hook returns the node to use.
+"""
 
 from __future__ import annotations
 
@@ -16,20 +20,20 @@ class Placement(NamedTuple):
     shards: frozenset[int]
     """All shards that have a copy of the node."""
     epoch: int
-    """How often the shard was taken over."""
+    """How often another worker has taken the shard over."""
 
 
 def placed(node: Node, placement: Placement) -> Node:
-    """Return a node as it runs on a shard, on a worker or in virtual time."""
-    own: Any = copy(node)
-    own._placement = placement
-    # Programs may override these two, although `Node` lacks them.
-    if hasattr(own, "among_shards"):
-        own = own.among_shards(placement.shards)
+    """Return a copy of a node for its shard. The node itself is not changed."""
+    shard_node: Any = copy(node)
+    shard_node._placement = placement
+    # `among_shards` and `on_epoch` are optional hooks, which `Node` itself does not define.
+    if hasattr(shard_node, "among_shards"):
+        shard_node = shard_node.among_shards(placement.shards)
     if len(placement.shards) > 1:
-        own = copy(own.on_shard(placement.shard))
-    if hasattr(own, "on_epoch"):
-        own = copy(own.on_epoch(placement.shard, placement.epoch))
-    own._placement = placement  # a hook may have made a new node
-    result: Node = own
+        shard_node = copy(shard_node.on_shard(placement.shard))
+    if hasattr(shard_node, "on_epoch"):
+        shard_node = copy(shard_node.on_epoch(placement.shard, placement.epoch))
+    shard_node._placement = placement  # a hook may have made a new node
+    result: Node = shard_node
     return result

@@ -1,4 +1,10 @@
-"""What `>>` draws: ports, the edges between them, and paths of edges."""
+"""Ports, the edges between them, and the operator `>>` that draws edges.
+
+`a >> b >> c` changes no node. It returns a path, which is a tuple of edges that `Graph(…)` collects. The left side of
+`>>` is an `Outlet`, whose `_tail()` is the port at which the edge starts. The right side is an `Inlet`, whose `_head()`
+is the port at which it ends. Methods under `if not TYPE_CHECKING` exist only to explain a wrong use at run time; type
+checkers must not see them, or they would accept that use.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +25,10 @@ O_co = TypeVar("O_co", covariant=True, bound=Any, default=Any)
 T = TypeVar("T", bound=Any, default=Any)
 
 DEFAULT_CAPACITY = 8192
-"""The most items that an edge without a capacity of its own holds. Before a slow node, sources wait much sooner."""
+"""The most items that an edge without a capacity of its own holds.
+
+In front of a slow node it holds far fewer, because the engine makes the sources wait.
+"""
 
 
 class Inlet(Generic[I_contra]):
@@ -33,7 +42,7 @@ class Inlet(Generic[I_contra]):
 
         def __rrshift__(self, sources: object) -> object:
             """Explain why nothing can be drawn from `sources`. Python calls this if the left side is no Outlet."""
-            each = ", ".join(f"{name} >> {_written(self)}" for name in _written_ends(sources))
+            each = ", ".join(f"{name} >> {_as_in_source(self)}" for name in _ends_as_in_source(sources))
             hint = f"draw one edge from each of them: {each}" if each else "an edge leads from a node or an output port"
             raise GraphError(f"{sources!r} >> {self!r}: {hint}")
 
@@ -56,7 +65,7 @@ class Outlet(Generic[O_co]):
     def __rshift__(self, target: Any) -> Any:
         """Draw an edge to `target`. The result is a path, which continues from the `out` of `target` if it has one."""
         if not isinstance(target, Inlet):
-            raise GraphError(f"{self!r} >> {target!r}: {_instead_of(target, _written(self))}")
+            raise GraphError(f"{self!r} >> {target!r}: {_hint_for_wrong_target(target, _as_in_source(self))}")
         edges = (*self._edges_before(), Edge(self._tail(), target._head()))
         return Path(edges, target._tail()) if isinstance(target, Outlet) else ClosedPath(edges)
 
@@ -111,7 +120,8 @@ class ClosedPath:
     def capacity(self, items: int) -> ClosedPath:
         """Return the same path with room for at most `items` items on its last edge.
 
-        Such an edge fills up before a slow node. Others hold only a fraction of a second of its work.
+        In front of a slow node, such an edge really fills up. An edge without a capacity of its own holds only a
+        fraction of a second of that node's work.
 
         Raises: GraphError if `items` is less than 1.
         """
@@ -141,7 +151,8 @@ class Path(Outlet[O_co], ClosedPath):
     def capacity(self, items: int) -> Path[O_co]:
         """Return the same path with room for at most `items` items on its last edge.
 
-        Such an edge fills up before a slow node. Others hold only a fraction of a second of its work.
+        In front of a slow node, such an edge really fills up. An edge without a capacity of its own holds only a
+        fraction of a second of that node's work.
 
         Raises: GraphError if `items` is less than 1.
         """
@@ -170,9 +181,9 @@ def named_outputs(node: Node) -> str:
     return f"draw from {', '.join(ports)}" if ports else f"{node.name} has no output port"
 
 
-def _instead_of(target: Any, source: str) -> str:
+def _hint_for_wrong_target(target: Any, source: str) -> str:
     """Return what to draw from `source` instead of `target`, to which no edge can lead."""
-    if names := _written_ends(target):
+    if names := _ends_as_in_source(target):
         return "draw one edge to each of them: " + ", ".join(f"{source} >> {name}" for name in names)
     if isfunction(target):
         name = target.__name__ if target.__name__.isidentifier() else "f"
@@ -184,12 +195,12 @@ def _instead_of(target: Any, source: str) -> str:
     return f"say which of its inputs: draw to {' or '.join(ports)}"
 
 
-def _written_ends(several: object) -> list[str]:
+def _ends_as_in_source(several: object) -> list[str]:
     """Return the nodes and ports in a list, tuple or set as programs write them."""
     ends = several if isinstance(several, list | tuple | set) else ()
-    return [_written(end) for end in ends if isinstance(end, Inlet | Outlet)]
+    return [_as_in_source(end) for end in ends if isinstance(end, Inlet | Outlet)]
 
 
-def _written(end: object) -> str:
+def _as_in_source(end: object) -> str:
     """Return a node or port as programs write it."""
-    return getattr(end, "name", "…") if not isinstance(end, Port) else repr(end)
+    return repr(end) if isinstance(end, Port) else getattr(end, "name", "…")

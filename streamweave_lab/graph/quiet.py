@@ -1,4 +1,8 @@
-"""Quiet: when, and for how long, a source may bring no item although all is well."""
+"""Decide how long a source may bring no item before the run reports that as trouble.
+
+The user sets this with `Graph(quiet=…)`: a duration, "always", or a `Quiet` with hours and days in which silence is
+normal and does not count. The engine compares the silence of each source with `quiet_limit`.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +21,13 @@ from streamweave_lab.showing import show
 LONGEST_SECONDS = 30 * 60.0
 """How long a source may bring nothing, unless its graph says otherwise."""
 
-_MISSED_TURNS = 3
-"""A source that has a pace of its own may also miss so many of its turns."""
+_MISSED_POLLS = 3
+"""A source that polls at long intervals may by default be silent for so many of these intervals."""
 _DAYS_BACK = 400
+"""How many days are searched for quiet times; a little more than a year."""
 _DAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_MIDNIGHT = timedelta()
+_WHOLE_DAY = timedelta(days=1)
 _HOURS = re.compile(r"\s*(\d\d?):(\d\d)\s*(?:-|\N{EN DASH}|to)\s*(\d\d?):(\d\d)\s*")
 
 
@@ -47,7 +54,7 @@ class Quiet:
 
     def __post_init__(self) -> None:
         seconds_above_zero("Quiet", "longest", self.longest)
-        self._offsets()
+        self._daily_spans()  # these methods raise if their argument cannot be read
         if len(self._weekdays()) == len(_DAYS):
             raise GraphError('Quiet: days= has all days; for a source that may always be quiet, write "always"')
         if self.hours is not None or self.days:
@@ -55,38 +62,43 @@ class Quiet:
 
     def seconds_at(self, now: float) -> float:
         """Return how long a silence that lasts until `now` (seconds since 1970) may be, with its quiet times."""
-        left, reached = seconds_above_zero("Quiet", "longest", self.longest), now
+        # Walk back from `now`. The gaps between the quiet times use up `longest`; the quiet times themselves are free.
+        remaining = seconds_above_zero("Quiet", "longest", self.longest)
+        earliest = now
         for start, end in self._spans_before(now):
-            counted = max(0.0, reached - end)
-            if counted >= left:
+            gap = max(0.0, earliest - end)
+            if gap >= remaining:
                 break
-            left, reached = left - counted, min(reached, start)
-        return now - reached + left
+            remaining -= gap
+            earliest = min(earliest, start)
+        return now - earliest + remaining
 
     def _spans_before(self, now: float) -> Iterator[tuple[float, float]]:
         """Yield the quiet times that begin before the end of today, the one that ends last first."""
         if self.hours is None and not self.days:
             return
-        zone, weekdays, offsets = self._zone(), self._weekdays(), self._offsets()
+        zone, weekdays, daily_spans = self._zone(), self._weekdays(), self._daily_spans()
         today = datetime.fromtimestamp(now, zone).date()
         for back in range(_DAYS_BACK):
             day = today - timedelta(days=back)
-            for start, end in [(timedelta(), timedelta(days=1))] if day.weekday() in weekdays else offsets:
+            spans = [(_MIDNIGHT, _WHOLE_DAY)] if day.weekday() in weekdays else daily_spans
+            for start, end in spans:
                 yield _instant(day, start, zone), _instant(day, end, zone)
 
-    def _offsets(self) -> list[tuple[timedelta, timedelta]]:
-        """Return the quiet hours of one day as readings of the clock, the latest first."""
+    def _daily_spans(self) -> list[tuple[timedelta, timedelta]]:
+        """Return the quiet hours of one day as (start, end) on the clock, the latest first.
+
+        Hours across midnight are two spans.
+        """
         if self.hours is None:
             return []
-        found = _HOURS.fullmatch(self.hours) if isinstance(self.hours, str) else None
-        numbers = [int(each) for each in found.groups()] if found else [0, 0, 0, 0]
-        start, end = timedelta(hours=numbers[0], minutes=numbers[1]), timedelta(hours=numbers[2], minutes=numbers[3])
-        whole_day = timedelta(days=1)
-        if max(start, end) > whole_day or max(numbers[1::2]) >= 60 or start % whole_day == end % whole_day:
+        span = _parse_hours(self.hours)
+        if span is None:
             raise GraphError(
                 f'Quiet: hours must be two different times of day, such as "22:00-06:00", not {show(self.hours, 80)}'
             )
-        return [(start, end)] if start < end else [(start, whole_day), (timedelta(), end)]
+        start, end = span
+        return [(start, end)] if start < end else [(start, _WHOLE_DAY), (_MIDNIGHT, end)]
 
     def _weekdays(self) -> set[int]:
         days = self.days if isinstance(self.days, list | tuple | set | frozenset) else [self.days]
@@ -110,18 +122,18 @@ def as_quiet(graph: str, nodes: Mapping[str, Node], given: Mapping[str, Quiet | 
         raise GraphError(
             f"graph {graph!r}: quiet= names {', '.join(unknown)}, but its sources are {', '.join(sources)}"
         )
-    return {name: _read(graph, name, each) for name, each in given.items()}
+    return {name: _parse_setting(graph, name, each) for name, each in given.items()}
 
 
-def quiet_limit(source: Source[object], said: Mapping[str, Quiet | None], now: float) -> float | None:
+def quiet_limit(source: Source[object], settings: Mapping[str, Quiet | None], now: float) -> float | None:
     """Return how long a silence of a source that lasts until `now` may be; None if there is no limit."""
-    if source.name not in said:
-        return max(LONGEST_SECONDS, _MISSED_TURNS * source._seconds_between_turns())
-    quiet = said[source.name]
+    if source.name not in settings:
+        return max(LONGEST_SECONDS, _MISSED_POLLS * source._seconds_between_turns())
+    quiet = settings[source.name]
     return None if quiet is None else quiet.seconds_at(now)
 
 
-def _read(graph: str, name: str, given: Quiet | Duration) -> Quiet | None:
+def _parse_setting(graph: str, name: str, given: Quiet | Duration) -> Quiet | None:
     if isinstance(given, Quiet):
         return given
     if given == "always":
@@ -135,6 +147,20 @@ def _read(graph: str, name: str, given: Quiet | Duration) -> Quiet | None:
         ) from None
 
 
+def _parse_hours(text: object) -> tuple[timedelta, timedelta] | None:
+    """Return the start and end in "22:00-06:00"; None unless the text has two different times of day."""
+    match = _HOURS.fullmatch(text) if isinstance(text, str) else None
+    if match is None:
+        return None
+    start_hour, start_minute, end_hour, end_minute = map(int, match.groups())
+    start = timedelta(hours=start_hour, minutes=start_minute)
+    end = timedelta(hours=end_hour, minutes=end_minute)
+    if max(start, end) > _WHOLE_DAY or max(start_minute, end_minute) >= 60:
+        return None
+    is_same_time = start % _WHOLE_DAY == end % _WHOLE_DAY  # 24:00 is 00:00
+    return None if is_same_time else (start, end)
+
+
 def _weekday(name: object) -> int:
     for number, day in enumerate(_DAYS):
         if isinstance(name, str) and name.lower() in (day, day[:3]):
@@ -142,8 +168,9 @@ def _weekday(name: object) -> int:
     raise GraphError(f'Quiet: days= needs names such as ["Sat", "Sun"], not {show(name, 80)}')
 
 
-def _instant(day: date, reading: timedelta, zone: tzinfo) -> float:
-    return (datetime.combine(day, time(), zone) + reading).timestamp()  # a sum with a zone goes by the clock's reading
+def _instant(day: date, clock_time: timedelta, zone: tzinfo) -> float:
+    """Return the seconds since 1970 at which the clocks of a zone show `clock_time` on a day."""
+    return (datetime.combine(day, time(), zone) + clock_time).timestamp()
 
 
 __all__ = ["Quiet", "as_quiet", "quiet_limit"]

@@ -1,4 +1,9 @@
-"""Source and AsyncSource: the nodes that bring items into a graph, and what they return."""
+"""Source and AsyncSource: the nodes that bring items into a graph, and what they return.
+
+The engine calls `poll` whenever the graph has room. If the source has a `time` function, the engine also gives each
+item its event time, and sends *watermarks*: promises that no earlier item will follow, by which windows close. To
+resume after a restart, it saves `position` in a checkpoint, and later passes it to `seek`.
+"""
 
 from __future__ import annotations
 
@@ -11,11 +16,14 @@ from typing import Any, Self
 from streamweave_lab.durations import Duration, Seconds, seconds_from_zero, seconds_if_duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.code.origins import MODULE_PREFIX
 from streamweave_lab.graph.fields.picking import is_named
 from streamweave_lab.graph.fields.times import time_function
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import O_co, Out, Outlet
 from streamweave_lab.showing import show
+
+_BUILT_IN_MODULES = tuple(f"{MODULE_PREFIX}{name}." for name in ("connector_base", "connectors", "engine", "operators"))
 
 
 class Source(Node, Outlet[O_co]):
@@ -69,6 +77,7 @@ class Source(Node, Outlet[O_co]):
     """Whether `ahead` is the limit on event times. Without this, a source of your own may use that name as it likes."""
 
     _advances_after: float | None = None
+    """The seconds of `advance_when_silent`; None if event time moves only with items."""
 
     gives_marks: bool = False
     """`poll` returns batches with event times, and watermarks, instead of items. For sources of this package."""
@@ -155,13 +164,19 @@ class Source(Node, Outlet[O_co]):
         return 0.0
 
     def _why_no_hand_over(self) -> str:
-        """Return why a run without a store cannot continue this source where another stops, and the remedy; or ""."""
+        """Return why a new run cannot take this source over from a working run without a store, and the remedy.
+
+        Return "" if it can.
+        """
         if self._goes_back() or type(self).snapshot is not Node.snapshot:
             return ""
         return f"{self.kind} has neither seek nor snapshot; define seek(position), empty if the source is live"
 
     def _goes_far_back(self) -> bool:
-        """Return the same for an older checkpoint or a savepoint. A server may forget what was acknowledged."""
+        """Return whether the items also come again after an older checkpoint or a savepoint.
+
+        That may be false although `_goes_back` is true, because a server may forget what was acknowledged.
+        """
         return self._goes_back()
 
     def _tail(self) -> Out[O_co]:
@@ -199,25 +214,33 @@ def lag_and_idle_after(source: Source[Any], lag: Duration, idle_after: Duration 
 
 
 def written_options(source: Source[Any]) -> dict[str, Any]:
-    """Return the function or seconds for each attribute of a source that is set to a name or a duration.
+    """Convert the attributes that a source may have in a short form: `time = "at"` and `lag = "5min"`.
+
+    Return the function or the seconds by the name of each attribute that needed converting.
 
     Raises: GraphError if one of them cannot be read.
     """
-    found: dict[str, Any] = {}
-    if is_named(time := getattr_static(source, "time")):
-        found["time"] = time_function(source, time, None)
+    converted: dict[str, Any] = {}
+    time = getattr_static(source, "time")  # this calls no property
+    if is_named(time):
+        converted["time"] = time_function(source, time, None)
     for name in ("lag", "idle_after"):
-        if seconds_if_duration(source, name, value := getattr_static(source, name)) is not value:
-            found[name] = seconds_from_zero(source, name, value)
-    return found
+        value = getattr_static(source, name)
+        is_written_as_duration = seconds_if_duration(source, name, value) is not value  # others come back unchanged
+        if is_written_as_duration:
+            converted[name] = seconds_from_zero(source, name, value)
+    return converted
 
 
 def ahead_of(source: Source[Any]) -> float | None:
-    """Return the source's limit on event times in the future, if it has one. Raises: GraphError if it is wrong."""
-    built_in = tuple(
-        f"streamweave_lab.{package}." for package in ("connector_base", "connectors", "engine", "operators")
-    )
-    if not source.checks_ahead and not any(cls.__module__.startswith(built_in) for cls in type(source).__mro__):
+    """Return how many seconds an event time of this source may be in the future; None if there is no limit.
+
+    A user's own source may have an attribute `ahead` with another meaning. So it counts only if the source sets
+    `checks_ahead`, or derives from a built-in source. Raises: GraphError if the value is wrong.
+    """
+    if not source.checks_ahead and not any(
+        cls.__module__.startswith(_BUILT_IN_MODULES) for cls in type(source).__mro__
+    ):
         return None
     ahead = source.ahead
     if ahead is None:
@@ -226,7 +249,7 @@ def ahead_of(source: Source[Any]) -> float | None:
         ahead = seconds_if_duration(source, "ahead", ahead)
     if _is_number(ahead) and ahead >= 0 and source.time is not None:
         return float(ahead)
-    if not source.checks_ahead and not type(source).__module__.startswith(built_in):
+    if not source.checks_ahead and not type(source).__module__.startswith(_BUILT_IN_MODULES):
         return None  # a user's subclass means something else by this name
     if source.time is None:
         raise GraphError(f"{source!r}: ahead= needs event times; add time=")

@@ -1,4 +1,9 @@
-"""What a source in splits tells the Status about them."""
+"""The facts that a source reports about its splits, for the Status of the run.
+
+A *split* is one timeline of a source, such as a file of a folder or a partition of a topic. Each has its own
+*watermark*: the event time before which it promises no more items. The source's event time is that of the slowest
+split, which is called the *holder*.
+"""
 
 from __future__ import annotations
 
@@ -6,12 +11,14 @@ from collections.abc import Mapping
 from typing import Literal, NamedTuple
 
 MOST_LISTED = 20
+"""How many splits of one source are described one by one."""
 
 SplitState = Literal["reading", "ahead", "unopened", "new", "quiet", "idle", "ended"]
-"""
+"""The state of a split.
+
 - "reading": its items are being sent, or the last was sent a moment ago.
 - "ahead": it has items, which wait until the other splits have come as far in event time.
-- "unopened": its turn has not come.
+- "unopened": the source has not begun to read it.
 - "new": it has just appeared, and event time waits a moment for others of its period.
 - "quiet": it has had nothing for a while, and event time still cannot pass it.
 - "idle": it has had nothing for so long that it holds nothing back.
@@ -39,7 +46,7 @@ Lag = tuple[str, int | None, float | None]
 
 
 class SplitsSeen(NamedTuple):
-    """All splits of a source on one loop or shard."""
+    """A summary of all splits of a source, in one run or on one of its shards."""
 
     counts: Mapping[SplitState, int]
     listed: tuple[SplitFacts, ...]
@@ -47,4 +54,4 @@ class SplitsSeen(NamedTuple):
     holder: str | None
     """The split that holds the source's event time back; None if there is none."""
     lags: tuple[Lag, ...] = ()
-    """Of all unfinished splits that know something about their backlog."""
+    """The backlog of each unfinished split that knows something about its backlog."""

@@ -49,7 +49,7 @@ class Supervision:
     quiet: float = 60.0
     group: str | None = None
 
-    if TYPE_CHECKING:
+    if TYPE_CHECKING:  # callers may pass durations, which `__post_init__` turns into seconds
 
         def __init__(
             self,
@@ -73,13 +73,18 @@ class Supervision:
 
 
 ESCALATE = Supervision()
+"""The default, for nodes that `supervise=` does not name."""
 
 
 def guarantee_under(supervision: Supervision | None, promised: str, *, keeps_refused: bool) -> str:
-    """Return what is left of a sink's guarantee. `keeps_refused` says whether its port `error` is connected."""
+    """Return the delivery guarantee of a sink that has `promised` one, given that its policy may drop items.
+
+    `keeps_refused` says whether the sink's port `error` is connected, so that a refused item is not lost.
+    """
     policy = (supervision or ESCALATE).policy
     if policy == "escalate" or (policy == "skip" and keeps_refused):
         return promised
+    # Items may be lost now. A sink that never doubles an item still promises that; any other promises nothing.
     return "at most once" if promised in ("effectively once", "exactly once", "at most once") else "best effort"
 
 

@@ -1,4 +1,8 @@
-"""The forms in which a table of keys appears in a node's snapshot. Stored state names them."""
+"""Convert a node's state per key, which is a dict, to the shape that it has in the node's snapshot.
+
+Nodes save such a table in different forms, such as a list of pairs. Checkpoints store the name of the form, so the
+names must not change.
+"""
 
 from __future__ import annotations
 

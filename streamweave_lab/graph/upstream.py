@@ -1,8 +1,12 @@
-"""Find the sources whose watermarks reach a node."""
+"""Find the sources that lie before a node, with their lags.
+
+The lag of a source is how many seconds an item may be older than the newest and still be on time. The engine uses these
+facts when it measures how late items are at a node, to advise which source needs a greater `lag=`.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.graph.source import Source, written_options
 
@@ -14,7 +18,7 @@ class Upstream(NamedTuple):
     """The sources before a node, and whether their streams meet."""
 
     lags: dict[str, float]
-    """The lag of each source that has event times."""
+    """The lag in seconds, by the name of each source that has event times."""
     is_mixed: bool
     """Whether streams meet at the node or before it."""
 
@@ -30,5 +34,10 @@ def upstream_of(graph: Graph, name: str) -> Upstream:
         seen |= new
         waiting += new
     sources = [node for node in graph if node.name in seen and isinstance(node, Source) and node.time is not None]
-    lags = {each.name: float(written_options(each).get("lag", each.lag) or 0) for each in sources}
-    return Upstream(lags, any(len(senders.get(each, ())) > 1 for each in seen))
+    lags = {source.name: _lag_seconds(source) for source in sources}
+    return Upstream(lags, is_mixed=any(len(senders.get(each, ())) > 1 for each in seen))
+
+
+def _lag_seconds(source: Source[Any]) -> float:
+    converted = written_options(source)  # it has "lag" only if that is written as a duration, such as "5min"
+    return float(converted.get("lag", source.lag) or 0)

@@ -138,7 +138,7 @@ def _match_overload(
 
 
 def _argument_fits(annotation_type: Any, value: Any, bindings: Bindings) -> bool:
-    """Return False if `value` cannot be an argument with the annotation `annotation_type`. Add what it shows to `bindings`."""
+    """Return False if `value` cannot be an argument of this type. Bind the type variables that it reveals."""
     if annotation_type is type(None) or value is None:
         return value is None
     for kind in (annotation_type, *get_args(annotation_type)):
@@ -164,7 +164,10 @@ class _FunctionTypes(NamedTuple):
 
 
 def _unify_function(annotation_type: Any, function: Callable[..., Any], bindings: Bindings) -> bool:
-    """Add what the annotations of a function show to `bindings`. Return False if it takes another number of arguments."""
+    """Bind the type variables in a `Callable[…]` by the annotations of a function.
+
+    Return False if the function takes another number of arguments.
+    """
     parameters, result = get_args(annotation_type)
     actual = _function_types(function)
     if isinstance(parameters, list) and actual.parameters is not None:  # not `Callable[..., X]`

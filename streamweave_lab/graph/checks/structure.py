@@ -47,7 +47,8 @@ def check_drawing(graph: str, paths: tuple[Any, ...]) -> tuple[dict[str, Node], 
     connected = [node for edge in edges for node in (edge.source.node, edge.target.node)]
     nodes = list(dict.fromkeys([*connected, *(path for path in paths if isinstance(path, Node))]))
     for node in nodes:
-        keep_attributes_apart(node)  # so that the user's attributes do not collide with later names of the base class
+        # The user's own attributes must not collide with names that the base class got in a later release.
+        keep_attributes_apart(node)
     ordered, unordered = _topological_order(nodes, edges)
     problems += _repeated_names(nodes)
     problems += _unconnected_ports(nodes, edges)
@@ -55,8 +56,9 @@ def check_drawing(graph: str, paths: tuple[Any, ...]) -> tuple[dict[str, Node], 
     problems += _unusable_times(nodes)
     problems += [problem for node in nodes for problem in uncallable_hooks(node)]
     if unordered:
+        cycle = _find_cycle(unordered, edges)
         problems.append(
-            f"it has a cycle: {_find_cycle(unordered, edges)}; a graph must flow one way. To process an item repeatedly, "
+            f"it has a cycle: {cycle}; a graph must flow one way. To process an item repeatedly, "
             f"use sw.Iterate(name, f, until=…, limit=…)"
         )
     if problems:

@@ -93,7 +93,7 @@ def kind_of(f: Any) -> Kind | None:
     if isinstance(f, type):  # calling a class makes an instance
         return None
     f = getattr(f, "__func__", f) if inspect.ismethod(f) else f
-    called = f if inspect.isroutine(f) else getattr(type(f), "__call__", None)  # noqa: B004 - the method itself is needed
+    called = f if inspect.isroutine(f) else getattr(type(f), "__call__", None)  # noqa: B004 - it is no test
     return _declared_kind(f) or _declared_kind(called) or _wrapped_kind(f, called)
 
 

@@ -15,12 +15,12 @@ from streamweave_lab.installation import PACKAGE
 Origin = Literal["user", "installed", "python", "package"]
 """The user's own files and cells, an installed library, Python's own library, or this package."""
 
-_MODULE_PREFIX = f"{PACKAGE}."
+MODULE_PREFIX = f"{PACKAGE}."
 
 
 def is_package_module(module: str) -> bool:
     """Return whether the module of this name lies inside this package. Unlike for `origin_of`, the examples do."""
-    return module.startswith(_MODULE_PREFIX)
+    return module.startswith(MODULE_PREFIX)
 
 
 def origin_of(module: object) -> Origin:

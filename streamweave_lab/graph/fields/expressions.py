@@ -49,16 +49,32 @@ MAX_DEPTH = 100
 def col(name: str) -> Expression:
     """Return the field `name` of an item, to calculate with: `sw.Filter("warm", sw.col("temp") > 20)`.
 
-    A field is a key of a dict, or an attribute of any other item; `sw.col("place")["city"]` is a nested one.
-    Expressions have comparisons, arithmetic, `&`, `|`, `~`, `cast`, `fill_null`, `is_in`, `is_null` and `round`, and go
-    wherever a function of an item goes. For anything else, write a function.
+    A field is a key of a dict, or an attribute of any other item. An expression goes wherever a function of an item
+    goes. It has the following; for anything else, write a function.
+
+    - Comparisons and arithmetic: `sw.col("qty") * 2 > sw.col("stock")`.
+    - And, or and not, with each comparison in brackets: `(sw.col("temp") > 0) & ~sw.col("sensor").is_in(["a", "b"])`.
+    - The bits of whole numbers: `(sw.col("status") & 4) == 4`.
+    - Nested fields: `sw.col("place")["city"]`.
+    - The methods `cast`, `fill_null`, `is_in`, `is_null` and `round`.
 
     None, NaN and NaT are missing values, and so is a key that only some dicts have. As in SQL, a comparison or
     calculation with one is missing too, and so is its opposite; a Filter keeps only what is true. `missing | True` is
-    true, and `missing & False` is false. Between two whole numbers, `&` and `|` work on their bits.
+    true, and `missing & False` is false.
 
-    A constant takes the type of its column: 19.99 equals that decimal, a date is its midnight, and a time may be ISO
-    text, as in `sw.col("at") >= "2024-03-01"`. Times with a zone are instants, also across a clock change.
+    A name that no row has fails the run at once if the rows come from a table or a list. Behind JSON or a function it
+    counts as missing, and the node warns when its input ends; or after 5 seconds, if a similar name exists or 1,000
+    rows lack it.
+
+    A constant takes the type of its column: 19.99 equals that decimal, "9" that number, and a date its midnight. ISO
+    text is a time in the column's zone, also beside other ISO text, as in `sw.col("at") >= "2024-03-01"`. 0.1 equals
+    the float32 for 0.1, which is recognised by its digits; that can fail above 100,000.
+
+    Times with a zone are instants, also across a clock change. As keys, those in the hour that the clocks repeat carry
+    a fixed offset instead of the zone.
+
+    Text such as "10" is refused in a calculation. If it is ordered, joined with `+` or taken for true, the node warns
+    once; `.cast(str)` says that text is meant.
 
     Raises: GraphError if `name` is not text.
     """
@@ -68,7 +84,7 @@ def col(name: str) -> Expression:
 
 
 def _binary(symbol: str, *, reflected: bool = False) -> Callable[[Expression, object], Expression]:
-    """Return the method for an operator, such as `__add__`; with `reflected`, the one for the right side: `__radd__`."""
+    """Return the method for an operator, such as `__add__`; with `reflected`, such as `__radd__`."""
 
     def method(self: Expression, other: Any) -> Expression:
         if not isinstance(other, Expression):
@@ -252,7 +268,7 @@ class Expression:
 
     @cached_property
     def _is_member(self) -> Callable[[Any], bool]:
-        """The test of an `is_in`. It is made once, because evaluating on columns needs it for each batch and a list may be long."""
+        """The test of an `is_in`. It is built once, because each batch of columns needs it and a list may be long."""
         return member_of(repr(self), self.operands[1])
 
     def _fields(self) -> Iterator[str]:

@@ -20,7 +20,7 @@ from typing import Any
 
 from streamweave_lab.errors import NoSuchFieldError
 from streamweave_lab.graph.values.doubts import current_node_warnings, doubt
-from streamweave_lab.graph.values.equality import settled
+from streamweave_lab.graph.values.equality import disambiguate_time
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.showing import show
 
@@ -66,7 +66,7 @@ def field_reader(
             return value
         if kind is not datetime and is_missing(value):
             return None
-        return settled(value) if settle else value
+        return disambiguate_time(value) if settle else value
 
     def was_found() -> bool:
         return found

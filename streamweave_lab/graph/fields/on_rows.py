@@ -1,4 +1,4 @@
-"""Turn a `sw.col` expression into a function of one item. (`columns/evaluation.py` does the same for whole columns.)
+"""Turn a `sw.col` expression into a function of one item. `columns/evaluation.py` does the same for whole columns.
 
 An Expression is a tree with a `symbol` and `operands`: `sw.col("a") > 1` has the symbol ">", and the operands "field" a
 and "value" 1. `function_of` builds a closure for each node of the tree. As in SQL, None stands for a missing value, and
@@ -30,7 +30,7 @@ from streamweave_lab.graph.values.comparing import (
     truth_of,
 )
 from streamweave_lab.graph.values.doubts import doubt
-from streamweave_lab.graph.values.equality import float32_of, settled
+from streamweave_lab.graph.values.equality import disambiguate_time, float32_of
 from streamweave_lab.graph.values.kinds import GIVE_TYPES, decimal_as_written, is_numeral, time_in
 from streamweave_lab.showing import show
 
@@ -62,7 +62,7 @@ def function_of(expression: Expression, *, settle: bool = True) -> Function:
     if symbol == "field":
         return field_reader(operands[0], settle=settle)
     if symbol == "value":
-        constant = settled(operands[0]) if settle else operands[0]
+        constant = disambiguate_time(operands[0]) if settle else operands[0]
         return lambda _item: constant
     if symbol == "tuple":
         parts = [function_of(each) for each in operands]

@@ -9,6 +9,7 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import TYPE_CHECKING
 
+from streamweave_lab.graph.code.origins import MODULE_PREFIX
 from streamweave_lab.graph.on_columns import GivesColumns
 from streamweave_lab.graph.source import Source
 
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.graph.node import Node
 
-_OPERATOR_MODULES = "streamweave_lab.operators."
+_OPERATOR_MODULES = f"{MODULE_PREFIX}operators."
 _FIXED_COLUMNS = frozenset({"Select"})
 _SENDING_ANY_ROWS = frozenset({"FlatMap", "Iterate", "Map", "MapAsync", "Reduce", "Retry", "Window"})
 """The built-in nodes that may send what a function of the user's returns. Joins may too."""

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, get_args
 
 from streamweave_lab.errors import NoSuchFieldError
 from streamweave_lab.graph.code.instructions import with_inner
-from streamweave_lab.graph.code.origins import is_package_module
+from streamweave_lab.graph.code.origins import MODULE_PREFIX, is_package_module
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import ARITHMETIC, COMPARISONS
 from streamweave_lab.graph.fields.picking import expression_of, names_of
@@ -30,7 +30,6 @@ from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.fields.uses import FieldUses, GivesTexts, Use
 from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.source import Source
-from streamweave_lab.installation import PACKAGE
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.node import Node
@@ -331,7 +330,7 @@ def _is_table_node(node: Node) -> bool:
 def _passes_fields_on(node: Node) -> bool:
     """Return whether a node is built in and sends items with the fields that it got, as Filter and Assign do."""
     kind = type(node)
-    if not kind.__module__.startswith(f"{PACKAGE}.operators.") or kind.__name__ == "Iterate":
+    if not kind.__module__.startswith(f"{MODULE_PREFIX}operators.") or kind.__name__ == "Iterate":
         return False
     item_types = {each for base in getattr(kind, "__orig_bases__", ()) for each in get_args(base)}
     return _is_table_node(node) or len(item_types) == 1  # it takes and sends the same type, as Step[T, T] does

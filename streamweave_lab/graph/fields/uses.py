@@ -71,7 +71,7 @@ class FieldUses:
         return self.by_name.get(name, Use.NONE)
 
     def needs_values(self, name: str) -> bool:
-        """Return whether the texts of a field should be converted to numbers, dates or bools, if they look like such."""
+        """Return whether the texts of a field should become numbers, dates or bools, if they look like such."""
         use = self.of(name)
         if use & _NEEDS_VALUES:
             return True

@@ -74,7 +74,7 @@ def redact_error(redact: Redact, error: BaseException) -> str:
     """
     if redact is show_item or isinstance(error, QUOTE_NO_ITEM):
         return show_error(error)
-    # An Advice is an error of this package that quotes values only in brackets.
+    # An Advice is an error of this package that quotes outside text only in parentheses.
     if isinstance(error, Advice):
         return re.sub(r" \(.*\)", "", show_error(error), flags=re.DOTALL)
     text = "<not shown: the graph redacts>"

@@ -13,7 +13,7 @@ from math import isfinite
 from numbers import Integral
 from typing import Any
 
-from streamweave_lab.graph.values.equality import settled
+from streamweave_lab.graph.values.equality import disambiguate_time
 from streamweave_lab.graph.values.kinds import INSTANT, NUMBER, alike, kind_of_value
 from streamweave_lab.graph.values.missing import is_missing
 
@@ -35,8 +35,8 @@ def calculated(apply: Callable[[Any, Any], Any], one: Any, other: Any) -> Any:
         one = datetime.combine(one, time())
     if kind_of_value(one) == INSTANT:  # a time with a zone
         result = apply(one.astimezone(UTC), other)
-        # `settled` gives a time a fixed offset if it lies in the hour that the clocks repeat.
-        return settled(result.astimezone(one.tzinfo)) if isinstance(result, datetime) else result
+        # `disambiguate_time` gives a time a fixed offset if it lies in the hour that the clocks repeat.
+        return disambiguate_time(result.astimezone(one.tzinfo)) if isinstance(result, datetime) else result
     result = apply(one, other)
     if isinstance(result, complex) and not isinstance(one, complex) and not isinstance(other, complex):
         return None

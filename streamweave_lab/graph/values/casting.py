@@ -9,7 +9,7 @@ from numbers import Integral
 from typing import Any
 
 from streamweave_lab.graph.values.calculating import rounded
-from streamweave_lab.graph.values.equality import settled
+from streamweave_lab.graph.values.equality import disambiguate_time
 from streamweave_lab.graph.values.kinds import NUMBER, TRUTH, decimal_as_written, is_numeral, kind_of_value
 from streamweave_lab.graph.values.missing import is_missing
 
@@ -69,8 +69,8 @@ def _to_date(value: Any) -> date:
 
 
 def _to_datetime(value: Any) -> Any:
-    # `settled` gives a time a fixed offset if it lies in the hour that the clocks repeat.
-    return settled(_parse_datetime(value))
+    # `disambiguate_time` gives a time a fixed offset if it lies in the hour that the clocks repeat.
+    return disambiguate_time(_parse_datetime(value))
 
 
 def _parse_datetime(value: Any) -> datetime:

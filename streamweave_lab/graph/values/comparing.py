@@ -5,7 +5,7 @@ means the number 9 if x is a number, and "2024-03-01" means a time if x is one. 
 raises TypeError, or gives a warning through `doubt`, which reports it once for the node that is running.
 
 In all functions, `compare` is an operator such as `operator.lt`, and `owner` is the text of the expression, for
-messages. `settled` gives a time in the hour that the clocks repeat a fixed offset, so that it compares as an instant.
+messages. `disambiguate_time` gives a time in the hour that the clocks repeat a fixed offset.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from typing import Any
 
 from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.values.doubts import doubt
-from streamweave_lab.graph.values.equality import float32_of, settled
+from streamweave_lab.graph.values.equality import disambiguate_time, float32_of
 from streamweave_lab.graph.values.kinds import (
     GIVE_TYPES,
     INSTANT,
@@ -49,7 +49,7 @@ def compared(owner: object, compare: Compare, one: Any, other: Any) -> Any:
         if type(one) is date or type(one) is Decimal:
             return compare(one, other)
         if type(one) is datetime and (one.tzinfo is None) == (other.tzinfo is None):
-            return compare(settled(one), settled(other))
+            return compare(disambiguate_time(one), disambiguate_time(other))
     one, other = _to_comparable(one, other)
     answer = compare(one, other)
     if why := never_equal(one, other):
@@ -167,7 +167,7 @@ def _to_comparable(one: Any, other: Any) -> tuple[Any, Any]:
         raise TypeError("a number is compared with the text of a number")
     if kinds == {INSTANT, LOCAL_TIME}:
         raise TypeError("only one of the two times has a zone")
-    return settled(one), settled(other)
+    return disambiguate_time(one), disambiguate_time(other)
 
 
 def _plain_types(kinds: set[type]) -> tuple[type, ...]:
@@ -179,7 +179,7 @@ def _plain_types(kinds: set[type]) -> tuple[type, ...]:
 
 def _as_member(value: Any) -> Any:
     """Return a value in the form that it has in a set of constants: a date is its midnight there."""
-    return datetime.combine(value, time()) if type(value) is date else settled(value)
+    return datetime.combine(value, time()) if type(value) is date else disambiguate_time(value)
 
 
 def _constants_in_type_of(value: Any, constants: frozenset[Any]) -> frozenset[Any]:

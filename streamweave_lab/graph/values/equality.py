@@ -21,7 +21,7 @@ _WRITTEN_DIGITS = 11
 """A float32 with more digits than this is not a number that somebody has written or counted."""
 
 
-def settled(value: Any) -> Any:
+def disambiguate_time(value: Any) -> Any:
     """Give a datetime a fixed UTC offset if its clock time is ambiguous. Return any other value as it is.
 
     When summer time ends, the clocks repeat an hour. Python compares two times of one zone by their clocks, so it takes
@@ -69,7 +69,7 @@ def join_key(value: Any) -> Any:
         return nearest if not is_whole and decimal_as_written(nearest) == value else value
     if isinstance(value, datetime):
         is_midnight = value.tzinfo is None and value == datetime.combine(value, time())
-        return value.date() if is_midnight else settled(value)
+        return value.date() if is_midnight else disambiguate_time(value)
     return value
 
 

@@ -33,7 +33,8 @@ from streamweave_lab import (
     count,
 )
 from streamweave_lab.errors import GraphError
-from streamweave_lab.graph.checks.edge_types import can_fit, item_type, type_problem, type_text
+from streamweave_lab.graph.checks.edge_types import can_fit, type_problem, type_text
+from streamweave_lab.graph.checks.port_types import item_type
 from tests.messages import wording
 
 T = TypeVar("T")
