@@ -62,8 +62,8 @@ def comparer(owner: object, compare: Compare, constant: Any) -> Callable[[Any], 
 
     ISO text stands for a time if the value is one, and has the value's zone unless it names its own.
     """
-    adapt_constant = _constant_adapter(constant)
-    return lambda value: compared(owner, compare, value, adapt_constant(value))
+    stand_in = _stand_in(constant)
+    return lambda value: compared(owner, compare, value, stand_in(value))
 
 
 def member_of(owner: object, constants: frozenset[Any]) -> Callable[[Any], bool]:
@@ -187,7 +187,7 @@ def _constants_in_type_of(value: Any, constants: frozenset[Any]) -> frozenset[An
     adapted, errors = set(), []
     for constant in constants:
         try:
-            one, other = _to_comparable(value, _constant_adapter(constant)(value))
+            one, other = _to_comparable(value, _stand_in(constant)(value))
         except TypeError as error:
             errors.append(error)
             continue
@@ -198,10 +198,11 @@ def _constants_in_type_of(value: Any, constants: frozenset[Any]) -> frozenset[An
     return frozenset(adapted)
 
 
-def _constant_adapter(constant: Any) -> Callable[[Any], Any]:
-    """Return a function that takes a value, and returns `constant` converted for a comparison with that value."""
+# The names of these two functions can be part of stored fingerprints of code, through their closures.
+def _stand_in(constant: Any) -> Callable[[Any], Any]:
+    """Return a function that takes a value, and returns the stand-in: `constant` converted to compare with it."""
     if isinstance(constant, str):
-        return _text_adapter(constant)
+        return _text_stand_in(constant)
     if not isinstance(constant, float):
         return lambda _value: constant
     decimal, float32 = decimal_as_written(constant), float32_of(constant)
@@ -214,8 +215,8 @@ def _constant_adapter(constant: Any) -> Callable[[Any], Any]:
     return for_value
 
 
-def _text_adapter(text: str) -> Callable[[Any], Any]:
-    """Return the adapter for a constant text, which may mean a bool, a time, a UUID or a number."""
+def _text_stand_in(text: str) -> Callable[[Any], Any]:
+    """Return `_stand_in` for a constant text, which may mean a bool, a time, a UUID or a number."""
     moment = time_of_day = None  # each stays None unless the text can be read in that way
     with suppress(ValueError):
         moment = from_iso(text)
