@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal, overload
 
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StreamweaveError
-from streamweave_lab.graph.checks.structure import check_drawing, check_start, warn_of_doubts
+from streamweave_lab.graph.checks.structure import check_drawing, check_start, show_graph_warnings
 from streamweave_lab.graph.checks.user_functions import check_callback
 from streamweave_lab.graph.drawing.shape import plain_text, shape_of, size_text
 from streamweave_lab.graph.fields.tracing import field_uses
@@ -227,7 +227,7 @@ class Graph(OwnNames):
 
         checkpoint_every = seconds_if_duration(f"graph {self.name!r}", "checkpoint_every", checkpoint_every)
         check_start(self.name, self, config)
-        warn_of_doubts(self.name, self, self.edges)
+        show_graph_warnings(self.name, self, self.edges)
         try:
             return start(
                 self,
@@ -296,7 +296,7 @@ class Graph(OwnNames):
         from streamweave_lab.launch.start import run_to_end
 
         check_start(self.name, self, config)
-        warn_of_doubts(self.name, self, self.edges)
+        show_graph_warnings(self.name, self, self.edges)
         try:
             return run_to_end(
                 self,

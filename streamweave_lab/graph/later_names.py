@@ -106,7 +106,7 @@ def is_our_member(name: str, member: Any, *, is_read: bool) -> bool:
     return bool(hook_names) and tuple(signature_of(member).parameters)[1:] == hook_names
 
 
-def doubt_about(name: str, member: Any, hook: Any) -> str | None:
+def override_warning(name: str, member: Any, hook: Any) -> str | None:
     """Return a warning if a user's method looks like an override of a hook, except for the names of its parameters.
 
     `hook` is the package's method, or None if the base class has none. Some programs mean such a method as an override
@@ -142,4 +142,4 @@ def _accepts_arguments(function: Any, arguments: int) -> bool:
     return True
 
 
-__all__ = ["FORMER_HOOKS", "LOOKED_FOR", "doubt_about", "is_our_member", "is_our_value", "may_be_ours"]
+__all__ = ["FORMER_HOOKS", "LOOKED_FOR", "is_our_member", "is_our_value", "may_be_ours", "override_warning"]

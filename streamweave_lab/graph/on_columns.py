@@ -81,7 +81,7 @@ class TakesColumns(OnColumns):
         raise NotImplementedError
 
 
-def smaller_pieces(batch: Batch) -> list[Batch]:
+def split_for_retry(batch: Batch) -> list[Batch]:
     """Divide a batch that has raised NeedsRows, so that each part can be tried as columns again.
 
     One odd row then turns only its neighbours into rows. If the batch is small already, return it as rows.

@@ -30,10 +30,10 @@ from streamweave_lab.graph.first_names import first_names, first_names_of
 from streamweave_lab.graph.later_names import (
     FORMER_HOOKS,
     LOOKED_FOR,
-    doubt_about,
     is_our_member,
     is_our_value,
     may_be_ours,
+    override_warning,
 )
 from streamweave_lab.typehints import annotations_of
 
@@ -202,7 +202,7 @@ def _separate_name(subclass: _Subclass, name: str, *, is_on_instance: bool) -> N
     meanings.is_port = name in subclass.ports
     meanings.handles_port = handles_port
     if meanings.theirs and not overrides and not handles_port:
-        meanings.warning = doubt_about(name, meanings.theirs[0], next(iter(meanings.ours), None))
+        meanings.warning = override_warning(name, meanings.theirs[0], next(iter(meanings.ours), None))
     _replace(subclass.kind, name, meanings)
 
 

@@ -27,7 +27,7 @@ from streamweave_lab.graph.fields.picking import Names, expression_of, may_be_mi
 from streamweave_lab.graph.items.copying import CONTAINER_TYPES
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
-from streamweave_lab.graph.values.comparing import doubt_order_of_texts
+from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
 from streamweave_lab.graph.values.ordering import UnorderedError, check_order, check_orders
 from streamweave_lab.operators.combining.holding import check_at_least_one
 from streamweave_lab.operators.contents.facts import Held, Items
@@ -470,7 +470,7 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
         # Numbers that were read as text sort wrongly ("10" < "9"), and the user is warned of that.
         if type(value) is str and values and may_be_mistaken_text(self._by):
             for ranked_value in (values[0], values[-1]):
-                doubt_order_of_texts(f"by={function_name(self._by)}", value, ranked_value)
+                warn_if_texts_misordered(f"by={function_name(self._by)}", value, ranked_value)
         if len(values) == self._k and not values[0] < value:
             return None
         # Worst first. Of equal items the earlier ones are better, so the new one goes before them.

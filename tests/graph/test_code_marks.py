@@ -33,7 +33,7 @@ def defined(cell: str) -> dict[str, Any]:
 
 
 def mark(node: sw.Node) -> str:
-    return Definitions([node]).marks()[node.name]
+    return Definitions([node]).fingerprints()[node.name]
 
 
 EDITS = {
@@ -122,9 +122,9 @@ def draw():
     return sw.Graph("g", steps >> sw.Map("reading", lambda n: (calls, len(seen))) >> sw.ForEach("out", seen.append))
 graph = draw()
 """)["graph"]
-    before = Definitions(graph).marks()
+    before = Definitions(graph).fingerprints()
     graph.run_to_end()
-    assert Definitions(graph).marks() == before
+    assert Definitions(graph).fingerprints() == before
 
 
 def test_objects_that_fail_when_they_are_looked_at_do_not_matter() -> None:
@@ -151,7 +151,7 @@ def test_a_mark_is_the_same_under_each_hash_seed() -> None:
 import streamweave_lab as sw
 from streamweave_lab.graph.code.definitions import Definitions
 week = lambda day, free=frozenset("abcdef"): day in {"Fri", "Sat", "Sun", ("a", "b")} or day in free
-print(Definitions([sw.Map("a", week), sw.Map("b", sw.col("day").is_in("uvwxyz".split("w")))]).marks())
+print(Definitions([sw.Map("a", week), sw.Map("b", sw.col("day").is_in("uvwxyz".split("w")))]).fingerprints())
 """
     marks = {
         subprocess.check_output([sys.executable, "-c", program], env={**os.environ, "PYTHONHASHSEED": seed})

@@ -22,7 +22,7 @@ from streamweave_lab.connector_base.server import S, Served, ServerArgument
 from streamweave_lab.connectors.messages.formats import Format, as_server_error, check_format, takes_context
 from streamweave_lab.connectors.messages.message import Message, is_tombstone
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
-from streamweave_lab.graph.values.doubts import doubt
+from streamweave_lab.graph.values.node_warnings import warn_once
 
 _encode = msgspec.json.Encoder().encode
 
@@ -84,7 +84,7 @@ class MessageSink(Served[S], DestinationSink):
 
     def _warn_of_left_out(self, sentence: str) -> None:
         """Report a warning event, once in a run."""
-        doubt("sink.left_out", f"{sentence}; draw a Map before it that puts what you need into the value")
+        warn_once("sink.left_out", f"{sentence}; draw a Map before it that puts what you need into the value")
 
     def _payload(self, item: Any) -> bytes:
         """Return the content of an item's message.

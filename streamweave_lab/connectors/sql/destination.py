@@ -18,7 +18,7 @@ from streamweave_lab.connector_base.destination import Pending, Written, begun_a
 from streamweave_lab.connector_base.json_values import fields_of, values_of, with_types
 from streamweave_lab.connector_base.lineage import GivenUp, TakenBack
 from streamweave_lab.errors import StateError
-from streamweave_lab.graph.fields.fields import doubt_hidden_fields
+from streamweave_lab.graph.fields.fields import warn_of_hidden_fields
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
 from streamweave_lab.state.stores.database import Database
 
@@ -84,7 +84,7 @@ class TableDestination(ABC, Generic[D]):
         """Return the values of the columns. Raises: ValueError or TypeError if the item cannot be a row."""
         fields, sink = fields_of(item), self.sink
         if sink.columns is not None:
-            doubt_hidden_fields(item, sink.columns)
+            warn_of_hidden_fields(item, sink.columns)
         types = self.types or with_types([*map(str, fields)])
         if not types:
             raise ValueError("the item has no fields")

@@ -47,7 +47,7 @@ from streamweave_lab.graph.fields.uses import tell_of_uses
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
-from streamweave_lab.graph.values.doubts import WORKING
+from streamweave_lab.graph.values.node_warnings import CURRENT_RUN
 from streamweave_lab.operators.values.exact_time import granularity, grid_of
 
 _TIME_FOR_CALLS = 0.005
@@ -173,8 +173,8 @@ class Core(BarrierTracker):
         self._in_turn = True
         self.deferrable = self._deferrable_sinks
         self.turn_began = now
-        outer_run = WORKING.run
-        WORKING.run = self  # so that expressions can warn through the node that calls them
+        outer_run = CURRENT_RUN.run
+        CURRENT_RUN.run = self  # so that expressions can warn through the node that calls them
         try:
             while (runnable := self.runnable) and now < until and not self.paused:
                 if self._yielding and runnable & ~self._yielding:
@@ -209,7 +209,7 @@ class Core(BarrierTracker):
             self._in_turn = False
             self.deferrable = 0
             self.current = None
-            WORKING.run = outer_run
+            CURRENT_RUN.run = outer_run
         if self.changed or self.deferred:
             self.update_activity(self.changed, now)
         if now >= self.recent.due and self._unended_nodes:  # when all have ended, there is no pace left to judge
@@ -230,8 +230,8 @@ class Core(BarrierTracker):
         reached = 0  # bits of nodes that have got something
         eligible = self._plain & ~(self.restarting | self.withheld)  # bits of nodes that may still take one turn
         self._in_turn = True
-        outer_run = WORKING.run
-        WORKING.run = self  # so that expressions can warn through the node that calls them
+        outer_run = CURRENT_RUN.run
+        CURRENT_RUN.run = self  # so that expressions can warn through the node that calls them
         try:
             while (changed := self.changed) and now < until:
                 if self.paused or self.halted or self.failing:
@@ -258,12 +258,12 @@ class Core(BarrierTracker):
         finally:
             self._in_turn = False
             self.current = None
-            WORKING.run = outer_run
+            CURRENT_RUN.run = outer_run
         for runner, taken, turn_began, ended in turns:
             self._account_turn(runner, taken, turn_began, ended)
         self.update_activity(self.changed | reached, now)
 
-    def _doubts_at_work(self) -> DataWarnings | None:
+    def _current_node_warnings(self) -> DataWarnings | None:
         """Return the object through which expressions of the node whose turn it is warn of doubtful data."""
         runner = self.current
         if runner is None:

@@ -41,8 +41,8 @@ def item_type(port: Port) -> Any:
         if annotation is None and not is_declared:
             annotation = _type_of_getitem(cls)
         if annotation is not None:
-            inner = get_args(evaluated(annotation, _namespace_of(cls)))
-            return _substitute(inner[0], bindings) if inner else Any
+            type_arguments = get_args(evaluated(annotation, _namespace_of(cls)))
+            return _substitute(type_arguments[0], bindings) if type_arguments else Any
     return Any
 
 
@@ -61,12 +61,12 @@ def _classes_with_bindings(node: Node) -> Iterator[tuple[type, Bindings]]:
         if type(node).__init__ is cls.__dict__.get("__init__"):  # its constructor has got the node's arguments
             bindings |= {var: kind for var, kind in _learn_from_functions(cls, node).items() if var not in bindings}
             bindings |= _tuples_by_default(cls, bindings)
+        # Pass the bindings up to the bases: `class Map(Step[I, O])` gives Step its two types.
         for base in cls.__dict__.get("__orig_bases__", ()):
             origin = get_origin(base)
             if isinstance(origin, type):
-                bindings_by_class.setdefault(origin, {}).update(
-                    _bind(origin, [_substitute(evaluated(a, namespace), bindings) for a in get_args(base)])
-                )
+                arguments = [_substitute(evaluated(each, namespace), bindings) for each in get_args(base)]
+                bindings_by_class.setdefault(origin, {}).update(_bind(origin, arguments))
         yield cls, bindings
 
 
@@ -95,14 +95,17 @@ def _substitute(kind: Any, bindings: Bindings) -> Any:
     if isinstance(kind, TypeVar):
         return bindings.get(kind, Any)
     variables = getattr(kind, "__parameters__", ())
-    return kind[tuple(bindings.get(var, Any) for var in variables)] if variables and get_origin(kind) else kind
+    if not variables or not get_origin(kind):
+        return kind
+    return kind[tuple(bindings.get(var, Any) for var in variables)]  # `list[T][int]` is `list[int]`
 
 
 def _learn_from_functions(cls: type, node: Node) -> Bindings:
-    """Return what the functions given to `owner.__init__` show: for `f: Callable[[I], O]` they tell I and O."""
+    """Bind type variables by the functions that the constructor got: `f: Callable[[I], O]` reveals I and O."""
     init, namespace = cls.__dict__["__init__"], _namespace_of(cls)
     given = _values_by_parameter(init, node)
-    for signature in typing.get_overloads(init) or [init]:
+    overloads = typing.get_overloads(init) or [init]
+    for signature in overloads:
         bindings = _match_overload(signature, given, namespace)
         if bindings is not None:
             # An overload may also fix the type arguments by annotating `self`, as in `self: Map[I, str]`.
@@ -130,9 +133,9 @@ def _match_overload(
     bindings: Bindings = {}
     for name, annotation in annotations_of(signature).items():
         annotation_type = evaluated(annotation, namespace)
-        if name not in ("self", "return") and not all(
-            _argument_fits(annotation_type, value, bindings) for value in given.get(name, ())
-        ):
+        if name in ("self", "return"):
+            continue
+        if not all(_argument_fits(annotation_type, value, bindings) for value in given.get(name, ())):
             return None
     return bindings
 

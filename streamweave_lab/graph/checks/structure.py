@@ -29,10 +29,10 @@ _OPTIONAL_OUTPUTS = {"error", "late", "left_only", "right_only", "excess"}
 """Output ports that need no edge. Items that leave there are failures, or are dropped on purpose and counted."""
 
 
-class JudgesItsGraph:
+class WarnsAboutGraph:
     """A base of built-in nodes that can foresee, from the edges alone, a wrong result in the nodes after them."""
 
-    def _doubt_about(self, edges: Sequence[Edge]) -> str | None:
+    def _warning_about_graph(self, edges: Sequence[Edge]) -> str | None:
         """Return a warning about the graph with these edges, or None if all is well."""
         raise NotImplementedError
 
@@ -91,10 +91,10 @@ def check_start(graph: str, nodes: Iterable[Node], config: object) -> None:
     warn_of_old_code(graph, nodes)
 
 
-def warn_of_doubts(graph: str, nodes: Iterable[Node], edges: Sequence[Edge]) -> None:
+def show_graph_warnings(graph: str, nodes: Iterable[Node], edges: Sequence[Edge]) -> None:
     """Show a RuntimeWarning for each node that foresees a problem in this graph."""
     for node in nodes:
-        if isinstance(node, JudgesItsGraph) and (warning := node._doubt_about(edges)):
+        if isinstance(node, WarnsAboutGraph) and (warning := node._warning_about_graph(edges)):
             with suppress(RuntimeWarning):  # where warnings are errors, the graph still starts
                 # Unlike `warnings.warn`, this does not remember the warning, so it is shown at each start.
                 warnings.warn_explicit(f"graph {graph!r}: {warning}", RuntimeWarning, "streamweave_lab", 0)
@@ -190,4 +190,4 @@ def _find_cycle(senders_by_node: dict[Node, set[Node]], edges: tuple[Edge, ...])
     return ", ".join(map(repr, steps))
 
 
-__all__ = ["JudgesItsGraph", "check_drawing", "check_start", "warn_of_doubts"]
+__all__ = ["WarnsAboutGraph", "check_drawing", "check_start", "show_graph_warnings"]

@@ -34,7 +34,7 @@ class Definitions:
         self.assigned_names = _names_assigned_by(self._by_subject_id.values())
         """The names to which some of this code assigns. Their values are state, and no part of a fingerprint."""
 
-    def marks(self) -> dict[str, str]:
+    def fingerprints(self) -> dict[str, str]:
         """Return the fingerprint of each node's code by the node's name, such as "3.12:5d41402abc4b2a76".
 
         It begins with the version of Python, because each version compiles to other bytecode.
@@ -43,14 +43,14 @@ class Definitions:
             subject_id: (definition.digest(self.assigned_names), definition.global_expressions)
             for subject_id, definition in self._by_subject_id.items()
         }
-        fingerprints = {}
+        by_node = {}
         for node_name, used in self.used.items():
             # Who refers to whom counts too. An `id` differs in each process, so references are written as indexes.
             index_by_id = {id(definition.subject): index for index, definition in enumerate(used)}
             references = [[index_by_id[id(other)] for other in definition.references()] for definition in used]
             contents = [contents_by_id[subject_id] for subject_id in index_by_id]
-            fingerprints[node_name] = f"{PYTHON}:{digest((contents, references))}"
-        return fingerprints
+            by_node[node_name] = f"{PYTHON}:{digest((contents, references))}"
+        return by_node
 
     def fingerprint_of(self, value: object) -> str:
         """Return a fingerprint of the code that a value holds, without the code that this looks up by global names."""

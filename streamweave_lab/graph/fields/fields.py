@@ -4,7 +4,7 @@ Every kind of missing value (NaN, NaT, NA) is read as None.
 
 An item may be an *envelope*: a Message from a source such as Kafka, which is a named tuple with metadata around a
 value. Its method `_inner()` returns that value. A name is looked up in the envelope first, and then in the value.
-`doubt` reports a warning, once, through the node that is running.
+`warn_once` reports a warning, once, through the node that is running.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from types import BuiltinMethodType, MethodType
 from typing import Any
 
 from streamweave_lab.errors import NoSuchFieldError
-from streamweave_lab.graph.values.doubts import current_node_warnings, doubt
 from streamweave_lab.graph.values.equality import disambiguate_time
 from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.graph.values.node_warnings import current_node_warnings, warn_once
 from streamweave_lab.showing import show
 
 _NEVER_MISSING = frozenset((str, int, bool, date, bytes, type(None)))
@@ -120,18 +120,18 @@ def _field(item: Any, name: str) -> Any:
 
 
 def _field_that_may_hide(item: Any, name: str) -> Any:
-    doubt_hidden_fields(item, (name,))
+    warn_of_hidden_fields(item, (name,))
     return _field(item, name)
 
 
-def doubt_hidden_fields(item: Any, names: Iterable[str] = ENVELOPE_NAMES) -> None:
+def warn_of_hidden_fields(item: Any, names: Iterable[str] = ENVELOPE_NAMES) -> None:
     """Warn once if an item is an envelope whose own field hides a different one of the same name in its value."""
     if not _is_envelope(item):
         return
     for name in names:
         with suppress(KeyError, TypeError, ValueError):  # it has no such field, or one that cannot be compared
             if name in ENVELOPE_NAMES and _field(item._inner(), name) != getattr(item, name):
-                doubt(
+                warn_once(
                     "data.hidden_field",
                     f'"{name}" means the {name} of the envelope, although its value has a field "{name}" too; for '
                     f'that field write sw.col("value")["{name}"] or leave out envelope=True, and for the envelope\'s '

@@ -6,7 +6,7 @@ an operator with a missing operand gives None.
 
 The closures run for each item, so they handle Python's own numbers inline, with few calls. All other values go to the
 slower functions of `graph.values`, which have SQL's rules for mixed types. Throughout, `owner` is the text of the
-expression, for messages, and `doubt` reports a warning once through the node that is running.
+expression, for messages, and `warn_once` reports a warning once through the node that is running.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from streamweave_lab.graph.values.comparing import (
     compared,
     compared_texts,
     comparer,
-    doubt_order_of_texts,
     is_order,
     may_be_misordered,
     truth_of,
+    warn_if_texts_misordered,
 )
-from streamweave_lab.graph.values.doubts import doubt
 from streamweave_lab.graph.values.equality import disambiguate_time, float32_of
 from streamweave_lab.graph.values.kinds import GIVE_TYPES, decimal_as_written, is_numeral, time_in
+from streamweave_lab.graph.values.node_warnings import warn_once
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
@@ -175,7 +175,9 @@ def _cast(owner: str, to: str, value: Any) -> Any:
 def _opposite(owner: str, value: Any) -> bool:
     """Return `~value` for a value that need not be a bool. It is always the logical "not"."""
     if type(value) is int and value not in (0, 1):
-        doubt("data.not_of_a_number", f"{owner} asks whether a number is 0, and inverts no bits; write == 0 to say so")
+        warn_once(
+            "data.not_of_a_number", f"{owner} asks whether a number is 0, and inverts no bits; write == 0 to say so"
+        )
     return not truth_of(owner, value)
 
 
@@ -243,7 +245,7 @@ def _comparing(expression: Expression) -> Operator:
             if is_text:
                 return compare(one, other)
             if is_order(compare) and time_in(one) is None:
-                doubt_order_of_texts(owner, one, other)
+                warn_if_texts_misordered(owner, one, other)
             return compared_texts(compare, one, other)
         return compared(owner, compare, one, other) if with_constant is None else with_constant(one)
 
@@ -297,7 +299,7 @@ def _calculating(expression: Expression) -> Operator:
     def calculate(one: Any, other: Any) -> Any:
         if apply is operator.add:
             if warns_of_texts and is_numeral(one) and is_numeral(other):
-                doubt(
+                warn_once(
                     "data.numbers_as_text",
                     f'{owner} joins numbers as text, so that "10" + "2" is "102"; {GIVE_TYPES}, '
                     f"or write .cast(str) if text is meant",

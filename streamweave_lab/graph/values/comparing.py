@@ -2,7 +2,7 @@
 
 The main rule is that a constant takes the type of the value that it is compared with: in `sw.col("x") == "9"`, the text
 means the number 9 if x is a number, and "2024-03-01" means a time if x is one. A comparison that is probably a mistake
-raises TypeError, or gives a warning through `doubt`, which reports it once for the node that is running.
+raises TypeError, or gives a warning through `warn_once`, which reports it once for the node that is running.
 
 In all functions, `compare` is an operator such as `operator.lt`, and `owner` is the text of the expression, for
 messages. `disambiguate_time` gives a time in the hour that the clocks repeat a fixed offset.
@@ -18,7 +18,6 @@ from decimal import Decimal
 from typing import Any
 
 from streamweave_lab.graph.items.event_time import from_iso
-from streamweave_lab.graph.values.doubts import doubt
 from streamweave_lab.graph.values.equality import disambiguate_time, float32_of
 from streamweave_lab.graph.values.kinds import (
     GIVE_TYPES,
@@ -33,6 +32,7 @@ from streamweave_lab.graph.values.kinds import (
     number_in,
     time_in,
 )
+from streamweave_lab.graph.values.node_warnings import warn_once
 
 Compare = Callable[[Any, Any], Any]
 
@@ -112,16 +112,18 @@ def may_be_misordered(value: object) -> bool:
     return number_in(value) is not None or _instant_in(value) is not None
 
 
-def doubt_order_of_texts(owner: object, one: str, other: Any) -> None:
+def warn_if_texts_misordered(owner: object, one: str, other: Any) -> None:
     """Warn if two texts are in another order than the numbers or the instants that they show."""
     if one[:1].isalpha() or one == other:  # most texts are words, and this is called for each
         return
     if _is_misordered(number_in, one, other):
         remedy = GIVE_TYPES if is_numeral(one) else "make numbers of them in a function, without their signs and commas"
         problem = f'{owner} orders numbers as text, in which "9" is greater than "10"; {remedy}'
-        doubt("data.numbers_as_text", f"{problem}, or write .cast(str) if text is meant")
+        warn_once("data.numbers_as_text", f"{problem}, or write .cast(str) if text is meant")
     elif _is_misordered(_instant_in, one, other):
-        doubt("data.times_as_text", f"{owner} orders times as text, although their offsets differ; add .cast(datetime)")
+        warn_once(
+            "data.times_as_text", f"{owner} orders times as text, although their offsets differ; add .cast(datetime)"
+        )
 
 
 def _is_misordered(meaning_of: Callable[[object], Any], one: Any, other: Any) -> bool:
@@ -142,7 +144,7 @@ def truth_of(owner: object, value: Any) -> bool:
         return bool(value)
     word = value.strip().lower()
     if word in ("0", "no", "n", "f"):
-        doubt(
+        warn_once(
             "data.truth_as_text",
             f'{owner} takes text such as "no" or "0" for true, because it is not empty; '
             f'give the column its type, with types= of a file or with .cast(bool), or write != ""',
@@ -156,7 +158,7 @@ def is_order(compare: Compare) -> bool:
 
 
 def _warn_never_equal(owner: object, why: str) -> None:
-    doubt("data.never_equal", f"in {owner}, {why}; change the constant, or {GIVE_TYPES}")
+    warn_once("data.never_equal", f"in {owner}, {why}; change the constant, or {GIVE_TYPES}")
 
 
 def _to_comparable(one: Any, other: Any) -> tuple[Any, Any]:

@@ -12,7 +12,7 @@ from typing import Any
 
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.fields.fields import doubt_hidden_fields
+from streamweave_lab.graph.fields.fields import warn_of_hidden_fields
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
@@ -70,7 +70,7 @@ def row_of(item: Any) -> Row:
         )
     is_message = isinstance(item, tuple) and hasattr(item, "_inner")
     if is_message:
-        doubt_hidden_fields(item)  # warns if the payload has a field with the name of one of the Message's own
+        warn_of_hidden_fields(item)  # warns if the payload has a field with the name of one of the Message's own
         payload_fields = _fields(item._inner()) or {}
         return payload_fields | row
     return row

@@ -8,7 +8,7 @@ when the frontier moves, `woken` for a timer, and `finished` at the end of the i
 `WindowState`, which keeps the panes and has a subclass for each kind of size. Checkpoints call `snapshot` and
 `restore`.
 
-The mixins of the class let the rest of the package warn of a risky graph (`JudgesItsGraph`), pass whole columns
+The mixins of the class let the rest of the package warn of a risky graph (`WarnsAboutGraph`), pass whole columns
 (`TakesColumns`), save only changed keys (`HasTables`), show open panes (`WithStateViews`), and move the state to
 another number of shards, the parallel copies of a graph (`Divisible`).
 """
@@ -25,7 +25,7 @@ from typing_extensions import TypeVar
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.checks.structure import JudgesItsGraph
+from streamweave_lab.graph.checks.structure import WarnsAboutGraph
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
@@ -78,7 +78,7 @@ _STATE_CLASSES: dict[type, type[WindowState]] = {
 }
 
 
-class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divisible, WithStateViews):
+class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Divisible, WithStateViews):
     """Groups the items of each key into windows, and sends a result for each group.
 
         sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
@@ -297,7 +297,7 @@ class Window(Step[I_contra, O_co], TakesColumns, JudgesItsGraph, HasTables, Divi
         if isinstance(self._size, Tumbling | Sliding) and folds_by_arrival(self._options.how):
             self._order_check = ArrivalOrder(self, self._options)
 
-    def _doubt_about(self, edges: Sequence[Edge]) -> str | None:
+    def _warning_about_graph(self, edges: Sequence[Edge]) -> str | None:
         """Return a warning if later nodes would mishandle results that are sent again; else None."""
         if self._final is not None or not self._options.resends:
             return None

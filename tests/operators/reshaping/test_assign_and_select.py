@@ -139,4 +139,4 @@ def test_an_edit_changes_the_mark_of_the_code():
         sw.Select("node", a="qty"),
         sw.Select("node", a="price"),
     ]
-    assert len({Definitions([node]).marks()["node"] for node in edits}) == len(edits)
+    assert len({Definitions([node]).fingerprints()["node"] for node in edits}) == len(edits)

@@ -25,7 +25,7 @@ from streamweave_lab.engine.core.columns.stamps import ColumnWatermarker
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Batch
-from streamweave_lab.graph.on_columns import NeedsRows, TakesColumns, smaller_pieces
+from streamweave_lab.graph.on_columns import NeedsRows, TakesColumns, split_for_retry
 
 _LONGER_TURNS = 1.5
 """A turn on columns may take so many times as long as one on rows, because its fixed cost is high."""
@@ -135,5 +135,5 @@ def _process(node: Any, port: str, batch: Batch) -> None:
         node._columns_problem = str(reason)
     else:
         return
-    for part in smaller_pieces(batch):  # outside `except`, or the errors of items would show NeedsRows as their cause
+    for part in split_for_retry(batch):  # outside `except`, or the errors of items would show NeedsRows as their cause
         _process(node, port, part)

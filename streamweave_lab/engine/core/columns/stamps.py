@@ -27,7 +27,7 @@ from streamweave_lab.columns.vector import Array
 from streamweave_lab.engine.core.event_time.watermarks import Refuse, Watermarker
 from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.graph.batch import Batch, Watermark
-from streamweave_lab.graph.on_columns import NeedsRows, OnColumns, smaller_pieces
+from streamweave_lab.graph.on_columns import NeedsRows, OnColumns, split_for_retry
 from streamweave_lab.graph.source import ahead_of
 from streamweave_lab.operators.values.exact_time import Grid
 
@@ -50,7 +50,7 @@ class ColumnWatermarker(Watermarker):
             except NeedsRows as reason:
                 self._source._columns_problem = str(reason)
             unstamped: Any = items  # a Batch is declared to hold a list
-            return chain.from_iterable(self.stamp(part.items) for part in smaller_pieces(Batch(unstamped)))
+            return chain.from_iterable(self.stamp(part.items) for part in split_for_retry(Batch(unstamped)))
         return super().stamp(items, times)
 
     def _stamp_columns(self, items: Any, seconds: Array) -> Iterator[Batch | Watermark]:

@@ -27,7 +27,7 @@ _AT_THE_START: WeakKeyDictionary[Turns, dict[str, str]] = WeakKeyDictionary()
 def code_at_the_start(core: Turns) -> Mapping[str, str]:
     """Return the fingerprint of each node's code. They are made at the first call, which is when the run begins."""
     if core not in _AT_THE_START:
-        _AT_THE_START[core] = Definitions(core.graph).marks()
+        _AT_THE_START[core] = Definitions(core.graph).fingerprints()
     return _AT_THE_START[core]
 
 
@@ -38,5 +38,5 @@ def nodes_with_new_code(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> list[
     """
     before = {name: snapshot.marks.get(CODE, "") for name, snapshot in kept.items()}
     comparable = {name: fingerprint for name, fingerprint in before.items() if fingerprint.startswith(f"{PYTHON}:")}
-    today = Definitions(graph).marks()
+    today = Definitions(graph).fingerprints()
     return [name for name, fingerprint in today.items() if name in comparable and comparable[name] != fingerprint]

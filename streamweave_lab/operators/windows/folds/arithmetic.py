@@ -21,7 +21,7 @@ from math import sqrt
 from operator import add, ge, gt, lt, or_
 from typing import Any, NamedTuple
 
-from streamweave_lab.graph.values.comparing import doubt_order_of_texts
+from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
 from streamweave_lab.graph.values.kinds import alike
 from streamweave_lab.graph.values.ordering import check_order, check_orders
 from streamweave_lab.showing import show
@@ -195,7 +195,7 @@ def _check_comparable(owner: str | None, value: Any, kept: Any) -> None:
     if type(value) is not str:
         check_order(value)
     elif owner is not None:
-        doubt_order_of_texts(owner, value, kept)
+        warn_if_texts_misordered(owner, value, kept)
 
 
 def extreme(owner: str | None, *, greatest: bool) -> Arithmetic:

@@ -1,8 +1,8 @@
 """Let an expression or an aggregate report a warning through the node that is calling it.
 
 They are plain functions of an item, and have no reference to a node. So the engine puts its run into the thread-local
-`WORKING` while it runs nodes, and the run knows which node is being called at the moment. Outside a run, warnings are
-dropped. The engine implements the two protocols below.
+`CURRENT_RUN` while it runs nodes, and the run knows which node is being called at the moment. Outside a run, warnings
+are dropped. The engine implements the two protocols below.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ class NodeWarnings(Protocol):
 class Run(Protocol):
     """A run, which calls its nodes one at a time."""
 
-    def _doubts_at_work(self) -> NodeWarnings | None:
+    def _current_node_warnings(self) -> NodeWarnings | None:
         """Return the NodeWarnings of the node that is being called; None if there is none."""
 
 
@@ -36,17 +36,17 @@ class _CurrentRun(threading.local):
     run: Run | None = None
 
 
-WORKING = _CurrentRun()
-"""`WORKING.run` is the run that is calling its nodes in this thread, or None."""
+CURRENT_RUN = _CurrentRun()
+"""`CURRENT_RUN.run` is the run that is calling its nodes in this thread, or None."""
 
 
 def current_node_warnings() -> NodeWarnings | None:
     """Return the NodeWarnings of the node that is being called in this thread; None outside a run."""
-    run = WORKING.run
-    return None if run is None else run._doubts_at_work()
+    run = CURRENT_RUN.run
+    return None if run is None else run._current_node_warnings()
 
 
-def doubt(event: str, sentence: str) -> None:
+def warn_once(event: str, sentence: str) -> None:
     """Report a warning through the node that is being called, once. `event` is a name such as "data.never_equal".
 
     The sentence must quote no value of an item: items may be confidential, and nothing redacts this text.
