@@ -1,1 +1,4 @@
-"""The record of a run: its figures, events and end, kept in its store so that they outlive the process."""
+"""The record: the figures, events and end of each run, kept in its store so that they outlive the process.
+
+Read `recorder.py` first. It samples a run, `writer.py` writes the samples, and `reading.py` reads them back.
+"""

@@ -1,7 +1,11 @@
-"""The stored form of a record: pages of entries, each with its own checksum, so that damage costs only those it hits.
+"""The stored form of the record, which is the history of a graph's runs: entries in append-only files called segments.
 
-An entry is `SWR1`, a CRC-32 of the rest, a letter for its kind, its wall time as a double, the length of its content,
-and the content: JSON, compressed with zlib. Numbers are little-endian. A page's name says whose it is; see `Page`.
+An entry is laid out as follows, with numbers in little-endian:
+
+    "SWR1" | CRC-32 of the rest | kind (one letter) | wall time (double) | length | content (JSON, zlib)
+
+Each entry has its own checksum, so damage costs only the entries that it hits: the reader skips to the next "SWR1". The
+name of a segment says to which graph and run it belongs.
 """
 
 from __future__ import annotations
@@ -25,21 +29,26 @@ from streamweave_lab.status.run_end import RunEnd
 T = TypeVar("T")
 
 VERSION = 1
-"""The version of the format. It is in the name of each page."""
+"""The version of the format. It is in the name of each segment."""
 
-MOMENT, EVENT, ROUTINE, PULSE = b"m", b"e", b"r", b"p"
-"""The kinds of entries: a Status without its events; an event; an event that may come every second; and a RunEnd,
-which ends every write and says what to tell if nothing follows."""
+# The kinds of entries:
+MOMENT = b"m"
+"""A snapshot of the run's Status, without its events."""
+EVENT = b"e"
+ROUTINE = b"r"
+"""An event of a sort that may come every second, such as a checkpoint. Only some of these are recorded."""
+HEARTBEAT = b"p"
+"""A RunEnd, which says how the run stands or has ended. Every write ends with one, in case no other write follows."""
 
-_MARK = b"SWR1"
+_MAGIC = b"SWR1"
 _CHECKSUM = struct.Struct("<I")
-_HEAD = struct.Struct("<cdI")
-_LARGEST_CONTENT = 200_000_000
-_PAGE = re.compile(r"(.+)\.(\d{1,12})-(\d{1,12})-(\d{1,4})\.v(\d{1,4})")
+_HEADER = struct.Struct("<cdI")  # kind, wall time, length of the content
+_MAX_CONTENT_BYTES = 200_000_000
+_SEGMENT_NAME = re.compile(r"(.+)\.(\d{1,12})-(\d{1,12})-(\d{1,4})\.v(\d{1,4})")  # key.run-number-level.vVERSION
 
 
 class Entry(NamedTuple):
-    """One thing in a record."""
+    """One snapshot, event or heartbeat. `at` is its wall time, and `content` is compressed JSON."""
 
     kind: bytes
     at: float
@@ -47,30 +56,32 @@ class Entry(NamedTuple):
 
     @classmethod
     def of(cls, kind: bytes, at: float, value: object) -> Entry:
-        """Return an entry for a document."""
+        """Return an entry with `value` as its content."""
         try:
-            text = msgspec.json.encode(value, enc_hook=_plain)
+            text = msgspec.json.encode(value, enc_hook=_to_json_value)
         except UnicodeEncodeError:  # half of a surrogate pair, as in the name of a file that is not UTF-8
-            text = json.dumps(value, default=_plain).encode()
+            text = json.dumps(value, default=_to_json_value).encode()
         return cls(kind, at, zlib.compress(text, 3))
 
     def value(self, kind: type[T]) -> T | None:
-        """Return the document; None if this release cannot read it."""
+        """Decode the content as an object of the class `kind`. Return None if this release cannot read it."""
         try:
-            text = zlib.decompressobj().decompress(self.content, _LARGEST_CONTENT)
+            text = zlib.decompressobj().decompress(self.content, _MAX_CONTENT_BYTES)
             found: T = _adapter(cast(type, kind)).validate_python(json.loads(text))
         except (zlib.error, ValueError, RecursionError):
             return None
         return found
 
 
-def _plain(value: Any) -> Any:
-    """Return what JSON has for a value. Times, counts and names come from users, so they may be those of NumPy."""
+def _to_json_value(value: Any) -> Any:
+    """Convert a value that the JSON encoder does not know, such as a user's NumPy number or a dataclass."""
     if isinstance(value, str):
-        return str.__str__(value)
+        return str.__str__(value)  # a plain str, whatever the subclass overrides
     if isinstance(value, SupportsFloat):
         return int(value) if isinstance(value, Integral) else float(value)
-    return vars(value) if hasattr(value, "__dict__") else {f.name: getattr(value, f.name) for f in fields(value)}
+    if hasattr(value, "__dict__"):
+        return vars(value)
+    return {field.name: getattr(value, field.name) for field in fields(value)}
 
 
 @cache
@@ -78,53 +89,66 @@ def _adapter(kind: type) -> TypeAdapter[Any]:
     return TypeAdapter(kind)
 
 
-def packed(entries: Iterable[Entry]) -> bytes:
+def pack_entries(entries: Iterable[Entry]) -> bytes:
     """Return entries as they are stored."""
-    bodies = (_HEAD.pack(kind, at, len(content)) + content for kind, at, content in entries)
-    return b"".join(_MARK + _CHECKSUM.pack(zlib.crc32(body)) + body for body in bodies)
+    bodies = (_HEADER.pack(kind, at, len(content)) + content for kind, at, content in entries)
+    return b"".join(_MAGIC + _CHECKSUM.pack(zlib.crc32(body)) + body for body in bodies)
 
 
-def unpacked(page: bytes) -> tuple[list[Entry], int]:
-    """Return the intact entries of a page, and how many of its bytes belong to none."""
-    entries, intact, start = [], 0, page.find(_MARK)
-    while 0 <= start <= len(page) - len(_MARK) - _CHECKSUM.size - _HEAD.size:
-        body = start + len(_MARK) + _CHECKSUM.size
-        kind, at, length = _HEAD.unpack_from(page, body)
-        end = body + _HEAD.size + length
-        if end <= len(page) and _CHECKSUM.unpack_from(page, start + len(_MARK))[0] == zlib.crc32(page[body:end]):
-            entries.append(Entry(kind, at, page[body + _HEAD.size : end]))
-            intact += end - start
+def unpack_entries(data: bytes) -> tuple[list[Entry], int]:
+    """Return the intact entries in the content of a segment, and the number of damaged bytes around them."""
+    entries = []
+    intact_bytes = 0
+    last_possible_start = len(data) - len(_MAGIC) - _CHECKSUM.size - _HEADER.size
+    start = data.find(_MAGIC)
+    while 0 <= start <= last_possible_start:
+        (checksum,) = _CHECKSUM.unpack_from(data, start + len(_MAGIC))
+        body = start + len(_MAGIC) + _CHECKSUM.size
+        kind, at, length = _HEADER.unpack_from(data, body)
+        end = body + _HEADER.size + length
+        if end <= len(data) and checksum == zlib.crc32(data[body:end]):
+            entries.append(Entry(kind, at, data[body + _HEADER.size : end]))
+            intact_bytes += end - start
+            start = data.find(_MAGIC, end)
         else:
-            end = start + 1
-        start = page.find(_MARK, end)
-    return entries, len(page) - intact
+            start = data.find(_MAGIC, start + 1)  # the length cannot be trusted either
+    return entries, len(data) - intact_bytes
 
 
 def last_pulse(entries: Sequence[Entry]) -> RunEnd | None:
-    """Return the newest pulse that can be read."""
-    return next(filter(None, (entry.value(RunEnd) for entry in reversed(entries) if entry.kind == PULSE)), None)
+    """Return the content of the newest heartbeat that can be read; None if there is none."""
+    for entry in reversed(entries):
+        if entry.kind == HEARTBEAT and (heartbeat := entry.value(RunEnd)):
+            return heartbeat
+    return None
 
 
-class Page(NamedTuple):
-    """A page of a record. Pages sort by time."""
+class Segment(NamedTuple):
+    """Identifies one file of the record. The segments of a graph sort by time."""
 
     key: str
     """The graph, as a file name."""
     run: int
     number: int
+    """Its position among the segments of its run, from 1."""
     level: int = 0
-    """How often its moments were thinned."""
+    """How often half of its entries were dropped to save room."""
     version: int = VERSION
 
     @property
     def name(self) -> str:
-        """Its name on the shelf."""
+        """Its file name."""
         return f"{self.key}.{self.run:06}-{self.number:06}-{self.level}.v{self.version}"
 
 
-def pages_in(sizes: Mapping[str, int], graph: str | None = None) -> dict[Page, int]:
-    """Return the sizes of the pages among these names, oldest first; with `graph`, only of its pages."""
-    found = ((_PAGE.fullmatch(name), size) for name, size in sizes.items())
-    pages = {Page(match[1], *map(int, match.groups()[1:])): size for match, size in found if match}
-    key = None if graph is None else file_name_for(graph)
-    return {page: pages[page] for page in sorted(pages) if key in (None, page.key) and page.name in sizes}
+def segments_in(sizes: Mapping[str, int], graph: str | None = None) -> dict[Segment, int]:
+    """Given the sizes of files by name, return those of the segments, oldest first; with `graph`, only of its own."""
+    segments = {}
+    for name, size in sizes.items():
+        if match := _SEGMENT_NAME.fullmatch(name):
+            key, *numbers = match.groups()
+            segment = Segment(key, *map(int, numbers))
+            is_wanted = graph is None or key == file_name_for(graph)
+            if is_wanted and segment.name in sizes:  # a name with other padding is not ours
+                segments[segment] = size
+    return dict(sorted(segments.items()))

@@ -1,10 +1,19 @@
-"""Read a record: the runs of a graph in a store, how each ended, its events, and its moments."""
+"""Read the record: the history that the runs of a graph have left in its store. `sw.read_record` is here.
+
+For each run the record has moments (snapshots of its Status), events and heartbeats, as entries in append-only files
+called segments. A heartbeat is a RunEnd, whose `how` is "running" until the run ends. So a run whose last heartbeat
+says "running" was killed, or is still alive. `read_record` tells these apart by the lease, the lock on the graph that a
+live run holds in the store.
+
+The record also has start notes: heartbeats of processes that have started since the last run, but have not begun a run
+of their own.
+"""
 
 from __future__ import annotations
 
 import os
 import socket
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, suppress
@@ -19,10 +28,10 @@ from streamweave_lab.recording.entries import (
     ROUTINE,
     VERSION,
     Entry,
-    Page,
+    Segment,
     last_pulse,
-    pages_in,
-    unpacked,
+    segments_in,
+    unpack_entries,
 )
 from streamweave_lab.recording.recorder import IDLE_SECONDS, ROUTINE_EVENTS
 from streamweave_lab.recording.starts import starts_in
@@ -31,15 +40,15 @@ from streamweave_lab.showing import how_many, instant, show
 from streamweave_lab.state.file_errors import error_text
 from streamweave_lab.state.find_store import as_store
 from streamweave_lab.state.lease import is_recent, process_identity
-from streamweave_lab.state.record_storage import Shelf, shelf_of
+from streamweave_lab.state.record_storage import RecordStorage, shelf_of
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd
 
 _EVENTS_IN_STATUS = 200
-_TRIES = 3
+_READ_ATTEMPTS = 3
 _IMPORT_SECONDS = 10.0
-"""For so long a process on another machine counts as alive after its start, although it has no lease."""
+"""For so long after its start note, a process on another machine counts as alive without a lease. It is importing."""
 _NO_RECORD = "a run keeps one in its store, unless it was started with record=False or was of an earlier release"
 
 
@@ -74,18 +83,22 @@ class RecordedRun:
         self, since: float | None = None, until: float | None = None, at_most: int | None = None
     ) -> Iterator[Status]:
         """Yield its Status over time, oldest first, between two wall times. `at_most` thins them evenly."""
-        return self._with_events(_chosen(self.times, since, until, at_most))
+        return self._with_events(_choose_indices(self.times, since, until, at_most))
 
     def last_status(self) -> Status | None:
         """Return its last Status that can be read, with the last events. That of a killed run still says "running"."""
-        last = next(filter(None, map(self.moment, reversed(range(len(self._moments))))), None)
-        return last and last.model_copy(update={"events": _newest(self.events)})
+        for index in reversed(range(len(self._moments))):
+            if status := self.moment(index):
+                return status.model_copy(update={"events": _events_for_status(self.events)})
+        return None
 
     def _with_events(self, indices: Iterable[int]) -> Iterator[Status]:
+        """Yield the moments at these indices, each with the events that had happened by then."""
         for status in filter(None, map(self.moment, indices)):
-            known = bisect_left(self.events, True, key=lambda event: event.at > status.taken_at)
-            is_last = status.ended_at is not None
-            yield status.model_copy(update={"events": _newest(self.events if is_last else self.events[:known])})
+            events = self.events
+            if status.ended_at is None:  # the final Status gets all events
+                events = events[: bisect_right(events, status.taken_at, key=lambda event: event.at)]
+            yield status.model_copy(update={"events": _events_for_status(events)})
 
 
 @dataclass(frozen=True, repr=False)
@@ -98,7 +111,12 @@ class Record:
     problems: tuple[str, ...] = ()
     """A sentence for each kind of damage. All that could be read is in `runs`."""
     starts: tuple[RunEnd, ...] = ()
-    """The processes of `streamweave-lab run` since the last run, whose own runs have not begun. Oldest first."""
+    """The processes of `streamweave-lab run` since the last run, whose own runs have not begun. Oldest first.
+
+    The command logs `run.starting` and leaves such a note before it loads anything, if the store has a record. So a
+    process that was killed while starting is here, and a start that was refused (`run.refused`). The notes go when a
+    run begins. A program that calls `graph.start()` itself leaves none.
+    """
 
     def __repr__(self) -> str:
         head = f"{self.graph}: {how_many(len(self.runs), 'recorded run')}"
@@ -113,32 +131,37 @@ class Record:
     def moments(
         self, since: float | None = None, until: float | None = None, at_most: int | None = None
     ) -> Iterator[Status]:
-        """Yield the Status of all runs over time; see `RecordedRun.moments`."""
-        chosen, first = _chosen([at for run in self.runs for at in run.times], since, until, at_most), 0
-        for run in self.runs:
+        """Yield the Status of all runs over time, oldest first, between two wall times. `at_most` thins them evenly."""
+        chosen = _choose_indices([at for run in self.runs for at in run.times], since, until, at_most)
+        first = 0
+        for run in self.runs:  # `chosen` counts through all runs, and this run's moments begin at `first`
             count = len(run.times)
             yield from run._with_events([i - first for i in chosen if first <= i < first + count])
             first += count
 
 
-def _chosen(times: Sequence[float], since: float | None, until: float | None, at_most: int | None) -> list[int]:
+def _choose_indices(times: Sequence[float], since: float | None, until: float | None, at_most: int | None) -> list[int]:
     """Return the indices of the times in a span: at most so many, spread evenly, with the first and the last."""
     if at_most is not None and at_most < 1:
         raise ValueError(f"at_most={at_most}: ask for at least 1 moment")
     within = [i for i, at in enumerate(times) if (since is None or at >= since) and (until is None or at <= until)]
     if at_most is None or len(within) <= at_most:
         return within
-    first, last = times[within[0]], times[within[-1]]
+    first = times[within[0]]
+    last = times[within[-1]]
     wanted = (first + (last - first) * step / (at_most - 1) for step in range(at_most - 1))
     nearest = {within[min(bisect_left(within, at, key=times.__getitem__), len(within) - 1)] for at in wanted}
     return sorted(nearest | {within[-1]})
 
 
-def _newest(events: Sequence[EventStatus]) -> tuple[EventStatus, ...]:
-    """Return the events that a Status would have after these."""
+def _events_for_status(events: Sequence[EventStatus]) -> tuple[EventStatus, ...]:
+    """Return the events that a live Status would list after these had happened, the newest first.
+
+    A Status has a limited number of events, and only a few of each frequent sort for each node.
+    """
     newest: list[EventStatus] = []
     counts: Counter[tuple[str, str | None]] = Counter()
-    for event in reversed(events[-10 * _EVENTS_IN_STATUS :]):
+    for event in reversed(events[-10 * _EVENTS_IN_STATUS :]):  # look further back, because frequent ones are skipped
         counts[event.event, event.node] += 1
         if counts[event.event, event.node] <= ROUTINE_EVENTS.get(event.event, _EVENTS_IN_STATUS):
             newest.append(event)
@@ -149,10 +172,14 @@ def _newest(events: Sequence[EventStatus]) -> tuple[EventStatus, ...]:
 
 
 def index_of_run(run: object, record: Record) -> int:
-    """Return the index of a run, which is given by its number or counted back from -1. Raises: ValueError."""
+    """Return the index in `record.runs` of a run, which is given by its number or counted back from -1.
+
+    None stands for the newest run that has a readable Status. Raises: ValueError.
+    """
     numbers = [each.end.number for each in record.runs]
     if run is None:
-        return next((i for i in reversed(range(len(numbers))) if record.runs[i].last_status()), len(numbers) - 1)
+        readable = (i for i in reversed(range(len(numbers))) if record.runs[i].last_status())
+        return next(readable, len(numbers) - 1)
     if type(run) is int and run in numbers:
         return numbers.index(run)
     if type(run) is int and -len(numbers) <= run < 0:
@@ -167,6 +194,13 @@ def read_record(store: Store | str | os.PathLike[str], graph: str | None = None)
     `graph` is needed if several graphs use the store. This blocks. It takes no lease and changes nothing, so it also
     works while a run is alive. Of a damaged record it returns what can be read, and names the damage in `problems`.
 
+    A record keeps the newest 200 runs, and of a crash loop the first 3 and the last 20. An idle run writes only a sign
+    of life once a minute, and a graph with many hundreds of nodes may fall more than 5 s behind. If the machine fails,
+    the record may lose what was not yet on the disk. Damage costs only the entries that it hits.
+
+    On workers, the process that started the run keeps the record, so memory and signals are those of that process.
+    `run_to_end()` records real times; to stay repeatable, it mentions the run before only if that ended badly.
+
     Raises: StateError if there is no record, or if it cannot be read now.
     """
     if isinstance(store, str | os.PathLike):
@@ -174,76 +208,93 @@ def read_record(store: Store | str | os.PathLike[str], graph: str | None = None)
             return read_record(opened, graph)
     if not isinstance(store, Store):
         raise TypeError(f"a record is read from a store, or from its path or URL, not from {show(store)}")
-    if (shelf := shelf_of(store)) is None:
+    if (storage := shelf_of(store)) is None:
         raise StateError(f"{show(store)} keeps no record; a SQLite file, a folder and PostgreSQL do")
-    wait_for_last_writes()
+    wait_for_last_writes()  # of runs in this process that have just ended
     try:
-        with closing(shelf):
-            record = read_shelf(shelf, graph)
+        with closing(storage):
+            record = read_shelf(storage, graph)
     except OSError as error:
-        raise StateError(error_text(shelf, "read", error)) from error
+        raise StateError(error_text(storage, "read", error)) from error
+    return _mark_live_processes(record, store)
+
+
+def _mark_live_processes(record: Record, store: Store) -> Record:
+    """Change "killed" back to "running" for the newest start and the newest run, if their processes are alive."""
     last = record.runs[-1]
     holder = holder_of(store, record.graph) if record.starts else None
-    if record.starts and _still_starts(start := record.starts[-1], holder):
+    if record.starts and _is_still_starting(start := record.starts[-1], holder):
         record = replace(record, starts=(*record.starts[:-1], replace(start, how="running")))
-        if _is_named(start, holder):
-            return record
+        if _is_holder(start, holder):
+            return record  # the lease is that start's, so the last run is over
     if last.end.how == "killed" and _is_alive(store, record.graph, last.end):
         last.end = replace(last.end, how="running")
-        return replace(record, starts=())  # those were second copies
+        return replace(record, starts=())  # while it is alive, later starts were only second copies of the service
     return record
 
 
-def read_shelf(shelf: Shelf, graph: str | None) -> Record:
-    """Return the record on a shelf. Runs that have not said how they ended count as killed. Raises: as the shelf."""
-    pages = _read_pages(shelf, graph)
-    entries: dict[int, dict[Entry, None]] = {}  # without those that are there twice
+def read_shelf(storage: RecordStorage, graph: str | None) -> Record:
+    """Return the record in a record storage. Runs that have not said how they ended count as killed.
+
+    Raises: StateError, and the errors of the storage.
+    """
+    segments = _read_segments(storage, graph)
+    entries: dict[int, dict[Entry, None]] = {}  # by run; ordered sets, because a crash may leave an entry twice
     damaged = 0
-    for page, data in pages.items():
-        intact, rest = unpacked(data)
-        damaged += rest
-        entries.setdefault(page.run, {}).update(dict.fromkeys(intact))
-    runs = [_run_of(number, list(found)) for number, found in entries.items() if found]
+    for segment, data in segments.items():
+        intact, damaged_here = unpack_entries(data)
+        damaged += damaged_here
+        entries.setdefault(segment.run, {}).update(dict.fromkeys(intact))
+    runs = [_make_run(number, list(found)) for number, found in entries.items() if found]
     problems = [f"{how_many(damaged, 'byte')} of the record are torn or damaged"] if damaged else []
-    if any(page.version != VERSION for page in pages):
+    if any(segment.version != VERSION for segment in segments):
         problems.append("a newer release of streamweave_lab has written a part of the record; read it with that")
     if not runs:
-        raise StateError(f"the record in {shelf} cannot be read: {'; '.join(problems) or 'it is empty'}")
-    name = graph or next((run.end.graph for run in runs if run.end.graph), next(iter(pages)).key)
+        raise StateError(f"the record in {storage} cannot be read: {'; '.join(problems) or 'it is empty'}")
+    recorded_names = (run.end.graph for run in runs if run.end.graph)
+    file_name = next(iter(segments)).key
+    name = graph or next(recorded_names, file_name)
     since = runs[-1].end.heard_at or 0.0
-    starts = (_as_killed(start) for start in starts_in(shelf, name).values() if (start.started_at or 0.0) > since)
-    return Record(name, str(shelf), tuple(runs), tuple(problems), tuple(starts))
+    starts = (_as_killed(start) for start in starts_in(storage, name).values() if (start.started_at or 0.0) > since)
+    return Record(name, str(storage), tuple(runs), tuple(problems), tuple(starts))
 
 
-def _read_pages(shelf: Shelf, graph: str | None) -> dict[Page, bytes]:
-    """Return the pages of one graph, oldest first. Those of a newer format are empty. Raises: StateError."""
-    read: dict[Page, bytes | None] = {}
-    for _ in range(_TRIES):  # the writer may thin pages meanwhile, which gives them other names
-        pages = _pages_of(shelf, graph)
-        for page in pages:
-            if read.get(page) is None:
-                read[page] = shelf.read(page.name) if page.version == VERSION else b""
-        if all(read[page] is not None for page in pages):
+def _read_segments(storage: RecordStorage, graph: str | None) -> dict[Segment, bytes]:
+    """Return the segments of one graph, oldest first. Those of a newer format are empty. Raises: StateError."""
+    read: dict[Segment, bytes | None] = {}
+    for _ in range(_READ_ATTEMPTS):  # the writer may thin segments meanwhile, which gives them other names
+        segments = _list_segments(storage, graph)
+        for segment in segments:
+            if read.get(segment) is None:
+                read[segment] = storage.read(segment.name) if segment.version == VERSION else b""
+        if all(read[segment] is not None for segment in segments):
             break
-    return {page: read[page] or b"" for page in pages}
+    return {segment: read[segment] or b"" for segment in segments}
 
 
-def _pages_of(shelf: Shelf, graph: str | None) -> list[Page]:
-    sizes = shelf.sizes()
-    pages = list(pages_in(sizes, graph))
-    if len({page.key for page in pages}) == 1:
-        return pages
-    newest = {page.key: page for page in pages_in(sizes)}
-    ends = ((key, last_pulse(unpacked(shelf.read(page.name) or b"")[0])) for key, page in newest.items())
-    names = ", ".join(repr(end.graph if end else key) for key, end in ends)
+def _list_segments(storage: RecordStorage, graph: str | None) -> list[Segment]:
+    """Return the segments of `graph`, or of the only graph. Raises: StateError naming the graphs that there are."""
+    sizes = storage.sizes()
+    segments = list(segments_in(sizes, graph))
+    if len({segment.key for segment in segments}) == 1:
+        return segments
+    newest = {segment.key: segment for segment in segments_in(sizes)}
+    names = ", ".join(repr(_read_graph_name(storage, segment)) for segment in newest.values())
     if not names:
-        raise StateError(f"there is no record in {shelf}: check the path of the store; {_NO_RECORD}")
+        raise StateError(f"there is no record in {storage}: check the path of the store; {_NO_RECORD}")
     if graph is None:
-        raise StateError(f"{shelf} has the records of several graphs; choose one of {names} with graph=")
-    raise StateError(f"{shelf} has no record of graph {graph!r}; it has {names}")
+        raise StateError(f"{storage} has the records of several graphs; choose one of {names} with graph=")
+    raise StateError(f"{storage} has no record of graph {graph!r}; it has {names}")
 
 
-def _run_of(number: int, entries: Sequence[Entry]) -> RecordedRun:
+def _read_graph_name(storage: RecordStorage, segment: Segment) -> str:
+    """Return the graph's name from a heartbeat in the segment, or else its form in the file name."""
+    entries, _damaged_bytes = unpack_entries(storage.read(segment.name) or b"")
+    end = last_pulse(entries)
+    return end.graph if end else segment.key
+
+
+def _make_run(number: int, entries: Sequence[Entry]) -> RecordedRun:
     end = last_pulse(entries) or RunEnd("unknown", number=number, heard_at=entries[-1].at)
     return RecordedRun(entries, _as_killed(end))
 
@@ -256,33 +307,35 @@ def holder_of(store: Store, graph: str) -> str | None:
     """Return the sentence that names who has the lease; None if nobody has it, or the store cannot say."""
     with suppress(AttributeError, OSError, StateError):
         held = store.held(graph)  # type: ignore[attr-defined]  # only our stores have it
-        return held and str(held)
+        return None if held is None else str(held)
     return None
 
 
-def _is_named(end: RunEnd, holder: str | None) -> bool:
+def _is_holder(end: RunEnd, holder: str | None) -> bool:
+    """Return whether the process of `end` is the one that the sentence from `holder_of` names."""
     host, _, pid = end.process.rpartition(":")
     return f"process {pid} on {host}," in (holder or "")
 
 
-def _still_starts(start: RunEnd, holder: str | None) -> bool:
+def _is_still_starting(start: RunEnd, holder: str | None) -> bool:
     """Return whether a process that has not said how its start ended is alive. At first it has no lease."""
     host, _, pid = start.process.rpartition(":")
     if start.how != "killed":
         return False
     if holder is not None:
         return True
-    if host == socket.gethostname() and process_identity(os.getpid()):
+    if host == socket.gethostname() and process_identity(os.getpid()):  # this system can look up processes
         return bool(process_identity(int(pid)))
     return is_recent(start.heard_at or 0.0, _IMPORT_SECONDS)
 
 
 def _is_alive(store: Store, graph: str, end: RunEnd) -> bool:
-    """Return whether a run that has not said how it ended still works: it wrote lately, and has the lease."""
-    if not is_recent(end.heard_at or 0.0, 3 * IDLE_SECONDS):
+    """Return whether a run that has not said how it ended is alive: it wrote lately, and the lease is held."""
+    if not is_recent(end.heard_at or 0.0, 3 * IDLE_SECONDS):  # even an idle run has missed heartbeats then
         return False
     with suppress(AttributeError, OSError, StateError):  # a user's own store cannot be asked
         return store.held(graph) is not None  # type: ignore[attr-defined]  # only our stores have it
+    # `silent_seconds` is how soon the run had promised its next heartbeat.
     return is_recent(end.heard_at or 0.0, 2 * end.silent_seconds)
 
 

@@ -1,4 +1,13 @@
-"""Look at a run regularly from a thread, keep its last ten minutes in memory, and hand what is new to its writer."""
+"""Sample the Status of a run about once a second, for the record that explains a crash afterwards.
+
+A Recorder samples in a thread of its own, so it also sees an event loop that is blocked. It makes three things: moments
+(snapshots of the Status), entries for the run's events, and a heartbeat (a RunEnd that says how the run stands, or how
+it ended). It keeps the last ten minutes in memory for consoles. If the run has a store, it also hands new entries to a
+Writer: every few seconds, and at once after a warning or a change of state.
+
+While nothing changes, the run is idle: no moments are recorded, and only a heartbeat is written once a minute. The
+owner calls `begin`, passes on each event of the run, and calls `end`.
+"""
 
 from __future__ import annotations
 
@@ -13,183 +22,224 @@ from threading import Event, Lock, Thread
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.recording import vitals
-from streamweave_lab.recording.entries import EVENT, MOMENT, PULSE, ROUTINE, Entry
-from streamweave_lab.recording.segments import halved
+from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MOMENT, ROUTINE, Entry
+from streamweave_lab.recording.segments import thin_by_half
 from streamweave_lab.recording.writer import Writer
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import ended_text, failure_of, how_ended
 from streamweave_lab.status.run_end import RunEnd
 
-LOOK_SECONDS = 1.0
+SAMPLE_SECONDS = 1.0
+"""The shortest regular time between two samples."""
 BEHIND_SECONDS = 4.0
-"""The longest time between two looks, and between two writes while something changes."""
+"""The longest time between two samples, and between two writes while something changes."""
 IDLE_SECONDS = 60.0
-"""The time between two pulses of a run in which nothing changes."""
+"""The time between two heartbeats of a run in which nothing changes."""
 RECENT_SECONDS = 600.0
 ROUTINE_EVENTS = {"checkpoint.committed": 1, "node.item_refused": 10, "node.item_skipped": 10}
 """Events that may come every second, and how many of them a Status has for each node."""
-_USUAL_SHARE, _LARGEST_SHARE = 0.004, 0.015
-"""Of the time, for looking. Only the second makes the record of a very large graph fall further behind."""
+_USUAL_SHARE = 0.004
+"""The share of processor time that sampling aims at. For this, pauses grow up to BEHIND_SECONDS."""
+_LARGEST_SHARE = 0.015
+"""The share that sampling never exceeds. For this, pauses grow further, which only a very large graph needs."""
 _RECENT_BYTES = 4_000_000
-_MOST_EVENTS = 1000
+_MAX_NEW_EVENTS = 1000
 _MEMORY_STEP = 1.1
+"""If the process's memory has grown by this factor since the last write, that is written at once."""
 _ENDING_EVENTS = ("run.draining", "run.suspending", "run.stopped")
 
 
 class Recorder:
     """Records a run. `status` returns its Status from any thread, or None once the run is gone.
 
-    `after_look` is called in the thread after each look.
+    `after_sample` is called in the thread after each sample.
     """
 
-    def __init__(self, status: Callable[[], Status | None], after_look: Callable[[], None] = lambda: None) -> None:
-        self._status, self._after_look = status, after_look
+    def __init__(self, status: Callable[[], Status | None], after_sample: Callable[[], None] = lambda: None) -> None:
+        self._get_status = status
+        self._after_sample = after_sample
         self.writer: Writer | None = None
+        """Set by the owner if the run has a store."""
         self.signal: str | None = None
         """The last signal that asked the run to end. A signal handler may set it."""
-        self._lock, self._wake = Lock(), Event()
-        self._heard: deque[EventStatus] = deque(maxlen=_MOST_EVENTS)
-        self._routine: dict[tuple[str, str | None], EventStatus] = {}
+        self.has_begun = False
+        self.is_over = False
+        self._may_write = False
+        self._lock = Lock()
+        self._wake = Event()
+        """Makes the thread sample now."""
+        self._new_events: deque[EventStatus] = deque(maxlen=_MAX_NEW_EVENTS)
+        self._latest_routine: dict[tuple[str, str | None], EventStatus] = {}
+        """Of the ROUTINE_EVENTS since the last write, only the latest for each name and node."""
         self._recent: list[Entry] = []
         self._unwritten: list[Entry] | None = None
         """None before the first write, which takes the recent entries."""
-        self._pulse = RunEnd("running", process=f"{socket.gethostname()}:{os.getpid()}")
-        self._seen: object = None
-        self._quiet: Status | None = None
-        """The last look of an idle time. It is kept when that ends, so that rates begin to rise at the right time."""
-        self._written_at = self._changed_at = -inf
+        self._heartbeat = RunEnd("running", process=f"{socket.gethostname()}:{os.getpid()}")
+        self._last_activity: object = None
+        """Compared with the next sample, to find out whether anything has changed."""
+        self._is_idle = False
+        self._idle_status: Status | None = None
+        """The latest sample while idle. It is recorded when activity returns, so that rates rise at the right time."""
+        self._changed_at = -inf
+        self._written_at = -inf
+        """Both by the monotonic clock; -inf for never."""
         self._written_memory = 0
-        self._is_idle = self.is_over = self._writes = self.has_begun = False
+        """The bytes of process memory in the last heartbeat that was written."""
 
     def hear(self, event: EventStatus) -> None:
-        """Note an event. This is cheap."""
+        """Queue an event of the run for the next sample. This is cheap. A warning or an ending causes a sample now."""
         if event.event in ROUTINE_EVENTS:
-            self._routine[event.event, event.node] = event
+            self._latest_routine[event.event, event.node] = event
             return
-        self._heard.append(event)
+        self._new_events.append(event)
         if event.event in _ENDING_EVENTS and (event.by or "").startswith("signal "):
             self.signal = (event.by or "").removeprefix("signal ")
         if event.level != "info" or event.event in _ENDING_EVENTS:
             self._wake.set()
 
     def begin(self, *, writes: bool) -> None:
-        """Record a moment, and go on in a thread. The writer gets nothing before a call with `writes`."""
+        """Take the first sample, and start the thread. The writer gets nothing before a call with `writes=True`."""
         with self._lock:
-            is_first, self.has_begun = not self.has_begun, True
-            self._writes |= writes
+            is_first = not self.has_begun
+            self.has_begun = True
+            self._may_write |= writes
             if is_first:
-                used, limit = vitals.memory_bytes(), vitals.memory_limit_bytes()
-                self._pulse = replace(self._pulse, first_memory_bytes=used, memory_limit_bytes=limit)
+                used = vitals.memory_bytes()
+                limit = vitals.memory_limit_bytes()
+                self._heartbeat = replace(self._heartbeat, first_memory_bytes=used, memory_limit_bytes=limit)
                 self._wake.clear()
         if is_first or writes:
-            self.look(is_urgent=True)
+            self.sample(is_urgent=True)
         if is_first:
             with suppress(RuntimeError):  # the system allows no more threads: the end is still recorded
-                Thread(target=self._live, name="streamweave recorder", daemon=True).start()
+                Thread(target=self._run_thread, name="streamweave recorder", daemon=True).start()
 
     def end(self) -> None:
-        """Record the last moment, and let the run go."""
+        """Take the last sample, and stop the thread and the writer."""
         if self.has_begun:
-            self.look(is_urgent=True)
+            self.sample(is_urgent=True)
         with self._lock:
-            self.is_over, self._quiet = True, None
+            self.is_over = True
+            self._idle_status = None
         self._wake.set()
         if self.writer is not None:
             self.writer.close()
 
-    def end_by_force(self, said: str) -> None:
+    def end_by_force(self, message: str) -> None:
         """Record that the process is about to exit although its run could not end in time."""
         with self._lock:
-            if self.is_over or self._pulse.how != "running":
+            if self.is_over or self._heartbeat.how != "running":
                 return
-            self.is_over, now = True, SYSTEM_CLOCK.wall()
+            self.is_over = True
+            now = SYSTEM_CLOCK.wall()
             self._write(
-                replace(self._pulse, how="timed_out", heard_at=now, signal=self.signal, summary=f"timed out: {said}")
+                replace(
+                    self._heartbeat, how="timed_out", heard_at=now, signal=self.signal, summary=f"timed out: {message}"
+                )
             )
         if self.writer is not None:
             self.writer.close()
 
     def recent(self) -> list[Entry]:
-        """Return the entries of the last ten minutes up to now, and a pulse."""
-        self.look()
+        """Return the entries of the last ten minutes up to now, and a heartbeat."""
+        self.sample()
         with self._lock:
-            quiet = _moments(self._quiet)
-            routine = [Entry.of(ROUTINE, event.at, event) for event in self._routine.copy().values()]
-            return [*self._recent, *routine, *quiet, Entry.of(PULSE, self._pulse.heard_at or 0.0, self._pulse)]
+            idle_moments = _moment_entries(self._idle_status)
+            routine = [Entry.of(ROUTINE, event.at, event) for event in self._latest_routine.copy().values()]
+            return [
+                *self._recent,
+                *routine,
+                *idle_moments,
+                Entry.of(HEARTBEAT, self._heartbeat.heard_at or 0.0, self._heartbeat),
+            ]
 
-    def look(self, *, is_urgent: bool = False, pause: float = LOOK_SECONDS) -> bool:
-        """Record the run as it is now. Return False if it is gone. The next look comes after `pause` seconds."""
+    def sample(self, *, is_urgent: bool = False, pause: float = SAMPLE_SECONDS) -> bool:
+        """Record the run as it is now. Return False if the run is gone or the recording is over.
+
+        `is_urgent` writes at once. `pause` is the number of seconds until the next sample.
+        """
         try:
-            if self.is_over or (status := self._status()) is None:
+            if self.is_over or (status := self._get_status()) is None:
                 return False
             with self._lock:
-                if not self.is_over and self._pulse.how == "running":  # else a later look was faster
-                    self._take(status, is_urgent, pause)
+                if not self.is_over and self._heartbeat.how == "running":  # else a later sample was faster
+                    self._record_sample(status, is_urgent, pause)
         except Exception:  # noqa: S110 - a Status that cannot be made now costs one moment, and must not harm the run
             pass
         return True
 
-    def _live(self) -> None:
-        pause = LOOK_SECONDS
+    def _run_thread(self) -> None:
+        pause = SAMPLE_SECONDS
         while True:
             is_urgent = self._wake.wait(max(pause, BEHIND_SECONDS) if self._is_idle else pause)
             self._wake.clear()
             began = SYSTEM_CLOCK.used_by_thread()
-            if not self.look(is_urgent=is_urgent, pause=pause):
+            if not self.sample(is_urgent=is_urgent, pause=pause):
                 break
             cost = SYSTEM_CLOCK.used_by_thread() - began
-            pause = max(LOOK_SECONDS, min(cost / _USUAL_SHARE, BEHIND_SECONDS), cost / _LARGEST_SHARE)
-            self._after_look()
-            if is_urgent:  # a storm of warnings must not make it look all the time
-                Event().wait(min(LOOK_SECONDS, cost / _LARGEST_SHARE))
+            usual_pause = min(cost / _USUAL_SHARE, BEHIND_SECONDS)
+            pause = max(SAMPLE_SECONDS, usual_pause, cost / _LARGEST_SHARE)
+            self._after_sample()
+            if is_urgent:  # a storm of warnings must not make it sample all the time
+                Event().wait(min(SAMPLE_SECONDS, cost / _LARGEST_SHARE))
         if self.writer is not None:
             self.writer.close()
 
-    def _take(self, status: Status, is_urgent: bool, pause: float) -> None:
-        now, seen = SYSTEM_CLOCK.now(), (_activity(status), self.signal)
-        is_urgent |= status.state != self._pulse.state  # also the end, after which there is no other look
-        self._pulse = pulse = self._pulse_of(status)
-        events = [self._heard.popleft() for _ in range(len(self._heard))]
-        has_grown = (pulse.memory_bytes or 0) > _MEMORY_STEP * self._written_memory
-        if seen != self._seen or events or is_urgent or has_grown:
+    def _record_sample(self, status: Status, is_urgent: bool, pause: float) -> None:
+        """Update the heartbeat, record the Status and new events unless the run is idle, and write if that is due."""
+        now = SYSTEM_CLOCK.now()
+        activity = (_activity_of(status), self.signal)
+        is_urgent |= status.state != self._heartbeat.state  # also the end, after which there is no other sample
+        heartbeat = self._make_heartbeat(status)
+        self._heartbeat = heartbeat
+        events = [self._new_events.popleft() for _ in range(len(self._new_events))]
+        has_grown = (heartbeat.memory_bytes or 0) > _MEMORY_STEP * self._written_memory
+        needs_write_now = is_urgent or has_grown
+        if activity != self._last_activity or events or needs_write_now:
             self._changed_at = now
-        # One look without a change may have fallen into a slow call.
-        was_idle, self._is_idle = self._is_idle, now - self._changed_at >= BEHIND_SECONDS
+        # One sample without a change is not enough to be idle, because it may have fallen into a slow call.
+        was_idle = self._is_idle
+        self._is_idle = now - self._changed_at >= BEHIND_SECONDS
         if self._is_idle:
-            self._quiet = status
+            self._idle_status = status
         else:
-            moments = _moments(self._quiet, status)
-            self._keep([*(Entry.of(EVENT, event.at, event) for event in events), *moments], status.taken_at)
-            self._seen, self._quiet = seen, None
+            moments = _moment_entries(self._idle_status, status)
+            self._add_entries([*(Entry.of(EVENT, event.at, event) for event in events), *moments], status.taken_at)
+            self._last_activity = activity
+            self._idle_status = None
         waited = now - self._written_at
         if self._is_idle:
-            is_due = not was_idle or waited + BEHIND_SECONDS >= IDLE_SECONDS
+            next_sample_is_too_late = waited + BEHIND_SECONDS >= IDLE_SECONDS
         else:
-            is_due = is_urgent or was_idle or has_grown or waited + pause > BEHIND_SECONDS
-        if is_due:
-            self._write(
-                replace(pulse, silent_seconds=IDLE_SECONDS if self._is_idle else max(pause, BEHIND_SECONDS) + 1)
-            )
+            next_sample_is_too_late = waited + pause > BEHIND_SECONDS
+        if needs_write_now or next_sample_is_too_late or was_idle != self._is_idle:
+            # Say how soon the next write is due, from which a reader can tell when a killed run died.
+            next_within = IDLE_SECONDS if self._is_idle else max(pause, BEHIND_SECONDS) + 1
+            self._write(replace(heartbeat, silent_seconds=next_within))
 
-    def _write(self, pulse: RunEnd) -> None:
-        routine = [self._routine.pop(key) for key in list(self._routine)]
-        self._keep([Entry.of(ROUTINE, event.at, event) for event in routine], pulse.heard_at or 0.0)
-        self._written_at, self._written_memory = SYSTEM_CLOCK.now(), pulse.memory_bytes or 0
-        if self._writes and self.writer is not None:
-            self.writer.add(self._recent if self._unwritten is None else self._unwritten, pulse)
+    def _write(self, heartbeat: RunEnd) -> None:
+        """Hand the unwritten entries and a heartbeat to the writer, if there is one and writing has begun."""
+        routine = [self._latest_routine.pop(key) for key in list(self._latest_routine)]
+        self._add_entries([Entry.of(ROUTINE, event.at, event) for event in routine], heartbeat.heard_at or 0.0)
+        self._written_at = SYSTEM_CLOCK.now()
+        self._written_memory = heartbeat.memory_bytes or 0
+        if self._may_write and self.writer is not None:
+            self.writer.add(self._recent if self._unwritten is None else self._unwritten, heartbeat)
             self._unwritten = []
 
-    def _keep(self, entries: list[Entry], wall: float) -> None:
+    def _add_entries(self, entries: list[Entry], wall: float) -> None:
+        """Add entries to the unwritten and the recent ones. Drop recent ones that are too old at the time `wall`."""
         if self._unwritten is not None:
             self._unwritten += entries
         recent = [entry for entry in self._recent if entry.at >= wall - RECENT_SECONDS] + entries
         is_full = sum(len(entry.content) for entry in recent) > _RECENT_BYTES
-        self._recent = halved(recent, _RECENT_BYTES) if is_full else recent
+        self._recent = thin_by_half(recent, _RECENT_BYTES) if is_full else recent
 
-    def _pulse_of(self, status: Status) -> RunEnd:
-        how, stalled = how_ended(status), status.loop.stalled_seconds
-        pulse = replace(
-            self._pulse,
+    def _make_heartbeat(self, status: Status) -> RunEnd:
+        how = how_ended(status)  # None while the run goes on
+        stalled = status.loop.stalled_seconds
+        heartbeat = replace(
+            self._heartbeat,
             how=how or "running",
             graph=status.graph,
             started_at=status.started_at,
@@ -204,24 +254,26 @@ class Recorder:
             saved_at=status.checkpoint.last_at if status.checkpoint else None,
         )
         if how == "failed" and (failed := failure_of(status)) is not None:
-            return replace(pulse, node=failed.node, error=failed.error or failed.message, item=failed.item)
-        return pulse
+            return replace(heartbeat, node=failed.node, error=failed.error or failed.message, item=failed.item)
+        return heartbeat
 
 
-def _moments(*looks: Status | None) -> list[Entry]:
+def _moment_entries(*statuses: Status | None) -> list[Entry]:
     entries = []
-    for status in filter(None, looks):
+    for status in filter(None, statuses):
         with suppress(TypeError, ValueError):  # figures that cannot be written must not cost the run's events and end
             entries.append(Entry.of(MOMENT, status.taken_at, vars(status) | {"events": ()}))
     return entries
 
 
-def _activity(status: Status) -> object:
-    """Return what stays the same while a run is idle. Clocks, rates and checkpoints go on even then."""
+def _activity_of(status: Status) -> object:
+    """Return a value that stays equal while a run is idle. It omits clocks, rates and checkpoints, which go on."""
+    # By `bit_length`, a node's oldest item counts as a change only when its age doubles.
     nodes = [
         (n.items_in, n.items_out, n.dropped, n.held, n.restarts, n.backlog, int(n.oldest_seconds or 0).bit_length())
         for n in status.nodes
     ]
-    kept, shards = status.checkpoint, [shard.state for shard in status.shards]
+    checkpoint_problem = status.checkpoint.problem if status.checkpoint else None
+    shards = [shard.state for shard in status.shards]
     away = [node.name for node in status.nodes if node.is_away]
-    return status.state, status.causes, status.loop.stalled_seconds, kept and kept.problem, nodes, shards, away
+    return status.state, status.causes, status.loop.stalled_seconds, checkpoint_problem, nodes, shards, away

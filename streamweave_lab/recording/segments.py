@@ -1,4 +1,12 @@
-"""The pages of one graph on a shelf, as its one writer sees them: add to them, and keep them within their limit."""
+"""Append to the record of a graph, and keep that record within its size limit.
+
+The record is the history of a graph's runs: snapshots of their Status, their events, and heartbeats that say how a run
+stands. These entries are stored in segments, which are append-only files. Runs are numbered, and each has its own
+segments. The record's Writer is the only caller, from one thread.
+
+When the record is full, old segments are thinned: two neighbours are merged into one with half of their entries. The
+`level` of a segment counts how often that has happened, so the further back one looks, the less detail there is.
+"""
 
 from __future__ import annotations
 
@@ -6,110 +14,146 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
-from streamweave_lab.recording.entries import EVENT, VERSION, Entry, Page, last_pulse, packed, pages_in, unpacked
+from streamweave_lab.recording.entries import (
+    EVENT,
+    VERSION,
+    Entry,
+    Segment,
+    last_pulse,
+    pack_entries,
+    segments_in,
+    unpack_entries,
+)
 from streamweave_lab.recording.starts import starts_in
 from streamweave_lab.state.lease import file_name_for
-from streamweave_lab.state.record_storage import Shelf
+from streamweave_lab.state.record_storage import RecordStorage
 from streamweave_lab.status.run_end import RunEnd
 
-MOST_RUNS = 200
-FIRST_OF_LOOP, LAST_OF_LOOP = 3, 20
-"""Of many runs in a row that end badly, only so many of the first and of the last are kept."""
-_PAGES = 80
-"""About so many full pages make the limit."""
-_LARGEST_PAGE = 1_000_000
+MAX_RUNS = 200
+FIRST_OF_LOOP = 3
+LAST_OF_LOOP = 20
+"""Of a crash loop (runs in a row that fail or are killed), only so many of the first and the last runs are kept."""
+_SEGMENTS_IN_LIMIT = 80
+"""The size limit is divided into about so many segments."""
+_MAX_SEGMENT_BYTES = 1_000_000
 _LAST_LEVEL = 12
-"""A page that has been thinned so often is deleted instead."""
+"""A segment that has been thinned so often is deleted instead."""
 
 
-class Book:
-    """The record of a graph, opened for a new run. Opening changes nothing. All methods raise what the shelf raises."""
+class SegmentLog:
+    """The segments of a graph, opened for a new run. Opening changes nothing. Errors of the storage are passed on."""
 
-    def __init__(self, shelf: Shelf, graph: str, limit: int) -> None:
-        self._shelf, self._graph, self._limit = shelf, graph, limit
-        self._page_bytes = min(limit // _PAGES, _LARGEST_PAGE)
-        self._sizes = pages_in(shelf.sizes(), graph)
-        last = max((page.run for page in self._sizes), default=0)
-        self.previous = self._end_of(last)
+    def __init__(self, storage: RecordStorage, graph: str, max_bytes: int) -> None:
+        self._storage = storage
+        self._graph = graph
+        self._max_bytes = max_bytes
+        self._segment_bytes = min(max_bytes // _SEGMENTS_IN_LIMIT, _MAX_SEGMENT_BYTES)
+        self._sizes = segments_in(storage.sizes(), graph)
+        """The bytes in each segment of the graph. Earlier runs come first."""
+        last_run = max((segment.run for segment in self._sizes), default=0)
+        self.previous = self._read_end(last_run)
         """How the run before ended; None if there was none, or its record cannot be read."""
-        self._open = Page(file_name_for(graph), last + 1, 1)
-        self.run = self._open.run
+        self._current = Segment(key=file_name_for(graph), run=last_run + 1, number=1)
+        """The segment that is being appended to."""
+        self.run = self._current.run
+        """The number of the new run."""
 
     def add(self, entries: Sequence[Entry]) -> None:
-        """Add entries of the new run."""
-        data, page = packed(entries), self._open
-        if page in self._sizes and self._sizes[page] + len(data) > self._page_bytes:
-            page = self._open = page._replace(number=page.number + 1)
-        self._shelf.append(page.name, data)
-        self._sizes[page] = self._sizes.get(page, 0) + len(data)
+        """Append entries of the new run. Begin a new segment if they do not fit into the current one."""
+        data = pack_entries(entries)
+        segment = self._current
+        if segment in self._sizes and self._sizes[segment] + len(data) > self._segment_bytes:
+            segment = segment._replace(number=segment.number + 1)
+            self._current = segment
+        self._storage.append(segment.name, data)
+        self._sizes[segment] = self._sizes.get(segment, 0) + len(data)
 
-    def is_still_open(self) -> bool:
-        """Return whether the last page of the new run is as it has left it, so that no other run has its number."""
-        return self._open in self._sizes and self._shelf.sizes().get(self._open.name) == self._sizes[self._open]
+    def is_untouched(self) -> bool:
+        """Return whether this run has written its current segment, and nobody has changed it since.
 
-    def forget_runs(self, bad_before: int) -> None:
-        """Delete the middle of a crash loop of `bad_before` runs, and the oldest runs if there are too many."""
-        middle = range(self.run - bad_before + FIRST_OF_LOOP, self.run - LAST_OF_LOOP)
-        kept = sorted({page.run for page in self._sizes if page.run not in middle})[-MOST_RUNS:]
-        for page in [page for page in self._sizes if page.run not in kept]:
-            self._delete(page)
+        If somebody has, another run may have taken the same run number.
+        """
+        return (
+            self._current in self._sizes and self._storage.sizes().get(self._current.name) == self._sizes[self._current]
+        )
 
-    def forget_starts(self) -> None:
-        """Delete the notes about the starts before this run, and about its own."""
-        for page in starts_in(self._shelf, self._graph):
-            self._shelf.delete(page)
+    def delete_old_runs(self, bad_before: int) -> None:
+        """Delete the middle of a crash loop, and the oldest runs if there are too many.
+
+        `bad_before` is the number of runs in a row that have failed or been killed just before this one.
+        """
+        loop_start = self.run - bad_before
+        middle_of_loop = range(loop_start + FIRST_OF_LOOP, self.run - LAST_OF_LOOP)
+        other_runs = sorted({segment.run for segment in self._sizes if segment.run not in middle_of_loop})
+        kept_runs = other_runs[-MAX_RUNS:]
+        for segment in list(self._sizes):
+            if segment.run not in kept_runs:
+                self._delete(segment)
+
+    def delete_start_notes(self) -> None:
+        """Delete the notes that processes have left while starting. Now that a run records, they are not needed."""
+        for segment in starts_in(self._storage, self._graph):
+            self._storage.delete(segment)
 
     def make_room(self) -> None:
-        """Thin old pages until one more would fit.
+        """Thin old segments until there is room for the current segment and one more.
 
-        The level with the most bytes gives way, so each level has about the same room and covers twice the time.
+        Each step thins the oldest segment of the level that has the most bytes. So all levels get about the same room,
+        and each covers twice the time of the one below.
         """
-        while sum(self._sizes.values()) > self._limit - 2 * self._page_bytes:
-            closed = sorted(page for page in self._sizes if page != self._open)
+        while sum(self._sizes.values()) > self._max_bytes - 2 * self._segment_bytes:
+            closed = sorted(segment for segment in self._sizes if segment != self._current)
             if not closed:
                 return
             by_level: Counter[int] = Counter()
-            for page in closed:
-                by_level[page.level] += self._sizes[page]
+            for segment in closed:
+                by_level[segment.level] += self._sizes[segment]
             level = by_level.most_common(1)[0][0]
-            index, oldest = next((i, page) for i, page in enumerate(closed) if page.level == level)
-            if level >= _LAST_LEVEL or oldest.version != VERSION:
+            index, oldest = next((i, segment) for i, segment in enumerate(closed) if segment.level == level)
+            if level >= _LAST_LEVEL or oldest.version != VERSION:  # another format cannot be read, and so not thinned
                 self._delete(oldest)
             else:
-                self._thin([p for p in closed[index : index + 2] if (p.run, p.level) == (oldest.run, level)])
+                with_next = closed[index : index + 2]
+                self._thin([each for each in with_next if each.run == oldest.run and each.level == level])
 
-    def _thin(self, pages: Sequence[Page]) -> None:
-        """Replace one or two pages with one that has half of their entries. A crash meanwhile leaves some twice."""
-        data = packed(halved([entry for page in pages for entry in self._entries(page)], self._page_bytes))
-        thinner = pages[0]._replace(level=pages[0].level + 1)
+    def _thin(self, segments: Sequence[Segment]) -> None:
+        """Replace one or two segments with one that has half of their entries. A crash meanwhile leaves some twice."""
+        data = pack_entries(
+            thin_by_half([entry for segment in segments for entry in self._read_entries(segment)], self._segment_bytes)
+        )
+        thinner = segments[0]._replace(level=segments[0].level + 1)
         if data:
-            self._shelf.append(thinner.name, data)
+            self._storage.append(thinner.name, data)
             self._sizes[thinner] = self._sizes.get(thinner, 0) + len(data)
-        for page in pages:
-            self._delete(page)
+        for segment in segments:
+            self._delete(segment)
 
-    def _delete(self, page: Page) -> None:
-        self._shelf.delete(page.name)
-        del self._sizes[page]
+    def _delete(self, segment: Segment) -> None:
+        self._storage.delete(segment.name)
+        del self._sizes[segment]
 
-    def _entries(self, page: Page) -> list[Entry]:
-        return unpacked(self._shelf.read(page.name) or b"")[0]
+    def _read_entries(self, segment: Segment) -> list[Entry]:
+        entries, _damaged_bytes = unpack_entries(self._storage.read(segment.name) or b"")
+        return entries
 
-    def _end_of(self, run: int) -> RunEnd | None:
-        for page in reversed(self._sizes):
-            if page.run == run and page.version == VERSION and (end := last_pulse(self._entries(page))):
-                return replace(end, how="killed") if end.how == "running" else end  # the new run has its lease
+    def _read_end(self, run: int) -> RunEnd | None:
+        """Return how a run ended, from its last readable heartbeat; None if it has none."""
+        for segment in reversed(self._sizes):
+            if segment.run == run and segment.version == VERSION and (end := last_pulse(self._read_entries(segment))):
+                # Only one run writes at a time. So an earlier one that last said "running" has been killed.
+                return replace(end, how="killed") if end.how == "running" else end
         return None
 
 
-def halved(entries: Sequence[Entry], page_bytes: int) -> list[Entry]:
-    """Return every second entry of each kind, and always the last. Events stay, unless they fill half of a page."""
+def thin_by_half(entries: Sequence[Entry], segment_bytes: int) -> list[Entry]:
+    """Return every second entry of each kind, and always the last. Events stay, unless they fill half of a segment."""
     dropped: set[int] = set()
     for kind in {entry.kind for entry in entries}:
         indices = [i for i, entry in enumerate(entries) if entry.kind == kind]
         if kind != EVENT:
-            dropped.update(indices[-2::-2])
-        elif sum(len(entries[i].content) for i in indices) > page_bytes // 2:
-            quarter = len(indices) // 4  # the first and the last events tell most
+            dropped.update(indices[-2::-2])  # every second one, counted back from the last but one
+        elif sum(len(entries[i].content) for i in indices) > segment_bytes // 2:
+            # Drop the middle half, because the first and the last events tell most. Keep at least 1 first and 2 last.
+            quarter = len(indices) // 4
             dropped.update(indices[max(1, quarter) : len(indices) - max(2, quarter)])
     return [entry for i, entry in enumerate(entries) if i not in dropped]

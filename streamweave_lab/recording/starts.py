@@ -1,6 +1,11 @@
-"""Notes about the starts of a service, which tell of a process that ended before its run could keep a record.
+"""Start notes: evidence of a service process that died or was refused before its run began.
 
-Each process has a page of its own with pulses, so it needs no lease. A run that has begun deletes the notes.
+A run writes its history, the record, into its store. A process that is killed while it imports its code never gets that
+far. So `streamweave-lab run` first leaves a note next to the record, and updates it while it starts. `report` and
+`diagnose` read the notes. A run that has begun deletes them.
+
+A note is a RunEnd, which says how a process stands or has ended. Each process appends the versions of its note to a
+file of its own, so it needs no lock. The last version counts.
 """
 
 from __future__ import annotations
@@ -13,58 +18,76 @@ from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.recording import vitals
-from streamweave_lab.recording.entries import PULSE, VERSION, Entry, last_pulse, packed, pages_in, unpacked
-from streamweave_lab.state.record_storage import Shelf
+from streamweave_lab.recording.entries import (
+    HEARTBEAT,
+    VERSION,
+    Entry,
+    last_pulse,
+    pack_entries,
+    segments_in,
+    unpack_entries,
+)
+from streamweave_lab.state.record_storage import RecordStorage
 from streamweave_lab.status.run_end import RunEnd
 
-MOST_STARTS = 20
-_PAGE = re.compile(rf"start-\d{{20}}-\d+\.v{VERSION}")
+MAX_STARTS = 20
+_NOTE_NAME = re.compile(rf"start-\d{{20}}-\d+\.v{VERSION}")
+"""The start time in microseconds, padded so that names sort by age, and the process id."""
 
 
 class StartNote:
-    """The note of this process. It is written only where there is a record. All methods raise what the shelf raises."""
+    """The note of this process. It is written only if a run has recorded here. Errors of the storage are passed on."""
 
-    def __init__(self, shelf: Shelf) -> None:
-        self._shelf, now = shelf, SYSTEM_CLOCK.wall()
-        self._page = f"start-{int(now * 1e6):020}-{os.getpid()}.v{VERSION}"
-        self._pulse = RunEnd(
+    def __init__(self, storage: RecordStorage) -> None:
+        self._storage = storage
+        now = SYSTEM_CLOCK.wall()
+        self._file_name = f"start-{int(now * 1e6):020}-{os.getpid()}.v{VERSION}"
+        self._note = RunEnd(
             "running", process=f"{socket.gethostname()}:{os.getpid()}", started_at=now, state="starting"
         )
 
     def begin(self) -> None:
         """Note that the process starts, and delete the oldest notes if there are too many."""
-        sizes = self._shelf.sizes()
-        if pages_in(sizes):
+        sizes = self._storage.sizes()
+        if segments_in(sizes):  # the files in which runs have recorded
             self._write(memory_limit_bytes=vitals.memory_limit_bytes())
-            for page in sorted(filter(_PAGE.fullmatch, sizes))[: 1 - MOST_STARTS]:
-                self._shelf.delete(page)
+            earlier_notes = sorted(filter(_NOTE_NAME.fullmatch, sizes))
+            room_for_earlier = MAX_STARTS - 1
+            for name in earlier_notes[:-room_for_earlier]:
+                self._storage.delete(name)
 
     def update(self, **changes: Any) -> None:
-        """Change fields of the note, unless a run has deleted it."""
-        if self._shelf.read(self._page) is not None:
+        """Change fields of the note's RunEnd, unless a run has deleted the note."""
+        if self._storage.read(self._file_name) is not None:
             self._write(**changes)
 
     def withdraw(self) -> None:
         """Delete the note."""
-        self._shelf.delete(self._page)
+        self._storage.delete(self._file_name)
 
     def close(self) -> None:
-        """Close what is open. The next call opens it again."""
-        self._shelf.close()
+        """Close the storage's connection. The next call opens it again."""
+        self._storage.close()
 
     def _write(self, **changes: Any) -> None:
         now = SYSTEM_CLOCK.wall()
-        self._pulse = replace(self._pulse, heard_at=now, **changes)
-        self._shelf.append(self._page, packed([Entry.of(PULSE, now, self._pulse)]))
+        self._note = replace(self._note, heard_at=now, **changes)
+        self._storage.append(self._file_name, pack_entries([Entry.of(HEARTBEAT, now, self._note)]))
 
 
-def starts_in(shelf: Shelf, graph: str) -> dict[str, RunEnd]:
-    """Return the notes of a graph by their pages, oldest first.
+def starts_in(storage: RecordStorage, graph: str) -> dict[str, RunEnd]:
+    """Return the start notes of a graph by their file names, oldest first.
 
-    A process that ends while it imports its code does not know its graph. It counts if the record has no other graph.
+    A process that ends while it imports its code does not know its graph, so its note has "" for that. Such a note
+    counts if the record has no other graph.
     """
-    sizes = shelf.sizes()
-    names = (graph, "") if len({page.key for page in pages_in(sizes)}) == 1 else (graph,)
-    pages = sorted(filter(_PAGE.fullmatch, sizes))
-    notes = {page: last_pulse(unpacked(shelf.read(page) or b"")[0]) for page in pages}
-    return {page: note for page, note in notes.items() if note is not None and note.graph in names}
+    sizes = storage.sizes()
+    recorded_graphs = {segment.key for segment in segments_in(sizes)}
+    accepted_graphs = (graph, "") if len(recorded_graphs) == 1 else (graph,)
+    notes = {}
+    for name in sorted(filter(_NOTE_NAME.fullmatch, sizes)):
+        versions, _damaged_bytes = unpack_entries(storage.read(name) or b"")
+        note = last_pulse(versions)
+        if note is not None and note.graph in accepted_graphs:
+            notes[name] = note
+    return notes

@@ -1,4 +1,4 @@
-"""What a process can cheaply find out about itself, for those who ask later why it died."""
+"""Read this process's memory use and limit on Linux. They are recorded, to explain a later kill for lack of memory."""
 
 from __future__ import annotations
 
@@ -7,12 +7,14 @@ from contextlib import suppress
 from pathlib import Path
 
 _NO_LIMIT = 1 << 60
+"""Version 1 of cgroups reports "no limit" as a number above this."""
 
 
 def memory_bytes() -> int | None:
     """Return the resident memory of this process; None if the system does not tell."""
     with suppress(OSError, ValueError, IndexError):
-        return int(Path("/proc/self/statm").read_bytes().split()[1]) * mmap.PAGESIZE
+        resident_pages = int(Path("/proc/self/statm").read_bytes().split()[1])
+        return resident_pages * mmap.PAGESIZE
     return None
 
 
@@ -21,7 +23,8 @@ def memory_limit_bytes() -> int | None:
     files = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"]
     with suppress(OSError, ValueError):
         groups = Path("/proc/self/cgroup").read_text().splitlines()
-        files += [f"/sys/fs/cgroup{line[3:]}/memory.max" for line in groups if line.startswith("0::")]
+        own_groups = [line.removeprefix("0::") for line in groups if line.startswith("0::")]  # version 2 of cgroups
+        files += [f"/sys/fs/cgroup{group}/memory.max" for group in own_groups]
     limits = [_NO_LIMIT]
     for file in files:
         with suppress(OSError, ValueError):  # it says "max" if there is no limit

@@ -1,4 +1,13 @@
-"""Write the record of one run, in a thread of its own, so that a shelf that fails or hangs holds up nothing else."""
+"""Write the record of one run, its history of Statuses and events, to the record storage of its store.
+
+A Writer works in a thread of its own, so that a storage that fails or hangs holds up nothing else. It first reads how
+the previous run ended. Then it writes the entries that `add` queues. Each write ends with a heartbeat: a RunEnd that
+says how the run stands, and is its last word if the process is killed. After a failure the entries stay queued,
+`problem` says why, and the thread tries again.
+
+It writes only while the run has the lease, the lock that lets one run at a time write a graph's state to the store. The
+one exception is the run's end.
+"""
 
 from __future__ import annotations
 
@@ -11,195 +20,226 @@ from weakref import WeakSet
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import StateError
-from streamweave_lab.recording.entries import PULSE, Entry
-from streamweave_lab.recording.segments import Book, halved
+from streamweave_lab.recording.entries import HEARTBEAT, Entry
+from streamweave_lab.recording.segments import SegmentLog, thin_by_half
 from streamweave_lab.showing import byte_size, show_error, show_text
 from streamweave_lab.state.file_errors import error_text
-from streamweave_lab.state.record_storage import Shelf
+from streamweave_lab.state.record_storage import RecordStorage
 from streamweave_lab.status.run_end import RunEnd
 
 FIRST_SECONDS = 1.0
-"""The longest that the sources of a run wait for its first write. A healthy shelf needs milliseconds."""
+"""The longest that the sources of a run wait for its first write. A healthy storage needs milliseconds."""
 LAST_SECONDS = 2.0
 """The longest that anybody waits for the last write of a run."""
 RETRY_SECONDS = 5.0
 HANG_SECONDS = 10.0
+"""After so long without an answer, the storage is reported as hanging."""
 SETTLED_SECONDS = 600.0
 """A run that has lasted so long is no part of a crash loop."""
-SPARE_BYTES, _LEAST_SPARE_BYTES = 20_000_000, 200_000
-"""Room on the disk that is left to checkpoints, beyond twice their size. The first write needs only the second."""
-_WAITING_BYTES = 2_000_000
+SPARE_BYTES = 20_000_000
+"""Room on the disk that is left to checkpoints, beyond twice their size."""
+_LEAST_SPARE_BYTES = 200_000
+"""The room that the first write leaves instead, so that a run on a nearly full disk is recorded at all."""
+_MAX_WAITING_BYTES = 2_000_000
 _CLOSE_SECONDS = 10.0
 """After so long without a write, the connection is given back."""
-_LONGEST_FIRST_BAD = 400
+_MAX_FIRST_BAD_CHARACTERS = 400
 
-_ENDING: WeakSet[Writer] = WeakSet()
+_CLOSED_WRITERS: WeakSet[Writer] = WeakSet()
 
 
 @dataclass(frozen=True)
 class Keeping:
     """Where and on what terms a run keeps its record. The functions are called in the writer's thread."""
 
-    shelf: Shelf
+    storage: RecordStorage
     graph: str
-    limit: int
+    max_bytes: int
+    """The size limit of the graph's whole record."""
     has_lease: Callable[[], bool]
-    checkpoint_bytes: Callable[[], int] = int
+    checkpoint_bytes: Callable[[], int] = lambda: 0
+    """Returns the size of the run's last checkpoint."""
 
 
 class Writer:
-    """Reads how the run before ended, and then writes what it is given. `tell` is called for news of either."""
+    """The writing thread of one run. It calls `notify` when it has read `previous`, and at its first `problem`."""
 
-    def __init__(self, keeping: Keeping, tell: Callable[[], None]) -> None:
-        self._keeping, self._tell = keeping, tell
+    def __init__(self, target: Keeping, notify: Callable[[], None]) -> None:
+        self._target = target
+        self._notify = notify
         self.previous: RunEnd | None = None
+        """How the run before ended; None if there was none, or that is not known."""
         self.number = 0
-        """The number of this run; 0 until the shelf has been read."""
+        """The number of this run; 0 until the storage has been read."""
         self.first: Future[None] = Future()
-        """Done after the first attempt to write, or as soon as the shelf has failed."""
+        """Done after the first attempt to write, or as soon as the storage has failed."""
         self.done: Future[None] = Future()
+        """Done when the thread has ended."""
         for future in (self.first, self.done):
             future.set_running_or_notify_cancel()  # so that nobody who waits can cancel it
-        self._book: Book | None = None
+        self._log: SegmentLog | None = None
         self._changed = Condition()
         self._waiting: list[Entry] = []
-        self._pulse: RunEnd | None = None
-        """What is known of the run, if that has not been written yet."""
+        self._heartbeat: RunEnd | None = None
+        """The newest heartbeat if it is still to be written; None if there is nothing to write."""
         self._problem = ""
         self._busy_since: float | None = SYSTEM_CLOCK.now()
-        self._is_failing = self._is_closed = self._has_written = False
+        """When the current call of the storage began; None between calls."""
+        self._is_failing = False
+        """Whether the last attempt has failed or found no lease."""
+        self._is_closed = False
+        self._has_written = False
 
     def start(self) -> None:
         """Begin to read. Nothing is written before the first `add`."""
         try:
-            Thread(target=self._live, name="streamweave record writer", daemon=True).start()
+            Thread(target=self._run_thread, name="streamweave record writer", daemon=True).start()
         except RuntimeError as error:  # the system allows no more threads
-            self._problem, self._is_failing = str(error), True
+            self._problem = str(error)
+            self._is_failing = True
             self.first.set_result(None)
             self.done.set_result(None)
 
-    def add(self, entries: Sequence[Entry], pulse: RunEnd) -> None:
-        """Have these written, followed by the pulse. If too much waits, that is thinned."""
+    def add(self, entries: Sequence[Entry], heartbeat: RunEnd) -> None:
+        """Queue entries, and the heartbeat that is to follow them. If too much waits, drop about half of it."""
         with self._changed:
             self._waiting += entries
-            if sum(len(entry.content) for entry in self._waiting) > min(_WAITING_BYTES, self._keeping.limit // 10):
-                self._waiting = halved(self._waiting, self._keeping.limit // 40)
-            self._pulse = pulse
+            # One write must stay a small part of the record, and the events in it a smaller one.
+            max_waiting_bytes = min(_MAX_WAITING_BYTES, self._target.max_bytes // 10)
+            if sum(len(entry.content) for entry in self._waiting) > max_waiting_bytes:
+                self._waiting = thin_by_half(self._waiting, segment_bytes=self._target.max_bytes // 40)
+            self._heartbeat = heartbeat
             self._changed.notify_all()
 
     def close(self) -> None:
-        """End after one more attempt at what waits."""
-        _ENDING.add(self)
+        """Let the thread end after one more attempt to write. This does not wait; `done` tells when it has ended."""
+        _CLOSED_WRITERS.add(self)
         with self._changed:
             self._is_closed = True
             self._changed.notify_all()
 
     def is_slow(self, seconds: float) -> bool:
-        """Return whether the shelf has not answered for so long."""
+        """Return whether the storage has not answered for so long."""
         return (since := self._busy_since) is not None and SYSTEM_CLOCK.now() - since >= seconds
 
     @property
     def problem(self) -> str:
         """Why the record could not be written, when that last happened; "" if it never did."""
         if self.is_slow(HANG_SECONDS):
-            return f"{self._keeping.shelf} has not answered for {HANG_SECONDS:g} s"
+            return f"{self._target.storage} has not answered for {HANG_SECONDS:g} s"
         return self._problem
 
     # --- In the thread ---
 
-    def _live(self) -> None:
+    def _run_thread(self) -> None:
         wait_for_last_writes()  # of a run that this one replaces
-        self._attempt(self._open)
+        self._attempt(self._open_log)
         is_last = False
         while not is_last:
             if (self._is_failing or self._has_written) and not self.first.done():
                 self.first.set_result(None)
             with self._changed:
-                self._changed.wait_for(lambda: self._is_closed, RETRY_SECONDS if self._is_failing else 0)
-                is_due = self._changed.wait_for(lambda: self._is_closed or self._pulse, _CLOSE_SECONDS)
+                if self._is_failing:  # pause before the next attempt, unless the run ends
+                    self._changed.wait_for(lambda: self._is_closed, RETRY_SECONDS)
+                has_work = self._changed.wait_for(lambda: self._is_closed or self._heartbeat, _CLOSE_SECONDS)
                 is_last = self._is_closed
-            if self._pulse is not None:
+            if self._heartbeat is not None:
                 self._attempt(self._write)
-            if is_last or not is_due:
+            if is_last or not has_work:  # no connection stays open while the run is idle
                 with suppress(Exception):  # everything is written, or has been reported
-                    self._keeping.shelf.close()
+                    self._target.storage.close()
         if not self.first.done():
             self.first.set_result(None)
         self.done.set_result(None)
 
     def _attempt(self, work: Callable[[], object]) -> None:
-        self._busy_since, problem, number = SYSTEM_CLOCK.now(), "", self.number
+        """Call `work`, and keep any error as `problem` instead of raising it."""
+        self._busy_since = SYSTEM_CLOCK.now()
+        problem = ""
+        number_before = self.number
         try:
             work()
         except StateError as error:
             problem = show_text(error, 1000)
         except OSError as error:
-            problem = error_text(self._keeping.shelf, "written", error)
-        except Exception as error:  # a shelf may be the user's own
-            problem = f"{self._keeping.shelf}: {show_error(error)}"
-        is_news = number != self.number or (problem and not self._problem)
-        self._problem, self._busy_since = problem or self._problem, None
-        self._is_failing = bool(problem) or not self._keeping.has_lease()
-        if is_news:
-            self._tell()
+            problem = error_text(self._target.storage, "written", error)
+        except Exception as error:  # a storage may be the user's own
+            problem = f"{self._target.storage}: {show_error(error)}"
+        has_read_previous = self.number != number_before
+        is_first_problem = bool(problem) and not self._problem
+        self._problem = problem or self._problem
+        self._busy_since = None
+        self._is_failing = bool(problem) or not self._target.has_lease()
+        if has_read_previous or is_first_problem:
+            self._notify()
 
-    def _open(self) -> Book | None:
-        """Return the book; None while the run has no lease, because then another may be writing there."""
-        keeping = self._keeping
-        if not keeping.has_lease():
+    def _open_log(self) -> SegmentLog | None:
+        """Return the graph's log; None while the run has no lease, because then another may be writing there."""
+        target = self._target
+        if not target.has_lease():
             return None
-        if self._book is None:
-            self._book = Book(keeping.shelf, keeping.graph, keeping.limit)
-            self.previous, self.number = self._book.previous, self._book.run
-        return self._book
+        if self._log is None:
+            self._log = SegmentLog(target.storage, target.graph, target.max_bytes)
+            self.previous = self._log.previous
+            self.number = self._log.run
+        return self._log
 
     def _write(self) -> None:
+        """Write the queue and the heartbeat, or put them back if that fails. Then delete or thin old entries."""
         with self._changed:
-            entries, pulse, self._waiting, self._pulse = self._waiting, self._pulse, [], None
-        assert pulse is not None  # noqa: S101 - it is why this was called
-        is_written, is_first = False, not self._has_written
+            entries = self._waiting
+            heartbeat = self._heartbeat
+            self._waiting = []
+            self._heartbeat = None
+        assert heartbeat is not None  # noqa: S101 - it is why this was called
+        is_written = False
+        is_first = not self._has_written
         try:
-            book = self._open()
-            has_lease = book is not None
-            if book is None and pulse.how != "running" and self._book is not None and self._book.is_still_open():
-                book = self._book  # without its end, a run that has lost its lease would seem to have been killed
-            if book is None:
+            log = self._open_log()
+            has_lease = log is not None
+            has_ended = heartbeat.how != "running"
+            if not has_lease and has_ended and self._log is not None and self._log.is_untouched():
+                log = self._log  # without its end, a run that has lost its lease would seem to have been killed
+            if log is None:
                 return
             self._check_room()
-            whole = self._in_series(replace(pulse, number=book.run))
-            book.add([*entries, Entry.of(PULSE, whole.heard_at or 0.0, whole)])
-            is_written = self._has_written = True
+            complete = self._with_crash_loop(replace(heartbeat, number=log.run))
+            log.add([*entries, Entry.of(HEARTBEAT, complete.heard_at or 0.0, complete)])
+            is_written = True
+            self._has_written = True
         finally:
             if not is_written:
                 with self._changed:
-                    self._waiting[:0], self._pulse = entries, self._pulse or pulse
+                    self._waiting = entries + self._waiting
+                    self._heartbeat = self._heartbeat or heartbeat  # a newer one may have come
         if is_first:
-            book.forget_starts()
+            log.delete_start_notes()
         if has_lease and (is_first or not self._is_closed):  # after its end the run has no lease
-            book.forget_runs(whole.bad_before)
-            book.make_room()
+            log.delete_old_runs(complete.bad_before)
+            log.make_room()
 
     def _check_room(self) -> None:
         """Raise StateError unless the checkpoints keep enough room. After the end they need none."""
-        keeping = self._keeping
-        spare = SPARE_BYTES + 2 * keeping.checkpoint_bytes() if self._has_written else _LEAST_SPARE_BYTES
-        if not self._is_closed and (free := keeping.shelf.free_bytes()) is not None and free < spare:
+        target = self._target
+        spare = SPARE_BYTES + 2 * target.checkpoint_bytes() if self._has_written else _LEAST_SPARE_BYTES
+        if not self._is_closed and (free := target.storage.free_bytes()) is not None and free < spare:
             raise StateError(
-                f"the disk of {keeping.shelf} has only {byte_size(free)} free, which is left to the checkpoints; "
+                f"the disk of {target.storage} has only {byte_size(free)} free, which is left to the checkpoints; "
                 f"free space there"
             )
 
-    def _in_series(self, pulse: RunEnd) -> RunEnd:
-        """Add to a pulse how many runs before this one ended badly, and how the first of them did."""
+    def _with_crash_loop(self, heartbeat: RunEnd) -> RunEnd:
+        """Add to a heartbeat how many runs in a row before this one failed or were killed, and how the first ended."""
         before = self.previous
-        if before is None or not before.is_bad or (pulse.heard_at or 0) - (pulse.started_at or 0) > SETTLED_SECONDS:
-            return pulse
-        first = before.first_bad or show_text(before.without_data().sentence, _LONGEST_FIRST_BAD)
-        return replace(pulse, bad_before=before.bad_before + 1, first_bad=first)
+        uptime = (heartbeat.heard_at or 0) - (heartbeat.started_at or 0)
+        if before is None or not before.is_bad or uptime > SETTLED_SECONDS:
+            return heartbeat
+        first = before.first_bad or show_text(before.without_data().sentence, _MAX_FIRST_BAD_CHARACTERS)
+        return replace(heartbeat, bad_before=before.bad_before + 1, first_bad=first)
 
 
 def wait_for_last_writes() -> None:
-    """Wait briefly until the runs of this process that have ended have written how."""
+    """Wait briefly until the ended runs of this process have written their last heartbeats."""
     with suppress(RuntimeError):  # the set has changed meanwhile
-        ending = [writer for writer in _ENDING if writer._pulse or writer._has_written]
+        ending = [writer for writer in _CLOSED_WRITERS if writer._heartbeat or writer._has_written]
         wait([writer.done for writer in ending if not writer.is_slow(LAST_SECONDS)], LAST_SECONDS)

@@ -1,4 +1,7 @@
-"""Checkpoints: how the state of a graph is encoded, where it is kept, and who may write it."""
+"""Checkpoints: how the state of a graph is encoded, where it is kept, and who may write it.
+
+Read `store.py` first. `codec/` turns state into bytes, `stores/` keeps them, and `lease.py` admits one writer.
+"""
 
 from __future__ import annotations
 

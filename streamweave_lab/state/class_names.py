@@ -225,7 +225,7 @@ FIRST_NAMES: Final = {
     "state.savepoints:Savepoint": "streamweave_lab.state.savepoints:Savepoint",
     "state.savepoints:delete_savepoint": "streamweave_lab.state.savepoints:delete_savepoint",
     "state.savepoints:list_savepoints": "streamweave_lab.state.savepoints:list_savepoints",
-    "state.shelves:Shelf": "streamweave_lab.state.record_storage:Shelf",
+    "state.shelves:Shelf": "streamweave_lab.state.record_storage:RecordStorage",
     "state.sqlite_store:SqliteStore": "streamweave_lab.state.stores.sqlite:SqliteStore",
     "state.store:Checkpoint": "streamweave_lab.state.store:Checkpoint",
     "state.store:Info": "streamweave_lab.state.store:Info",

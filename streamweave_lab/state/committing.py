@@ -1,4 +1,9 @@
-"""Committing: a source or sink that acts when a checkpoint has become durable."""
+"""Committing: the mixin for a source or sink that must act once a checkpoint is durable.
+
+A checkpoint is the saved state of all nodes, from which a run can resume. Some actions are safe only after it has been
+stored, such as acknowledging messages to a broker. The run calls `committed` for those. When the run starts, it gives
+each such node a `Link`, through which the package's own connectors talk back to it.
+"""
 
 from __future__ import annotations
 
@@ -14,21 +19,26 @@ if TYPE_CHECKING:
 
 @dataclass
 class Link:
-    """Connects a committing node to its run. `ask` and `wake` work from any thread."""
+    """The services of a run for one committing node. `ask` and `wake` work from any thread."""
 
     ask: Callable[[], None]
+    """Requests a checkpoint."""
     wake: Callable[[], None]
-    """Has the node's `woken` called soon."""
+    """Makes the run call the node's method `woken` soon, on the event loop."""
     outage: Outage
+    """Paces and reports the node's retries while its server is unavailable."""
     has_store: bool
     longest_wait: float
     """Seconds after which a node should ask for a checkpoint that is not urgent."""
     at_end: Callable[[Callable[[], object]], None]
-    """Has a function called when the run has ended, after the last call of `committed`."""
-    has_savepoints: Callable[[], bool] = bool
-    """Whether the graph may have a savepoint. A sink then forgets nothing that it needs to take rows back."""
+    """Registers a function to be called when the run has ended, after the last call of `committed`."""
+    has_savepoints: Callable[[], bool] = lambda: False
+    """Whether the graph may have a savepoint, a named checkpoint that a later run can go back to.
+
+    A sink must then keep what it needs to undo the rows that it has written since.
+    """
     is_temporary: bool = False
-    """Whether the store ends with the run, as that of workers that were given none. Only a shard can resume from it."""
+    """Whether the store is deleted when the run ends. A run on worker processes makes such a store if it has none."""
 
 
 class Committing:
@@ -43,11 +53,12 @@ class Committing:
             self.broker.acknowledge(up_to=state)
     ```
 
-    It works the same on one loop, in virtual time and on workers. A run without a store takes snapshots and calls
-    `committed` too, but saves nothing.
+    It works the same in one process, in virtual time and on workers. A run without a store takes snapshots and
+    calls `committed` too, but saves nothing.
     """
 
     _link: Link | None = None
+    """Set by the run; None outside a run."""
 
     def committed(self, state: Any) -> None:
         """Act on a durable checkpoint. `state` is what `snapshot` returned for it; do not change it.
@@ -80,7 +91,7 @@ class Committing:
         return True
 
     def _may_pass(self, error: BaseException) -> bool:
-        """Return whether to try again after this error."""
+        """Return whether this error of `committed` may be temporary, so that the call should be repeated."""
         return may_pass(error)
 
 

@@ -1,4 +1,9 @@
-"""Explain errors of files and SQLite databases: which file, what failed, why, and what to do about it."""
+"""Explain and classify the errors of files and databases, for stores and connectors.
+
+`error_text` and its wrappers make messages such as "state.db cannot be written: <reason>; <remedy>". `is_outage`,
+`is_disk_full` and `means_damage` tell a caller whether to try again or to give up. An outage is a failure that may
+pass, such as a locked database.
+"""
 
 from __future__ import annotations
 
@@ -20,21 +25,28 @@ E = TypeVar("E", bound=BaseException)
 DAMAGE_REMEDY = "restore it from a copy, or move it away to start from nothing"
 """What to do about a damaged file."""
 
+_PRIMARY_CODE = 0xFF
+"""Masks the general part of a SQLite error code. The higher bits only add detail."""
+_POSTGRES_DISK_FULL = "53100"
 _DISK_FULL = (errno.ENOSPC, errno.EDQUOT)
 _DAMAGE = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
 """SQLite's codes for a damaged file. The causes of all others (disk, lock, permission) may be temporary."""
 
-_OUTAGES = (
-    sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED, sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_PROTOCOL,
-)  # fmt: skip
+_SQLITE_OUTAGES = (
+    sqlite3.SQLITE_BUSY,
+    sqlite3.SQLITE_LOCKED,
+    sqlite3.SQLITE_FULL,
+    sqlite3.SQLITE_IOERR,
+    sqlite3.SQLITE_PROTOCOL,
+)
 _POSTGRES_OUTAGES = ("08", "25006", "25P03", "40", "53", "55P03", "57", "58")
-"""SQLSTATEs: connection, read-only in a failover, idle too long, deadlock, resources, lock, shutdown, I/O."""
-_POSTGRES_MISTAKES = re.compile(
+"""SQLSTATE prefixes: connection, read-only in a failover, idle too long, deadlock, resources, lock, shutdown, I/O."""
+_POSTGRES_WRONG_URL = re.compile(
     r'authentication failed|no password supplied|(role|database) ".*" does not exist|pg_hba\.conf'
     r"|not permitted to log in|permission denied for database|unrecognized configuration parameter"
     r"|no such (database|user)|unsupported startup parameter|not allowed in statement pooling mode"
 )
-"""How PostgreSQL and PgBouncer refuse a wrong URL. The words must do, because a failed connection has no SQLSTATE."""
+"""The texts with which PostgreSQL and PgBouncer refuse a wrong URL. A failed connection has no SQLSTATE."""
 
 _PERMISSION = "give this process's user access to it and its folder, or choose another path"
 _LOCKED = "another program has locked it: wait until that program ends, or end it"
@@ -65,65 +77,67 @@ class InUseError(StateError):
 
 
 @contextmanager
-def explain_errors(place: object, done: str, *, what: str = "a file") -> Iterator[None]:
-    """Give errors of the system and of SQLite inside this block the message of `error_text`."""
+def explain_errors(place: object, action: str, *, what: str = "a file") -> Iterator[None]:
+    """Raise an OSError or a sqlite3.Error from this block again, with the message of `error_text`."""
     try:
         yield
     except (OSError, sqlite3.Error) as error:
-        raise explained(place, done, error, what=what) from error
+        raise explained(place, action, error, what=what) from error
 
 
-def explained(place: object, done: str, error: E, *, what: str = "a file") -> E:
+def explained(place: object, action: str, error: E, *, what: str = "a file") -> E:
     """Return an error of the same class and code with the message of `error_text`."""
     try:
-        made = type(error)(error_text(place, done, error, what=what))
+        rewritten = type(error)(error_text(place, action, error, what=what))
     except Exception:  # a class that takes other arguments
         return error
-    if isinstance(error, OSError) and isinstance(made, OSError):
-        made.errno = error.errno
+    if isinstance(error, OSError) and isinstance(rewritten, OSError):
+        rewritten.errno = error.errno
     for attribute in ("sqlite_errorcode", "sqlite_errorname"):
         if hasattr(error, attribute):
-            setattr(made, attribute, getattr(error, attribute))
-    return made
+            setattr(rewritten, attribute, getattr(error, attribute))
+    return rewritten
 
 
-def error_text(place: object, done: str, error: BaseException, *, what: str = "a store") -> str:
-    """Return a sentence: `place` cannot be `done` ("read", "written"), the reason, and a remedy if one is known.
+def error_text(place: object, action: str, error: BaseException, *, what: str = "a store") -> str:
+    """Return a sentence: `place` cannot be `action` ("read", "written"), the reason, and a remedy if one is known.
 
     `what` names the kind of place: "a store", "a file".
     """
-    reason, remedy = _reason(place, error), _remedy(error, done, what)
-    return f"{place} cannot be {done}: {reason}" + (f"; {remedy}" if remedy else "")
+    reason = _reason(place, error)
+    remedy = _remedy(error, action, what)
+    return f"{place} cannot be {action}: {reason}" + (f"; {remedy}" if remedy else "")
 
 
 def means_damage(error: BaseException) -> bool:
     """Return whether an error that was raised while reading a SQLite file says that the file is damaged."""
-    code = getattr(error, "sqlite_errorcode", sqlite3.SQLITE_CORRUPT)  # Python's own have none: bytes that are no text
-    return isinstance(error, sqlite3.DatabaseError | UnicodeDecodeError) and code & 0xFF in _DAMAGE
+    # Python raises errors without a code when a text cell has bytes that are not text. That is damage too.
+    code = getattr(error, "sqlite_errorcode", sqlite3.SQLITE_CORRUPT)
+    return isinstance(error, sqlite3.DatabaseError | UnicodeDecodeError) and code & _PRIMARY_CODE in _DAMAGE
 
 
 def is_outage(error: BaseException | None) -> bool:
     """Return whether an error, or its cause, is one that may pass: a database is away or locked, or a disk is full."""
-    psycopg = sys.modules.get("psycopg")
+    psycopg = sys.modules.get("psycopg")  # if it is not imported, the error cannot be one of its own
     for each in causes_of(error):
-        if getattr(each, "sqlite_errorcode", 0) & 0xFF in _OUTAGES or getattr(each, "errno", None) in _DISK_FULL:
+        if _sqlite_code(each) in _SQLITE_OUTAGES or getattr(each, "errno", None) in _DISK_FULL:
             return True
         if isinstance(each, InUseError):
             return True
         if psycopg is not None and isinstance(each, psycopg.Error):
-            state = each.sqlstate
-            if state in (None, "08P01") and _POSTGRES_MISTAKES.search(str(each)):  # PgBouncer has only this code
+            sqlstate = each.sqlstate
+            if sqlstate in (None, "08P01") and _POSTGRES_WRONG_URL.search(str(each)):  # PgBouncer always says 08P01
                 return False
-            return state.startswith(_POSTGRES_OUTAGES) if state else isinstance(each, psycopg.OperationalError)
+            return sqlstate.startswith(_POSTGRES_OUTAGES) if sqlstate else isinstance(each, psycopg.OperationalError)
     return False
 
 
 def is_disk_full(error: BaseException | None) -> bool:
     """Return whether an error, or its cause, says that a disk is full or failing."""
     return any(
-        getattr(each, "sqlite_errorcode", 0) & 0xFF in (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR)
+        _sqlite_code(each) in (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR)
         or getattr(each, "errno", None) in _DISK_FULL
-        or getattr(each, "sqlstate", None) == "53100"
+        or getattr(each, "sqlstate", None) == _POSTGRES_DISK_FULL
         for each in causes_of(error)
     )
 
@@ -137,9 +151,14 @@ def causes_of(error: BaseException | None) -> Iterator[BaseException]:
         error = error.__cause__
 
 
+def _sqlite_code(error: BaseException) -> int:
+    """Return the primary SQLite code of an error; 0 if it is not from SQLite."""
+    return getattr(error, "sqlite_errorcode", 0) & _PRIMARY_CODE
+
+
 def _reason(place: object, error: BaseException) -> str:
     """Return the system's words without the error number."""
-    if getattr(error, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_CANTOPEN:
+    if _sqlite_code(error) == sqlite3.SQLITE_CANTOPEN:
         return _why_not_opened(Path(str(place))) or str(error)
     if not isinstance(error, OSError) or not error.strerror:
         return str(error)
@@ -159,16 +178,17 @@ def _why_not_opened(path: Path) -> str:
     return ""
 
 
-def _remedy(error: BaseException, done: str, what: str) -> str:
+def _remedy(error: BaseException, action: str, what: str) -> str:
+    """Return what the user can do about an error; "" if nothing is known."""
     if means_damage(error):
         return f"it is damaged: {DAMAGE_REMEDY}"
     code = getattr(error, "sqlite_errorcode", None)
     if code == sqlite3.SQLITE_FULL or (isinstance(error, OSError) and error.errno in _DISK_FULL):
         return f"free space on its disk, or use {what} on a larger one"
-    if isinstance(error, OSError) and error.errno == errno.ENOENT and done == "read":
+    if isinstance(error, OSError) and error.errno == errno.ENOENT and action == "read":
         return ""  # the reason, that it is missing, says enough
     if may_be_open(error):
         return f"if another program has it open, close it there; otherwise {_PERMISSION}"
     if code is not None:
-        return _SQLITE_REMEDIES.get(code & 0xFF, "")
+        return _SQLITE_REMEDIES.get(code & _PRIMARY_CODE, "")
     return _REMEDIES.get(error.errno or 0, "") if isinstance(error, OSError) else ""

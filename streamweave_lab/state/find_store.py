@@ -1,4 +1,7 @@
-"""Find the store that a path or URL names."""
+"""Make a checkpoint store from the path or URL that a user gives: a SQLite file, a folder or PostgreSQL.
+
+Each kind of store is imported only when it is needed, so that starting the program stays fast.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +16,7 @@ PLACES = (
     "a SQLite file (state.db), a folder (state/), a database (postgresql://user@host/name) or a URL of a filesystem "
     "that fsspec knows (s3://bucket/state)"
 )
+"""What a user may name as a store, for messages and help texts."""
 KEEP = 10
 """How many checkpoints of a graph are kept by default."""
 
@@ -51,6 +55,7 @@ def store_at(place: str, keep: int = KEEP) -> Store:
 
 
 def _is_folder(place: str) -> bool:
+    """Return whether a local path names a folder store rather than a SQLite file."""
     path = Path(place)
     if place.endswith(("/", os.sep)) or path.is_dir():
         return True

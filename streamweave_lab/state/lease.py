@@ -1,4 +1,12 @@
-"""Leases: only one run at a time may write the checkpoints of a graph to a store."""
+"""Leases: only one run at a time may write the checkpoints of a graph to a store.
+
+A store's `hold` makes a Lease and calls `take`. The run then writes every checkpoint through `Lease.write`, which first
+checks that the lease is still its own, and calls `leave` at its end.
+
+`Lease` has the logic that all stores share, and settles conflicts between runs of one process, as in a notebook. A
+subclass excludes other processes: `LocalLease`, here, by locking a file. `LeaseOwner` describes the holder, so that a
+refused run can name it.
+"""
 
 from __future__ import annotations
 
@@ -32,20 +40,26 @@ Write = Callable[[Checkpoint], Info]
 class Lease(ABC):
     """The right of one run to write the checkpoints of a graph, until it is left or its process ends.
 
-    `write` is the method of the store. `alive` returns whether the run that took the lease still runs.
+    `where` identifies the lease: it is equal for the same graph in the same store. `what` names the store in messages.
+    `write` is the store's method. `alive` returns whether the run that took the lease still runs.
     """
 
     _held: ClassVar[WeakValueDictionary[str, Lease]] = WeakValueDictionary()
     """The leases of this process, by `where`."""
-    _taking: ClassVar[WeakValueDictionary[str, Any]] = WeakValueDictionary()
+    _take_locks: ClassVar[WeakValueDictionary[str, Any]] = WeakValueDictionary()
     """A lock for each lease that is being taken, so that a store which does not answer holds up no other."""
-    _finding: ClassVar[Any] = Lock()
+    _take_locks_guard: ClassVar[Any] = Lock()
 
     def __init__(self, where: str, graph: str, what: str, write: Write, alive: Callable[[], bool]) -> None:
-        self.where, self.graph, self.what = where, graph, what
-        self._store_write, self._alive = write, alive
+        self.where = where
+        self.graph = graph
+        self.what = what
+        self._store_write = write
+        self._alive = alive
         self._lock = RLock()
-        self._left = False
+        """Held during a write, so that the lease is not released in the middle of it."""
+        self._has_left = False
+        """Whether `leave` was called. The release itself may still wait for a write."""
         self.is_lost = False
         """Whether another run has the lease now, or its file is gone. A lost lease does not come back."""
         self.lost_to: LeaseOwner | None = None
@@ -59,11 +73,11 @@ class Lease(ABC):
 
     def take(self) -> Lease:
         """Take the lease. Raises: StoreHeldError if another run that still runs has it; InUseError; OSError."""
-        with Lease._finding:
-            taking = Lease._taking.setdefault(self.where, Lock())
-        with turn(taking, self.what):
+        with Lease._take_locks_guard:
+            take_lock = Lease._take_locks.setdefault(self.where, Lock())
+        with turn(take_lock, self.what):
             earlier = Lease._held.get(self.where)
-            if earlier is not None and (earlier._left or not earlier._alive()):
+            if earlier is not None and earlier._is_abandoned():
                 with turn(earlier._lock, self.what):  # its last checkpoint may still be on its way
                     earlier._close()
             self._take()
@@ -73,9 +87,9 @@ class Lease(ABC):
     def taken(self) -> StoreHeldError | None:
         """Return the StoreHeldError that `take` would raise now, or None. This changes nothing. Raises: OSError."""
         earlier = Lease._held.get(self.where)
-        if earlier is not None and (earlier._left or not earlier._alive()):
+        if earlier is not None and earlier._is_abandoned():
             return None
-        return self._taken()
+        return self._refusal()
 
     def write(self, checkpoint: Checkpoint) -> Info:
         """Write a checkpoint as `Store.write` does.
@@ -84,19 +98,19 @@ class Lease(ABC):
         """
         try:
             with self._lock:
-                if self._left:
+                if self._has_left:
                     raise StoreHeldError(f"{self.what}: the run of {self.graph!r} has released this store already")
-                self._check()
+                self._check_still_held()
                 return self._write(checkpoint)
         except OSError as error:
             raise StateError(error_text(self.what, "written", error)) from error
         finally:
-            if self._left:
+            if self._has_left:  # `leave` was called during this write, and could not release the lease
                 self.leave()
 
     def leave(self) -> None:
         """Release the lease: now, or after the write that is in progress. Safe to call twice."""
-        self._left = True
+        self._has_left = True
         if self._lock.acquire(blocking=False):
             try:
                 self._close()
@@ -107,7 +121,8 @@ class Lease(ABC):
         """Return the error for a lease that `other` has; `free` says when it ends."""
         who = "another process" if other is None else str(other)
         if other is not None and other.pid == os.getpid() and other.process == self.me.process:
-            who = f"another run in this process, since {str(other).rpartition('since ')[2]}"
+            since = str(other).rpartition("since ")[2]
+            who = f"another run in this process, since {since}"
         return StoreHeldError(
             f"{self.what}: another run of {self.graph!r} is using this store, and two would mix their checkpoints: "
             f"{who}; end that run first, or give this one another store; {free}"
@@ -115,15 +130,21 @@ class Lease(ABC):
 
     def lost(self, other: LeaseOwner | None) -> StoreHeldError:
         """Mark the lease as lost, to `other` if that is known, and return the error for it."""
-        self.lost_to, self.is_lost = other, True
+        self.lost_to = other
+        self.is_lost = True
         why = "its lock file was deleted or replaced" if other is None else f"{other}, has taken over"
         return StoreHeldError(
             f"{self.what}: the run of {self.graph!r} has lost this store and saves nothing any more ({why}); "
             f"stop it, and start it again if it is the one that should continue"
         )
 
+    def _is_abandoned(self) -> bool:
+        """Return whether the run has left or ended, so that another run of this process may take over."""
+        return self._has_left or not self._alive()
+
     def _close(self) -> None:
-        self._left = True
+        """Release the lease, and forget it in this process. Call this with `_lock`."""
+        self._has_left = True
         with suppress(OSError):
             self._release()
         if Lease._held.get(self.where) is self:
@@ -134,15 +155,15 @@ class Lease(ABC):
 
     @abstractmethod
     def _take(self) -> None:
-        """Raises: StoreHeldError, OSError."""
+        """Take the lease against other processes. Raises: StoreHeldError, OSError."""
 
     @abstractmethod
-    def _taken(self) -> StoreHeldError | None:
-        """Raises: OSError."""
+    def _refusal(self) -> StoreHeldError | None:
+        """Return the error that `_take` would raise now, or None, without taking anything. Raises: OSError."""
 
     @abstractmethod
-    def _check(self) -> None:
-        """Raises: StoreHeldError if another run has the lease now; OSError."""
+    def _check_still_held(self) -> None:
+        """Raise StoreHeldError if the lease is not this run's any more. Raises: also OSError."""
 
     @abstractmethod
     def _release(self) -> None:
@@ -162,10 +183,12 @@ class LocalLease(Lease):
         what: str,
         write: Write,
         alive: Callable[[], bool],
-        released: Callable[[], object] = bool,
+        released: Callable[[], object] = lambda: None,
     ) -> None:
-        self._path, self._released = Path(os.path.realpath(path)), released
+        self._path = Path(os.path.realpath(path))
+        self._on_release = released
         self._handle: int | None = None
+        """The descriptor of the locked file; None unless the lease is held."""
         super().__init__(str(self._path), graph, what, write, alive)
 
     def __del__(self) -> None:
@@ -179,17 +202,17 @@ class LocalLease(Lease):
 
     def _take(self) -> None:
         self._path.parent.mkdir(parents=True, exist_ok=True)
-        tries = _TRIES
+        attempts_left = _LOCK_ATTEMPTS
         while self._handle is None:
             handle = os.open(self._path, os.O_RDWR | os.O_CREAT, 0o666)
             try:
                 lock(handle)
-                if self._is_there(handle):  # else the previous owner has just deleted the file
+                if self._is_file_at_path(handle):  # else the previous owner has just deleted the file
                     self._handle = handle
             except (BlockingIOError, PermissionError) as error:
-                tries -= 1
-                if not (tries and _is_lock_shared(handle)):
-                    raise self.held_by(LeaseOwner.from_json(os.read(handle, 4096)), _FREE) from error
+                attempts_left -= 1
+                if attempts_left == 0 or not _is_lock_shared(handle):
+                    raise self.held_by(LeaseOwner.from_json(os.read(handle, _MAX_OWNER_BYTES)), _WHEN_FREE) from error
             finally:
                 if self._handle is None:
                     os.close(handle)
@@ -197,47 +220,52 @@ class LocalLease(Lease):
             os.ftruncate(self._handle, 0)
             os.write(self._handle, self.me.to_json())
 
-    def _taken(self) -> StoreHeldError | None:
+    def _refusal(self) -> StoreHeldError | None:
         try:
             handle = os.open(self._path, os.O_RDONLY)
         except FileNotFoundError:
             return None
         try:
-            lock(handle, shared=True)  # for an instant: the file was left by a run that was killed
+            lock(handle, shared=True)  # a probe; if it succeeds, the file was left by a run that was killed
         except (BlockingIOError, PermissionError):
-            return self.held_by(LeaseOwner.from_json(os.read(handle, 4096)), _FREE)
+            return self.held_by(LeaseOwner.from_json(os.read(handle, _MAX_OWNER_BYTES)), _WHEN_FREE)
         finally:
             os.close(handle)
         return None
 
-    def _is_there(self, handle: int) -> bool:
+    def _is_file_at_path(self, handle: int) -> bool:
+        """Return whether the open file is still the one at the path, and not deleted or replaced."""
         try:
             return os.path.samestat(os.fstat(handle), self._path.stat())
         except FileNotFoundError:
             return False
 
-    def _check(self) -> None:
-        if self._handle is None or not self._is_there(self._handle):
+    def _check_still_held(self) -> None:
+        if self._handle is None or not self._is_file_at_path(self._handle):
             raise self.lost(None)
 
     def _release(self) -> None:
-        handle, self._handle = self._handle, None
+        handle = self._handle
+        self._handle = None
         if handle is not None:
             try:
                 with FileIO(handle) as file:
-                    if self._is_there(handle):
+                    if self._is_file_at_path(handle):
                         move_own_file(self._path.unlink, file.close)
             finally:
-                self._released()
+                self._on_release()
 
 
-_TRIES = 10_000
+_LOCK_ATTEMPTS = 10_000
 """How often `take` tries again, because `taken` briefly locks the file too."""
-_FREE = "the store is free as soon as that process has ended"
+_MAX_OWNER_BYTES = 4096
+_START_TIME_FIELD = 19
+"""The index of `starttime` in /proc/PID/stat, among the fields after the command's name in parentheses."""
+_WHEN_FREE = "the store is free as soon as that process has ended"
 
 
 def _is_lock_shared(handle: int) -> bool:
-    """Return whether the lock is shared, as in `LocalLease._taken`, or was just released."""
+    """Return whether the file has no exclusive lock: it is only being probed by `taken`, or was just released."""
     try:
         lock(handle, shared=True)
     except (BlockingIOError, PermissionError):
@@ -252,7 +280,7 @@ def _after_fork() -> None:
             os.close(lease._handle)
             lease._handle = None
     Lease._held.clear()
-    Lease._taking.clear()
+    Lease._take_locks.clear()
 
 
 if hasattr(os, "register_at_fork"):
@@ -270,6 +298,7 @@ class LeaseOwner:
     since: float
     seen: float
     token: str
+    """Random, to tell two leases of one process apart."""
 
     @classmethod
     def this_process(cls) -> LeaseOwner:
@@ -281,8 +310,8 @@ class LeaseOwner:
     def from_json(cls, content: bytes | None) -> LeaseOwner | None:
         """Return the owner that `to_json` wrote; None if nothing was written, or it cannot be read."""
         try:
-            known = json.loads(content or b"")
-            return cls(**{name: kind(known[name]) for name, kind in _KINDS.items()})
+            stored = json.loads(content or b"")
+            return cls(**{name: kind(stored[name]) for name, kind in _FIELD_TYPES.items()})
         except (ValueError, TypeError, KeyError):
             return None
 
@@ -298,9 +327,14 @@ class LeaseOwner:
         return f"process {self.pid} on {self.host}, since {since}"
 
 
-_KINDS: Mapping[str, Callable[[Any], Any]] = {
-    "host": str, "pid": int, "process": str, "since": float, "seen": float, "token": str,
-}  # fmt: skip
+_FIELD_TYPES: Mapping[str, Callable[[Any], Any]] = {
+    "host": str,
+    "pid": int,
+    "process": str,
+    "since": float,
+    "seen": float,
+    "token": str,
+}
 
 
 def process_identity(pid: int) -> str:
@@ -310,7 +344,7 @@ def process_identity(pid: int) -> str:
     """
     try:
         stat = Path(f"/proc/{pid}/stat").read_text("utf-8", "replace")
-        return f"{Path('/proc/self/ns/pid').readlink()} {stat.rpartition(')')[2].split()[19]}"
+        return f"{Path('/proc/self/ns/pid').readlink()} {stat.rpartition(')')[2].split()[_START_TIME_FIELD]}"
     except (OSError, IndexError):
         return ""
 

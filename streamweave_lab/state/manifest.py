@@ -1,4 +1,9 @@
-"""The manifest of a checkpoint: JSON that describes it, with a checksum for the state of each node."""
+"""The manifest of a checkpoint: JSON that describes it, with a checksum for the state of each node.
+
+Every store writes a manifest next to the states, and verifies them by it when it reads. A node's state is bytes. A
+large state is not written whole each time: it begins with pieces from append-only logs that several checkpoints share.
+The checkpoint then has only the remaining bytes, and its manifest says how many pieces of which logs come before them.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +20,10 @@ from streamweave_lab.state.store import FORMAT_VERSION, Checkpoint, EncodedState
 Manifest = dict[str, Any]
 
 
-# Earlier releases take a higher `format_version` for damage, and continue from an older checkpoint. But an encoding
-# that they do not know stops their start, and they show its name.
-_IN_PIECES = "pieces, which only a later streamweave_lab can read; upgrade it, or resume from an older checkpoint"
+# The name of this encoding is a message to users of earlier releases, which refuse to start with an encoding that they
+# do not know, and show its name. A higher `format_version` would not do: they take that for damage, and
+# continue from an older checkpoint.
+_PIECES_ENCODING = "pieces, which only a later streamweave_lab can read; upgrade it, or resume from an older checkpoint"
 
 
 def write_manifest(
@@ -27,18 +33,20 @@ def write_manifest(
 
     `files` names the file with each node's `data`. `logs` has the pieces that come before it, for nodes that have any.
     """
-    nodes = {
-        name: {
+    nodes = {}
+    for name, state in checkpoint.nodes.items():
+        entry = {
             "version": state.version,
             "encoding": state.encoding,
             "bytes": len(state.data),
             "sha256": checksum(state.data),
         }
-        | ({"file": files[name]} if files else {})
-        | (_in_pieces(state, logs[name]) if logs and name in logs else {})
-        for name, state in checkpoint.nodes.items()
-    }
-    content: Manifest = {
+        if files:
+            entry["file"] = files[name]
+        if logs and name in logs:
+            entry |= _piece_fields(state, logs[name])
+        nodes[name] = entry
+    manifest: Manifest = {
         "format_version": checkpoint.format_version,
         "written_by": VERSION,
         "id": checkpoint.id,
@@ -52,22 +60,23 @@ def write_manifest(
         "nodes": nodes,
     }
     try:
-        return json.dumps(content, indent=1).encode()
+        return json.dumps(manifest, indent=1).encode()
     except (TypeError, ValueError) as error:
         raise StateError(
             f"checkpoint of {checkpoint.graph!r}: configuration and positions must be JSON: {error}"
         ) from None
 
 
-def _in_pieces(state: EncodedState, logs: Sequence[Pieces]) -> dict[str, Any]:
-    named = [{"log": each.log, "count": each.count, "size": each.size, "sha256": each.sha256} for each in logs]
-    return {"encoding": _IN_PIECES, "whole_encoding": state.encoding, "pieces": named}
+def _piece_fields(state: EncodedState, logs: Sequence[Pieces]) -> dict[str, Any]:
+    """Return the fields of a node whose state begins with pieces. Its real encoding moves to "whole_encoding"."""
+    fields = [{"log": each.log, "count": each.count, "size": each.size, "sha256": each.sha256} for each in logs]
+    return {"encoding": _PIECES_ENCODING, "whole_encoding": state.encoding, "pieces": fields}
 
 
-def logs_in(content: Manifest) -> dict[str, list[Pieces]]:
+def logs_in(manifest: Manifest) -> dict[str, list[Pieces]]:
     """Return the pieces that the state of each node begins with, for nodes that have any."""
-    entries = content["nodes"].items()
-    return {name: [Pieces(**named) for named in entry["pieces"]] for name, entry in entries if "pieces" in entry}
+    entries = manifest["nodes"].items()
+    return {name: [Pieces(**fields) for fields in entry["pieces"]] for name, entry in entries if "pieces" in entry}
 
 
 def read_manifest(text: bytes, digest: str, number: int, *, what: str) -> Manifest:
@@ -75,51 +84,61 @@ def read_manifest(text: bytes, digest: str, number: int, *, what: str) -> Manife
 
     Raises: StateError naming `what`, if the manifest is damaged or its format is too new.
     """
-    content: Any = None
+    manifest: Any = None
     if checksum(text) == digest:
-        content = json.loads(text)
-    if not isinstance(content, dict):
+        manifest = json.loads(text)
+    if not isinstance(manifest, dict):
         raise StateError(f"{what}: its manifest is damaged (its sha256 is not the one that was written with it)")
-    if content["format_version"] > FORMAT_VERSION:
-        raise NewerFormatError(newer_format_text(what, content["format_version"], content["written_by"]))
-    if content["id"] != number:
-        raise StateError(f"{what}: its manifest belongs to checkpoint {content['id']}")
-    return content
+    if manifest["format_version"] > FORMAT_VERSION:
+        raise NewerFormatError(newer_format_text(what, manifest["format_version"], manifest["written_by"]))
+    if manifest["id"] != number:
+        raise StateError(f"{what}: its manifest belongs to checkpoint {manifest['id']}")
+    return manifest
 
 
-def find_damage(content: Manifest, data: Mapping[str, bytes | None]) -> tuple[str, ...]:
+def find_damage(manifest: Manifest, data: Mapping[str, bytes | None]) -> tuple[str, ...]:
     """Return a sentence for each node whose state is missing (None), or is not what was written."""
     problems = []
-    for name, entry in content["nodes"].items():
-        there = data.get(name)
-        if there is None:
+    for name, entry in manifest["nodes"].items():
+        state = data.get(name)
+        if state is None:
             problems.append(f"the state of node {name!r} is missing")
-        elif len(there) != entry["bytes"]:
-            problems.append(f"the state of node {name!r} has {len(there)} bytes instead of {entry['bytes']}")
-        elif checksum(there) != entry["sha256"]:
+        elif len(state) != entry["bytes"]:
+            problems.append(f"the state of node {name!r} has {len(state)} bytes instead of {entry['bytes']}")
+        elif checksum(state) != entry["sha256"]:
             problems.append(f"the state of node {name!r} does not match its sha256")
     return tuple(problems)
 
 
 def to_checkpoint(
-    content: Manifest, data: Mapping[str, bytes | None], problems: tuple[str, ...], *, what: str
+    manifest: Manifest, data: Mapping[str, bytes | None], problems: tuple[str, ...], *, what: str
 ) -> Checkpoint:
     """Make the checkpoint from its manifest and the state of its nodes. Raises: StateError if there are `problems`."""
     if problems:
         raise StateError(f"{what} is damaged: " + "; ".join(problems))
     nodes = {
         name: EncodedState(entry["version"], entry.get("whole_encoding", entry["encoding"]), data[name] or b"")
-        for name, entry in content["nodes"].items()
+        for name, entry in manifest["nodes"].items()
     }
-    same = ("graph", "epoch", "taken_at", "positions", "config", "config_sha256", "reason", "id", "format_version")
-    return Checkpoint(nodes=nodes, **{key: content[key] for key in same})
+    copied_fields = (
+        "graph",
+        "epoch",
+        "taken_at",
+        "positions",
+        "config",
+        "config_sha256",
+        "reason",
+        "id",
+        "format_version",
+    )
+    return Checkpoint(nodes=nodes, **{key: manifest[key] for key in copied_fields})
 
 
-def to_info(content: Manifest, problems: tuple[str, ...] = ()) -> Info:
-    """Make the line of a list about the checkpoint."""
-    size = sum(entry["bytes"] for entry in content["nodes"].values())
-    size += sum(pieces.size for logs in logs_in(content).values() for pieces in logs)
-    return Info(content["id"], content["taken_at"], size, content["reason"], content["epoch"], problems)
+def to_info(manifest: Manifest, problems: tuple[str, ...] = ()) -> Info:
+    """Return the summary of a checkpoint that `Store.list` gives."""
+    size = sum(entry["bytes"] for entry in manifest["nodes"].values())
+    size += sum(pieces.size for logs in logs_in(manifest).values() for pieces in logs)
+    return Info(manifest["id"], manifest["taken_at"], size, manifest["reason"], manifest["epoch"], problems)
 
 
 def newer_format_text(what: str, version: int, written_by: str) -> str:

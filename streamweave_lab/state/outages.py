@@ -1,4 +1,13 @@
-"""Wait for a database that is locked or away: pace the attempts, and say why."""
+"""Outages: a database or server is locked or unreachable for a while, and the caller waits and tries again.
+
+Stores and connectors share three things here:
+
+- Limits on blocking. Inside `without_waiting()` or `impatiently()`, a store gives up early instead of waiting.
+- Tests for whether an error is temporary, such as `may_pass`.
+- `Outage`, which paces the retries and reports a long wait as an event of the run.
+
+In virtual time, as in tests, a run's clock jumps over waits. Servers do not, so retries then block in real time.
+"""
 
 from __future__ import annotations
 
@@ -22,22 +31,29 @@ VIRTUAL_PATIENCE = 30.0
 """Real seconds for which a run in virtual time waits. Nobody can watch or stop it meanwhile."""
 FIRST_ANSWER_PATIENCE = 10.0
 """Seconds for which a starting run waits for a server that has never answered, and whose address may be wrong."""
-_FIRST_PAUSE, _LONGEST_PAUSE = 0.005, 0.25
-_FIRST_BACKOFF, _LONGEST_BACKOFF = 0.25, 30.0
+_FIRST_PAUSE = 0.005
+_LONGEST_PAUSE = 0.25
+"""Seconds between attempts, which double from the first to the longest."""
+_FIRST_BACKOFF = 0.25
+_LONGEST_BACKOFF = 30.0
+"""The same for errors that ask for backoff, to spare the server."""
 _VIRTUAL_PAUSE = 0.01
-_DEEPEST = 10
+_MAX_CAUSE_DEPTH = 10
 _NO_ROUTE = (errno.ENETDOWN, errno.ENETUNREACH, errno.EHOSTDOWN, errno.EHOSTUNREACH)
-_CUT_OFF = ("RemoteProtocolError", "IncompleteRead", "ServerDisconnectedError")
+_HANG_UP_ERRORS = ("RemoteProtocolError", "IncompleteRead", "ServerDisconnectedError")
 """What httpx, http.client and aiohttp raise if a server hangs up. No error of the system is behind these."""
 
 BRIEFLY_MS = 20
-"""Milliseconds for which a store that must not wait does wait for a lock: enough for another's ordinary write."""
+"""Milliseconds to wait for a lock even inside `without_waiting`: enough for somebody else's ordinary write."""
 IMPATIENT_MS = 1_000
 """Milliseconds to wait for a lock where the caller tries again."""
 
 _LONGEST_WAIT_MS = ContextVar("longest_wait_ms", default=inf)
 ON_ANSWER: ContextVar[Callable[[], None]] = ContextVar("on_answer", default=lambda: None)
-"""A store calls this while a thread waits for its turn and others get answers. Such a wait is no outage."""
+"""A thread's callback for when it queues for a pooled connection and another thread's write succeeds.
+
+That shows that the server works, so the wait is no outage.
+"""
 
 
 class NeverAnsweredError(StateError):
@@ -77,12 +93,14 @@ def may_pass(error: BaseException) -> bool:
     """Return whether trying again may help: a server is away, locked or busy, a connection broke, or a disk is full."""
     if isinstance(error, ServerError):
         return False
-    return is_outage(error) or _is_of_connection(error, _DEEPEST)
+    return is_outage(error) or _is_connection_error(error, _MAX_CAUSE_DEPTH)
 
 
 def status_may_pass(status: int) -> bool:
     """Return whether the same request may succeed later, after this status of HTTP."""
-    return status in (408, 425, 429) or (status >= 500 and status not in (501, 505))
+    if status >= 500:
+        return status not in (501, 505)  # Not Implemented, Version Not Supported
+    return status in (408, 425, 429)  # Request Timeout, Too Early, Too Many Requests
 
 
 def http_status_of(error: BaseException) -> int | None:
@@ -95,19 +113,20 @@ def http_status_of(error: BaseException) -> int | None:
     return status if isinstance(status, int) else None
 
 
-def _is_of_connection(error: BaseException | None, depth: int) -> bool:
+def _is_connection_error(error: BaseException | None, depth: int) -> bool:
     """Look at the errors behind this one too: clients of HTTP wrap the system's error in classes of their own."""
     if error is None or not depth:
         return False
-    if isinstance(error, ConnectionError | TimeoutError | gaierror) or type(error).__name__ in _CUT_OFF:
+    if isinstance(error, ConnectionError | TimeoutError | gaierror) or type(error).__name__ in _HANG_UP_ERRORS:
         return True
     if isinstance(error, OSError) and error.errno in _NO_ROUTE:
         return True
     if (status := http_status_of(error)) is not None:  # the last answer decides, whatever went wrong before it
         return status_may_pass(status)
-    behind = error.__cause__ or (None if error.__suppress_context__ else error.__context__)
+    context = None if error.__suppress_context__ else error.__context__
+    cause = error.__cause__ or context
     wrapped = next((each for each in error.args if isinstance(each, BaseException)), None)
-    return _is_of_connection(behind or wrapped, depth - 1)
+    return _is_connection_error(cause or wrapped, depth - 1)
 
 
 def never_answered(error: BaseException) -> bool:
@@ -121,19 +140,25 @@ def is_locked_or_away(error: BaseException) -> bool:
 
 
 class Outage:
-    """The failed attempts at one database since the last that succeeded. Call the methods on the event loop.
+    """Tracks the failed attempts at one server since the last success. Call the methods on the event loop.
 
-    `show` returns what may be seen of an error. `tell` takes an event, a sentence about `who`, and a level. The events
-    are `KIND.waiting` and `KIND.continued`.
+    `who` is the one that waits, such as "the run". `show` turns an error into text that may be shown. `tell` adds an
+    event to the run, given its name, message and level. The names are `kind` with ".waiting" or ".continued".
     """
 
     def __init__(
         self, kind: str, who: str, show: Callable[[BaseException], str], tell: Callable[[str, str, str], None]
     ) -> None:
-        self._kind, self._who, self._show, self._tell = kind, who, show, tell
+        self._kind = kind
+        self._who = who
+        self._show = show
+        self._add_event = tell
         self._since: float | None = None
+        """When the outage began, by the run's clock; None if there is none."""
         self._real_since = 0.0
+        """The same by the real clock, which differs in virtual time."""
         self._pause = 0.0
+        """The seconds after the last failed attempt."""
         self.why = ""
         """The last error of a wait that was reported; "" if there is none. Any thread may read it."""
 
@@ -149,41 +174,50 @@ class Outage:
         """
         is_first = self._since is None
         if self._since is None:
-            self._since, self._real_since = now, SYSTEM_CLOCK.now()
+            self._since = now
+            self._real_since = SYSTEM_CLOCK.now()
         self._pause = _FIRST_PAUSE if is_first else 2 * self._pause
-        asked = error.retry_after if isinstance(error, AwayError) else 0.0
+        # An AwayError comes from a connector, and may say how long its server wants to be left alone.
+        min_delay = error.retry_after if isinstance(error, AwayError) else 0.0
         if isinstance(error, AwayError) and error.backoff:
             self._pause = min(_LONGEST_BACKOFF, max(_FIRST_BACKOFF, self._pause))
-            asked = max(asked, self._pause)
+            min_delay = max(min_delay, self._pause)
         else:
             self._pause = min(_LONGEST_PAUSE, self._pause)
-        if is_virtual and (asked or not is_first):
-            if self.real_seconds + asked >= VIRTUAL_PATIENCE:
+        if is_virtual and (min_delay or not is_first):  # the first retry is at once, unless a delay was asked for
+            if self.real_seconds + min_delay >= VIRTUAL_PATIENCE:
                 raise error
-            Event().wait(max(asked, _VIRTUAL_PAUSE))  # the server lives in real time
-        if now + asked - self._since >= SAY_AFTER:
-            self._say(self._show(error))
-        return max(asked, self._pause)
+            Event().wait(max(min_delay, _VIRTUAL_PAUSE))  # the server lives in real time
+        if now + min_delay - self._since >= SAY_AFTER:
+            self._report(self._show(error))
+        return max(min_delay, self._pause)
 
     def silent(self, what: str, seconds: float, now: float) -> None:
         """Note that an attempt has neither failed nor succeeded for so many `seconds`."""
         if self._since is None:
-            self._since, self._real_since, self._pause = now - seconds, SYSTEM_CLOCK.now() - seconds, _FIRST_PAUSE
+            self._since = now - seconds
+            self._real_since = SYSTEM_CLOCK.now() - seconds
+            self._pause = _FIRST_PAUSE
         if not self.why:
-            self._say(f"{what} has not answered within {seconds:g} s; it may be locked or away")
+            self._report(f"{what} has not answered within {seconds:g} s; it may be locked or away")
 
-    def _say(self, why: str) -> None:
-        is_new, self.why = not self.why, why
+    def _report(self, why: str) -> None:
+        """Set `why`, and add the event about the wait unless that was done already."""
+        is_new = not self.why
+        self.why = why
         if is_new:
-            self._tell(f"{self._kind}.waiting", f"{self._who} waits: {why}", "warning")
+            self._add_event(f"{self._kind}.waiting", f"{self._who} waits: {why}", "warning")
 
     def forget(self) -> None:
         """Note that nobody waits any more."""
-        self._since, self.why = None, ""
+        self._since = None
+        self.why = ""
 
     def passed(self, now: float) -> None:
         """Note that an attempt has succeeded."""
         if self._since is not None:
             if self.why:
-                self._tell(f"{self._kind}.continued", f"{self._who} continues after {now - self._since:.0f} s", "info")
+                self._add_event(
+                    f"{self._kind}.continued", f"{self._who} continues after {now - self._since:.0f} s", "info"
+                )
             self.forget()

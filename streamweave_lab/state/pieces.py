@@ -1,4 +1,14 @@
-"""Large state is stored in pieces, which later checkpoints share. To a store they are only bytes."""
+"""Large state is stored in pieces, so that a checkpoint writes only what is new.
+
+A piece is a chunk of a few megabytes. A log is a named, append-only list of pieces. The encoded state of a node is then
+the first `count` pieces of a log, followed by a few bytes of the checkpoint's own. The next checkpoint appends the
+changes to the same log, and shares all earlier pieces:
+
+    checkpoint 7: pieces 0 to 2 of log "ab12", and its own bytes
+    checkpoint 8: pieces 0 to 3 of log "ab12", and its own bytes
+
+The engine makes the pieces. To a store they are only bytes.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +21,8 @@ from streamweave_lab.errors import StateError
 
 PIECE_BYTES = 4_000_000
 """About the largest size of a piece."""
-_OF_ONE_CHECKPOINT = "whole-"
-"""How the name of a log begins that a store has made of a large state."""
+_UNSHARED_PREFIX = "whole-"
+"""Begins the name of a log that only one checkpoint uses: a database has cut up a state too large for one cell."""
 
 
 class LostPiecesError(StateError):
@@ -24,39 +34,41 @@ class Pieces:
     """The first `count` pieces of a log. A log only grows, and a piece in it never changes."""
 
     log: str = field(default_factory=lambda: uuid4().hex)
+    """The name of the log."""
     count: int = 0
     size: int = 0
     """The bytes of all these pieces."""
     sha256: str = ""
-    """Of all these pieces: for each in turn, the sha256 of the value so far, in hexadecimal, followed by the piece."""
+    """The running checksum of all these pieces, as `chained` computes it."""
     new: tuple[bytes | memoryview, ...] = field(default=(), repr=False)
-    """The last of these pieces. A store has all others, and may have some of these from a write that seemed to fail."""
+    """The last pieces, which are still to be written. A write that seemed to fail may have stored some of them."""
 
     def followed_by(self, pieces: Iterable[bytes | memoryview]) -> Pieces:
         """Return the log with further pieces, which are new."""
-        more, digest = tuple(pieces), self.sha256
-        for piece in more:
+        added = tuple(pieces)
+        digest = self.sha256
+        for piece in added:
             digest = chained(digest, piece)
-        size = self.size + sum(map(len, more))
-        return replace(self, count=self.count + len(more), size=size, sha256=digest, new=self.new + more)
+        size = self.size + sum(map(len, added))
+        return replace(self, count=self.count + len(added), size=size, sha256=digest, new=self.new + added)
 
 
 def chained(digest: str, piece: bytes | memoryview) -> str:
-    """Return the sha256 of a log after a further piece."""
-    both = sha256(digest.encode())
-    both.update(piece)
-    return both.hexdigest()
+    """Return the running checksum of a log after a further piece, given the `digest` before it."""
+    hasher = sha256(digest.encode())
+    hasher.update(piece)
+    return hasher.hexdigest()
 
 
 def cut_up(data: bytes) -> Pieces:
     """Return bytes as a log that no later checkpoint continues. Nothing is copied."""
     parts = (memoryview(data)[start : start + PIECE_BYTES] for start in range(0, len(data), PIECE_BYTES))
-    return Pieces(_OF_ONE_CHECKPOINT + uuid4().hex).followed_by(parts)
+    return Pieces(_UNSHARED_PREFIX + uuid4().hex).followed_by(parts)
 
 
 def is_shared(log: str) -> bool:
     """Return whether several checkpoints of a graph may use a log."""
-    return not log.startswith(_OF_ONE_CHECKPOINT)
+    return not log.startswith(_UNSHARED_PREFIX)
 
 
 def takes_pieces(store: object) -> bool:
@@ -65,12 +77,14 @@ def takes_pieces(store: object) -> bool:
     The answer turns to False when a PostgresStore finds that its user may not use the tables for pieces.
     """
     # Ask the class, because a user's wrapper may pass on every attribute of one of our stores.
-    if not hasattr(type(store), "_takes_pieces") or any(overrides(store, m) for m in ("write", "write_in", "hold")):
+    if not hasattr(type(store), "_takes_pieces"):
+        return False
+    if any(overrides(store, method) for method in ("write", "write_in", "hold")):  # a user's code expects whole states
         return False
     return getattr(store, "_takes_pieces", False) is True
 
 
 def overrides(store: object, method: str) -> bool:
-    """Return whether a user has replaced a method of a store."""
+    """Return whether a user has replaced a method of a store, in a subclass or on the object itself."""
     owner = next((kind for kind in type(store).__mro__ if method in vars(kind)), None)
     return method in vars(store) or (owner is not None and not owner.__module__.startswith("streamweave_lab."))

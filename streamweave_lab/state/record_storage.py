@@ -1,4 +1,9 @@
-"""Shelves: where a store keeps the record of its runs, apart from the checkpoints and without their locks."""
+"""Record storage: where a store keeps the record, which is the history of its runs' Statuses and events.
+
+The record is a flat set of named, append-only files. It lies apart from the checkpoints and shares no lock with them,
+so it can never hold them up. This module has the protocol, and its implementations for a local folder and for a folder
+behind a URL. A store hands out its record storage by the public method `record_shelf()`.
+"""
 
 from __future__ import annotations
 
@@ -12,24 +17,24 @@ from streamweave_lab.state.stores.folder_files import RemoteFiles
 from streamweave_lab.state.system_files import patiently
 
 
-class Shelf(Protocol):
-    """Pages of bytes under plain file names. All methods may block and raise; one thread at a time calls them.
+class RecordStorage(Protocol):
+    """Append-only files under plain names. All methods may block and raise; one thread at a time calls them.
 
-    A store of your own keeps a record if its class has a method `record_shelf()` that returns a Shelf without
-    blocking. `str(shelf)` names the place in messages, so it must not show a password.
+    A store of your own keeps a record if its class has a method `record_shelf()` that returns such an object without
+    blocking. Its `str()` names the place in messages, so it must not show a password.
     """
 
     def sizes(self) -> dict[str, int]:
-        """Return the size in bytes of every page, by name. This creates nothing."""
+        """Return the size in bytes of every file, by name. This creates nothing."""
 
     def read(self, name: str) -> bytes | None:
-        """Return a page; None if there is none."""
+        """Return a file; None if there is none."""
 
     def append(self, name: str, data: bytes) -> None:
-        """Add bytes to the end of a page, which is created if it is missing."""
+        """Add bytes to the end of a file, which is created if it is missing."""
 
     def delete(self, name: str) -> None:
-        """Delete a page, if it exists."""
+        """Delete a file, if it exists."""
 
     def free_bytes(self) -> int | None:
         """Return how much room is left on the disk that the checkpoints use too; None if that is not known."""
@@ -38,29 +43,34 @@ class Shelf(Protocol):
         """Close what is open. The next call opens it again."""
 
 
-def shelf_of(store: object) -> Shelf | None:
-    """Return a new shelf of a store; None if it keeps no record. This never blocks."""
+Shelf = RecordStorage
+"""The name of the protocol in earlier releases."""
+
+
+def shelf_of(store: object) -> RecordStorage | None:
+    """Return a new record storage of a store; None if the store keeps no record. This never blocks."""
     # Ask the class, because a user's wrapper may pass on every attribute of one of our stores.
     if not hasattr(type(store), "record_shelf"):
         return None
-    shelf: Shelf | None = store.record_shelf()  # type: ignore[attr-defined]  # its class has it
-    return shelf
+    storage: RecordStorage | None = store.record_shelf()  # type: ignore[attr-defined]  # its class has it
+    return storage
 
 
-class FolderShelf:
-    """A Shelf whose pages are the files of a folder on this machine. The folder above it must exist.
+class FolderRecordStorage:
+    """Record storage in a folder on this machine. The folder above it must exist.
 
     With `as_private_as`, only those who may read that file may enter the folder.
     """
 
     def __init__(self, folder: str | os.PathLike[str], *, as_private_as: Path | None = None) -> None:
-        self._folder, self._model = Path(folder).absolute(), as_private_as
+        self._folder = Path(folder).absolute()
+        self._as_private_as = as_private_as
 
     def __str__(self) -> str:
         return str(self._folder)
 
     def sizes(self) -> dict[str, int]:
-        """Return the size of every file; see `Shelf`."""
+        """Return the size of every file."""
         sizes = {}
         with suppress(FileNotFoundError, NotADirectoryError), os.scandir(self._folder) as entries:
             for entry in entries:
@@ -69,7 +79,7 @@ class FolderShelf:
         return sizes
 
     def read(self, name: str) -> bytes | None:
-        """Return the content of a file; see `Shelf`."""
+        """Return the content of a file."""
         with suppress(FileNotFoundError):
             return (self._folder / name).read_bytes()
         return None
@@ -77,12 +87,12 @@ class FolderShelf:
     def append(self, name: str, data: bytes) -> None:
         """Add to a file. This does not wait for the disk, which would hold up the checkpoints that do."""
         if not self._folder.is_dir():
-            self._folder.mkdir(self._mode(), exist_ok=True)
+            self._folder.mkdir(self._folder_mode(), exist_ok=True)
         with (self._folder / name).open("ab") as file:
             file.write(data)
 
     def delete(self, name: str) -> None:
-        """Delete a file; see `Shelf`."""
+        """Delete a file."""
         with suppress(FileNotFoundError):
             patiently((self._folder / name).unlink)
 
@@ -94,41 +104,47 @@ class FolderShelf:
     def close(self) -> None:
         """Do nothing: no file stays open."""
 
-    def _mode(self) -> int:
+    def _folder_mode(self) -> int:
         with suppress(FileNotFoundError):
-            if self._model is not None:
-                mode = self._model.stat().st_mode & 0o666
-                return 0o700 | mode | (mode & 0o444) >> 2
+            if self._as_private_as is not None:
+                mode = self._as_private_as.stat().st_mode & 0o666
+                enter_if_readable = (mode & 0o444) >> 2  # each read bit, moved to the place of the execute bit
+                return 0o700 | mode | enter_if_readable
         return 0o777
 
 
-class RemoteShelf:
-    """A Shelf in a folder behind a URL. Such files cannot grow, so a page is written whole each time."""
+class RemoteRecordStorage:
+    """Record storage in `folder` under the URL `base`. Such files cannot grow, so each append rewrites the file."""
 
     def __init__(self, files: RemoteFiles, folder: str, base: str) -> None:
-        self._files, self._folder, self._base = files, folder, base
-        self._last = ("", b"")
-        """The name and content of the page that was written last."""
+        self._files = files
+        self._folder = folder
+        self._base = base
+        self._last_name = ""
+        self._last_content = b""
+        """The file that was written last, so that the next append need not download it."""
 
     def __str__(self) -> str:
         return f"{self._base.rstrip('/')}/{self._folder}"
 
     def sizes(self) -> dict[str, int]:
-        """Return the size of every file; see `Shelf`."""
+        """Return the size of every file."""
         return self._files.sizes(self._folder)
 
     def read(self, name: str) -> bytes | None:
-        """Return the content of a file; see `Shelf`."""
+        """Return the content of a file."""
         return self._files.read(f"{self._folder}/{name}")
 
     def append(self, name: str, data: bytes) -> None:
         """Write a file again, with more at its end."""
-        whole = (self._last[1] if self._last[0] == name else self.read(name) or b"") + data
+        earlier = self._last_content if name == self._last_name else self.read(name)
+        whole = (earlier or b"") + data
         self._files.add_files(self._folder, [(name, whole)])
-        self._last = (name, whole)
+        self._last_name = name
+        self._last_content = whole
 
     def delete(self, name: str) -> None:
-        """Delete a file; see `Shelf`."""
+        """Delete a file."""
         self._files.delete(f"{self._folder}/{name}")
 
     def free_bytes(self) -> None:

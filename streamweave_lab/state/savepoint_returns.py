@@ -1,4 +1,11 @@
-"""What a store remembers of the times that a graph went back to a savepoint."""
+"""Remember in a store when a graph was rolled back to a savepoint, which is a named checkpoint.
+
+Such a rollback is called a return. It discards all work done between the savepoint and the return, so a checkpoint from
+that time must not be resumed unnoticed. The returns are kept in a note, a small JSON document in the store.
+
+A second note serves `streamweave-lab run --resume NAME`. A supervisor such as systemd restarts that command with the
+same arguments, and only the first of these starts may roll back.
+"""
 
 from __future__ import annotations
 
@@ -7,11 +14,14 @@ from typing import Any, NamedTuple
 from streamweave_lab.state.savepoints import read_note, write_note
 from streamweave_lab.state.store import Checkpoint, Store
 
-_RETURNS, _COMMAND = "returns", "command"
+_RETURNS = "returns"
+"""The topic of the note {"all": [[name, to, at], ...]}."""
+_COMMAND = "command"
+"""The topic of the note {"name": the savepoint in --resume, "after": the number of returns before it was named}."""
 
 
 class Return(NamedTuple):
-    """A graph went back to the savepoint `name`, which was taken at the wall time `to`. All since then was given up."""
+    """One rollback: at the wall time `at`, a graph went back to the savepoint `name`, taken at the wall time `to`."""
 
     name: str
     to: float
@@ -30,21 +40,24 @@ def note_return(store: Store, name: str, savepoint: Checkpoint, at: float) -> No
 
 
 def given_up_by(returns: list[Return], checkpoint: Checkpoint) -> Return | None:
-    """Return the return that has given up the work in a checkpoint or savepoint; None if that work still counts."""
+    """Return the rollback that has discarded the work in a checkpoint or savepoint; None if it still counts."""
     return next((each for each in returns if each.to < checkpoint.taken_at < each.at), None)
 
 
-# --- A supervisor starts a command again with the same `--resume NAME`, and must not go back again ---
+# --- Restarts with the same `--resume NAME` ---
 
 
 def has_gone_back(store: Store, graph: str, name: str) -> bool:
     """Return whether the last starts of the command named this savepoint, and one of them went back to it."""
-    asked = read_note(store, graph, _COMMAND)
-    return asked.get("name") == name and any(each.name == name for each in returns_of(store, graph)[asked["after"] :])
+    command = read_note(store, graph, _COMMAND)
+    if command.get("name") != name:
+        return False
+    returns_since_named = returns_of(store, graph)[command["after"] :]
+    return any(each.name == name for each in returns_since_named)
 
 
 def note_command(store: Store, graph: str, name: str | None) -> None:
     """Remember which savepoint this start of the command names, if that has changed. Raises: StateError."""
     if read_note(store, graph, _COMMAND).get("name") != name:
-        asked: dict[str, Any] = {"name": name, "after": len(returns_of(store, graph))}
-        write_note(store, graph, _COMMAND, asked)
+        command: dict[str, Any] = {"name": name, "after": len(returns_of(store, graph))}
+        write_note(store, graph, _COMMAND, command)

@@ -1,9 +1,13 @@
-"""Savepoints: named states of a whole run, which are never pruned.
+"""Savepoints: named copies of a checkpoint that stay until they are deleted, so that a run can go back to one.
 
-A savepoint is a copy of a checkpoint in the same store, under the graph name `graph@name`, which no graph can have. So
-every Store can keep savepoints, and they share nothing with checkpoints that could be damaged or pruned.
+A store only knows checkpoints, grouped by the name of their graph. So everything here is written as a checkpoint under
+a made-up graph name with "@", which no real graph can have. This works in every Store, and a savepoint shares nothing
+with ordinary checkpoints, which may be damaged or pruned.
 
-A savepoint of workers has a head under that name, and the checkpoint of each shard under `graph@name/shard`.
+    graph@name          the head of a savepoint; for a run in one process, that is the whole state
+    graph@name/SHARD    for a run on workers, the state of each shard (a copy of the graph for some of the keys)
+    graph@/topic        a note: a small JSON document, in the field `config`
+    graph@              in a user's own store, the index of savepoint names, as the keys of `positions`
 """
 
 from __future__ import annotations
@@ -25,6 +29,7 @@ from streamweave_lab.state.stores.database import Database, TransactionalStore
 from streamweave_lab.state.stores.folder import FolderStore
 from streamweave_lab.state.stores.piece_logs.in_tables import LARGE_BYTES
 
+# `Checkpoint.reason` says why a checkpoint was taken. These further values mark what this module writes.
 RESTORED = cast("Reason", "savepoint")
 """The reason of a checkpoint that is a copy of a savepoint."""
 _OF_WORKERS = cast("Reason", "workers")
@@ -33,11 +38,11 @@ _DELETED = cast("Reason", "deleted")
 """The reason of an empty checkpoint that replaces a savepoint, because a Store cannot delete its newest one."""
 
 LEFT_BEHIND = "before-beginning-anew"
-"""The savepoint that workers make of the last state which they have not resumed. No sink keeps a journal for it."""
+"""The automatic savepoint of the old state when workers start without resuming. Sinks keep no undo data for it."""
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 
-_changing = RLock()
+_change_lock = RLock()
 """Stands in for a transaction in stores that have none."""
 
 
@@ -45,7 +50,7 @@ _changing = RLock()
 class Savepoint:
     """A named state of a whole run. A run never continues from one with `problems`.
 
-    `taken_at` is seconds since 1970-01-01 UTC, or 0.0 if it cannot be read. `shards` is 0 for the state of one loop.
+    `taken_at` is seconds since 1970-01-01 UTC, or 0.0 if it cannot be read. `shards` is 0 for a run without workers.
     """
 
     graph: str
@@ -89,35 +94,36 @@ def stored_name(graph: str, name: str, shard: int | None = None) -> str:
 
 def check_free(store: Store, graph: str, name: str) -> None:
     """Raise StateError unless `name` is valid and no savepoint of `graph` has it."""
-    if _head(store, graph, check_name(name)) is not None:
-        raise _taken(graph, name)
+    if _head_info(store, graph, check_name(name)) is not None:
+        raise _name_taken_error(graph, name)
 
 
 def write_savepoint(store: Store, name: str, checkpoint: Checkpoint) -> Savepoint:
-    """Keep a whole checkpoint of one loop, as a store returns it, under `name`. This is slow. Raises: StateError."""
+    """Save a whole checkpoint of a run in one process under `name`. This is slow. Raises: StateError."""
     graph = checkpoint.graph
     check_free(store, graph, name)
-    nodes = {node: _plain(state) for node, state in checkpoint.nodes.items()}
+    nodes = {node: _in_oldest_encoding(state) for node, state in checkpoint.nodes.items()}
     copy = _copy(replace(checkpoint, nodes=nodes), stored_name(graph, name))
     if isinstance(store, TransactionalStore):
         with store.transaction() as db:
             _check_free_in(store, db, graph, name)
             store.write_in(db, copy)
     else:
-        with _changing:
+        with _change_lock:
             check_free(store, graph, name)
-            _remember(store, graph, name)
+            _add_to_name_index(store, graph, name)
             store.write(copy)
-            store.prune(copy.graph, 1)
+            store.prune(copy.graph, 1)  # drops the _DELETED checkpoint of an earlier savepoint of this name
     return Savepoint(graph, name, copy.taken_at, copy.bytes)
 
 
 def write_of_workers(
     store: TransactionalStore, db: Database, name: str, head: Checkpoint, parts: Mapping[int, Checkpoint], shards: int
 ) -> Savepoint:
-    """Keep the state of a graph that is divided among `shards`, in a transaction that is under way and alone.
+    """Save the state of a run on workers, inside a transaction `db` that excludes all others.
 
-    `parts` are the checkpoints by shard. `head` names the graph, and has all else in its `nodes`. Raises: StateError.
+    `parts` are the checkpoints by shard. `head` names the graph, and has the state that belongs to no shard. Raises:
+    StateError.
     """
     graph = head.graph
     _check_free_in(store, db, graph, check_name(name))
@@ -136,8 +142,8 @@ def _copy(checkpoint: Checkpoint, stored_as: str) -> Checkpoint:
     return replace(checkpoint, graph=stored_as, id=0, passed_over=())
 
 
-def _plain(state: EncodedState) -> EncodedState:
-    """Return a state in the encoding that every release reads, unless a database would cut it up anyway."""
+def _in_oldest_encoding(state: EncodedState) -> EncodedState:
+    """Encode a state that is a series of changes anew as a whole, which every release can read; unless it is huge."""
     if state.encoding == deltas.ENCODING and len(state.data) <= LARGE_BYTES:
         with suppress(StateError):  # the command may lack the classes in the state, and a copy needs none
             return EncodedState.of(state.value(), state.version)
@@ -145,11 +151,11 @@ def _plain(state: EncodedState) -> EncodedState:
 
 
 def _check_free_in(store: TransactionalStore, db: Database, graph: str, name: str) -> None:
-    if store._ids(db, stored_name(graph, name)):
-        raise _taken(graph, name)
+    if store._ids(db, stored_name(graph, name)):  # the ids of the checkpoints under that name
+        raise _name_taken_error(graph, name)
 
 
-def _taken(graph: str, name: str) -> StateError:
+def _name_taken_error(graph: str, name: str) -> StateError:
     return StateError(f"{graph} has a savepoint {name!r} already; choose another name, or delete that one first")
 
 
@@ -157,13 +163,13 @@ def _taken(graph: str, name: str) -> StateError:
 
 
 def read_savepoint(store: Store, graph: str, name: str, shard: int | None = None) -> Checkpoint:
-    """Return a savepoint as a checkpoint of `graph`; of workers its head, or the part of one `shard`.
+    """Return a savepoint as a checkpoint of `graph`. For one of workers, return its head or the part of `shard`.
 
     Raises: StateError naming the damage, or the savepoints that exist.
     """
-    head = _head(store, graph, check_name(name))
+    head = _head_info(store, graph, check_name(name))
     if head is None:
-        raise _missing(store, graph, name)
+        raise _missing_error(store, graph, name)
     stored_as = stored_name(graph, name, shard)
     found = head if shard is None else next(iter(store.list(stored_as)), None)
     if found is None or found.problems:
@@ -173,7 +179,7 @@ def read_savepoint(store: Store, graph: str, name: str, shard: int | None = None
 
 
 def shards_of(head: Checkpoint | Info) -> int:
-    """Return among how many shards the state of a savepoint is divided; 0 if it is that of one loop."""
+    """Return among how many shards the state of a savepoint is divided; 0 if the run had no workers."""
     return head.epoch if head.reason == _OF_WORKERS else 0
 
 
@@ -185,31 +191,42 @@ def list_savepoints(store: StoreOrPlace, graph: str) -> tuple[Savepoint, ...]:
     store = as_store(store, must_exist=True)
     stored = _stored_names(store, _check_graph(graph))
     found = []
-    for name in _names_in(stored, graph):
-        if (head := _head(store, graph, name)) is not None:
-            infos = [head, *(info for part in _parts_in(stored, graph, name) for info in store.list(part))]
-            size, problems = sum(info.bytes for info in infos), tuple(p for info in infos for p in info.problems)
+    for name in _savepoint_names_in(stored, graph):
+        if (head := _head_info(store, graph, name)) is not None:
+            infos = [head, *(info for part in _shard_names_in(stored, graph, name) for info in store.list(part))]
+            size = sum(info.bytes for info in infos)
+            problems = tuple(problem for info in infos for problem in info.problems)
             found.append((head.id, Savepoint(graph, name, head.taken_at, size, shards_of(head), problems)))
-    return tuple(savepoint for _, savepoint in sorted(found, key=lambda each: -each[0]))
+    found.sort(key=lambda id_and_savepoint: id_and_savepoint[0], reverse=True)
+    return tuple(savepoint for _, savepoint in found)
 
 
 def has_savepoint(store: Store, graph: str, name: str | None = None) -> bool:
     """Return whether a graph has the savepoint `name`, or any that a user has made. Raises: StateError."""
-    stored = _names_in(_stored_names(store, graph), graph)
-    names = [each for each in stored if each == name or (name is None and each != LEFT_BEHIND)]
-    return any(isinstance(store, TransactionalStore) or _head(store, graph, each) for each in names)
+    stored = _savepoint_names_in(_stored_names(store, graph), graph)
+    if name is None:
+        names = [each for each in stored if each != LEFT_BEHIND]
+    else:
+        names = [each for each in stored if each == name]
+    if isinstance(store, TransactionalStore):  # it really deletes, whereas other stores keep a _DELETED checkpoint
+        return bool(names)
+    return any(_head_info(store, graph, each) for each in names)
 
 
-def _head(store: Store, graph: str, name: str) -> Info | None:
+def _head_info(store: Store, graph: str, name: str) -> Info | None:
+    """Return the summary of a savepoint's head or of a note, also if it is damaged; None if there is none."""
     stored_as = stored_name(graph, name)
     if isinstance(store, FolderStore) and stored_as not in store._stored_names():
-        return None  # its lists have the checkpoints that are too damaged to say their graph
+        return None  # its `list` would add all checkpoints that are too damaged to say their graph
     infos = store.list(stored_as)
-    newest = next((info for info in infos if not info.problems), infos[0] if infos else None)
-    return None if newest is None or newest.reason == _DELETED else newest
+    if not infos:
+        return None
+    intact = [info for info in infos if not info.problems]
+    newest = intact[0] if intact else infos[0]
+    return None if newest.reason == _DELETED else newest
 
 
-def _missing(store: Store, graph: str, name: str) -> StateError:
+def _missing_error(store: Store, graph: str, name: str) -> StateError:
     there = ", ".join(repr(each.name) for each in list_savepoints(store, graph))
     return StateError(f"{graph} has no savepoint {name!r} in {show(store)}; there are: {there or 'none'}")
 
@@ -223,15 +240,15 @@ def delete_savepoint(store: StoreOrPlace, graph: str, name: str) -> None:
     `store` may be given as its path or URL. Raises: StateError if there is no such savepoint.
     """
     store = as_store(store, must_exist=True)
-    if _head(store, _check_graph(graph), check_name(name)) is None:
-        raise _missing(store, graph, name)
+    if _head_info(store, _check_graph(graph), check_name(name)) is None:
+        raise _missing_error(store, graph, name)
     head = stored_name(graph, name)
     if isinstance(store, TransactionalStore):
-        parts = _parts_in(store._stored_names(), graph, name)
+        parts = _shard_names_in(store._stored_names(), graph, name)
         with store.transaction() as db:
             store._delete(db, tuple(id_ for each in (head, *parts) for id_ in store._ids(db, each)))
     else:
-        with _changing:
+        with _change_lock:
             store.write(Checkpoint(head, 0, SYSTEM_CLOCK.wall(), reason=_DELETED))
             store.prune(head, 1)
 
@@ -241,8 +258,11 @@ def delete_savepoint(store: StoreOrPlace, graph: str, name: str) -> None:
 
 def read_note(store: Store, graph: str, topic: str) -> Mapping[str, Any]:
     """Return a note; nothing if there is none, or it is damaged. Raises: StateError."""
-    stored_as, head = stored_name(graph, f"/{topic}"), _head(store, graph, f"/{topic}")
-    note = None if head is None or head.problems else store.latest(stored_as)
+    stored_as = stored_name(graph, f"/{topic}")
+    head = _head_info(store, graph, f"/{topic}")
+    if head is None or head.problems:
+        return {}
+    note = store.latest(stored_as)
     return note.config if note is not None and note.graph == stored_as and note.config else {}
 
 
@@ -257,22 +277,25 @@ def write_note(store: Store, graph: str, topic: str, content: Mapping[str, Any])
 
 
 def _stored_names(store: Store, graph: str) -> Sequence[str]:
+    """Return graph names in the store, among which are the made-up names of all savepoints of `graph`."""
     if isinstance(store, TransactionalStore | FolderStore):
         return store._stored_names()
     known = store.latest(stored_name(graph, ""))
     return () if known is None else tuple(known.positions)
 
 
-def _remember(store: Store, graph: str, name: str) -> None:
-    """Add a name to the list that is kept in a user's store, because the protocol has no way to list graphs."""
+def _add_to_name_index(store: Store, graph: str, name: str) -> None:
+    """Add a name to the index that is kept in a user's store, because the protocol has no way to list graphs."""
     if not isinstance(store, FolderStore):
         names = dict.fromkeys((*_stored_names(store, graph), stored_name(graph, name)), 0)
         store.write(Checkpoint(stored_name(graph, ""), 0, SYSTEM_CLOCK.wall(), positions=names))
 
 
-def _names_in(stored: Iterable[str], graph: str) -> list[str]:
-    return [name for each in stored if _NAME.fullmatch(name := each.removeprefix(f"{graph}@")) and name != each]
+def _savepoint_names_in(stored: Iterable[str], graph: str) -> list[str]:
+    prefix = f"{graph}@"
+    suffixes = [each.removeprefix(prefix) for each in stored if each.startswith(prefix)]
+    return [suffix for suffix in suffixes if _NAME.fullmatch(suffix)]  # not shards, notes or the index
 
 
-def _parts_in(stored: Iterable[str], graph: str, name: str) -> list[str]:
+def _shard_names_in(stored: Iterable[str], graph: str, name: str) -> list[str]:
     return [each for each in stored if each.startswith(f"{stored_name(graph, name)}/")]

@@ -1,4 +1,9 @@
-"""Turn the newest checkpoint into a savepoint, and a savepoint into the newest checkpoint, while no run works."""
+"""Make or restore a savepoint directly in a store, while no run is active. The command line uses this.
+
+A savepoint is a named copy of a checkpoint that stays until it is deleted. Each function first takes the graph's lease,
+the lock that an active run holds, and so fails if there is such a run. Saving and restoring here is for runs in one
+process, not for runs whose state is divided into shards on workers.
+"""
 
 from __future__ import annotations
 
@@ -13,37 +18,48 @@ from streamweave_lab.state.stores.database import TransactionalStore
 
 
 def save_newest(store: Store, graph: str, name: str) -> Savepoint:
-    """Keep the newest checkpoint of one loop as a savepoint. Raises: StateError, also while a run has the store."""
+    """Copy the newest checkpoint to a savepoint. Raises: StateError, also while a run has the store."""
     with held_to_save(store, graph, name):
         newest = store.latest(graph)
         if newest is None:
             raise StateError(f"the store has no checkpoint of graph {graph!r} to make a savepoint of")
-        return write_savepoint(store, name, replace(newest, reason="demand") if newest.reason == RESTORED else newest)
+        if newest.reason == RESTORED:  # that reason marks only checkpoints that were copied from a savepoint
+            newest = replace(newest, reason="demand")
+        return write_savepoint(store, name, newest)
 
 
 def held_to_save(store: Store, graph: str, name: str) -> GraphLease:
     """Take the lease on a graph, to save its state under `name`. Raises: StateError."""
-    return _held(store, graph, f"ask that run with `streamweave-lab savepoint {check_name(name)}`")
+    return _take_lease(store, graph, f"ask that run with `streamweave-lab savepoint {check_name(name)}`")
 
 
 def restore_savepoint(store: Store, graph: str, name: str, *, allow_changed: bool = False) -> Info:
-    """Write a savepoint of one loop as the newest checkpoint. Raises: StateError, also while a run has the store."""
-    with _held(store, graph, "end that run first") as lease:
+    """Write a savepoint as the newest checkpoint, so that the next resume continues from it.
+
+    `allow_changed` accepts a savepoint whose work an earlier rollback has discarded.
+
+    Raises: StateError, also while a run has the store.
+    """
+    with _take_lease(store, graph, "end that run first") as lease:
         savepoint = read_savepoint(store, graph, name)
-        of_shards = store._newest_ids(graph)[1] if isinstance(store, TransactionalStore) else 0
-        if shards_of(savepoint) or of_shards > savepoint.id:
+        newest_shard_id = 0
+        if isinstance(store, TransactionalStore):  # only such a store can serve workers
+            _, newest_shard_id = store._newest_ids(graph)
+        was_taken_on_workers = shards_of(savepoint) > 0
+        has_run_on_workers_since = newest_shard_id > savepoint.id  # ids grow over the whole store
+        if was_taken_on_workers or has_run_on_workers_since:
             raise StateError(f"{graph} has run on workers, so only a start can go back; give it --resume {name} once")
         if not allow_changed and (undone := given_up_by(returns_of(store, graph), savepoint)):
             raise StateError(
                 f"savepoint {name!r} of {graph!r} belongs to work that was given up by going back to savepoint "
                 f"{undone.name!r}, so rows may be missing or there twice; pass allow_changed=True to accept that"
             )
-        info = lease.write(replace(savepoint, id=0, reason=RESTORED))
-        note_return(store, name, savepoint, SYSTEM_CLOCK.wall())
+        info = lease.write(replace(savepoint, id=0, reason=RESTORED))  # with id 0 the store assigns the next
+        note_return(store, name, savepoint, SYSTEM_CLOCK.wall())  # remember the rollback
         return info
 
 
-def _held(store: Store, graph: str, remedy: str) -> GraphLease:
+def _take_lease(store: Store, graph: str, remedy: str) -> GraphLease:
     try:
         return store.hold(graph)
     except StoreHeldError as error:

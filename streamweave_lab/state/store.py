@@ -1,4 +1,12 @@
-"""Checkpoints, and the Store protocol that every place for them implements."""
+"""Checkpoints, and the Store protocol that every place for them implements.
+
+A checkpoint is the saved state of all nodes of a graph at one point of the stream, from which a later run can resume. A
+run takes the graph's lease with `Store.hold`, so that no other run writes meanwhile, and writes its checkpoints through
+that lease. The store numbers them, verifies them on reading, and prunes the old ones.
+
+In this package's stores a large state may begin with pieces: chunks in an append-only log that successive checkpoints
+share, so that each writes only what is new. A user's own store never sees pieces.
+"""
 
 from __future__ import annotations
 
@@ -21,14 +29,14 @@ Reason = Literal["start", "interval", "demand", "suspend", "drain", "end"]
 class EncodedState:
     """One node's snapshot as bytes. `version` is the node's `state_version`.
 
-    `encoding` is "msgpack", "pickle" or "tables".
+    `encoding` is "msgpack", "pickle" or "tables" (large keyed state, as a series of changes).
     """
 
     version: int
     encoding: str
     data: bytes = field(repr=False)
     _before: Pieces | None = field(default=None, repr=False)
-    """The bytes that come before `data`. Only the stores of this package are given any, and none returns any."""
+    """The pieces that come before `data`. Only for writing: a store always returns the whole state in `data`."""
 
     @classmethod
     def of(cls, value: Any, version: int = 1, *, pickled: bool = False) -> EncodedState:
@@ -52,6 +60,7 @@ class EncodedState:
 class Checkpoint:
     """Everything that a graph needs to continue: the state of all its nodes at one point of the stream.
 
+    `epoch` is the number of the barrier, the marker that passed through the graph and made each node take its snapshot.
     `taken_at` is seconds since 1970-01-01 UTC. `positions` has for each source the number of items it had brought in.
     `config` has public values only, ready for JSON. With an `id` of 0 the store assigns the next one.
     """
@@ -77,7 +86,7 @@ class Checkpoint:
 
 @dataclass(frozen=True, slots=True)
 class Info:
-    """One line in a list of checkpoints. A run never continues from one with `problems`.
+    """The summary of a stored checkpoint. A run never continues from one with `problems`.
 
     `taken_at` is seconds since 1970-01-01 UTC, or 0.0 if it cannot be read; `bytes` is the size of the state of all
     nodes.
@@ -162,7 +171,7 @@ class GraphLease(Protocol):
 
 
 class UncommittedError(StateError):
-    """A checkpoint without the file that is written last. That file was deleted, unless this is an UnfinishedError."""
+    """A checkpoint in a folder lacks the file COMMITTED, which is written last. It was deleted, or never written."""
 
 
 class UnfinishedError(UncommittedError):
@@ -204,25 +213,30 @@ def ids_to_prune(
 ) -> tuple[int, ...]:
     """Return those of `ids` (the newest first) that are older than the newest `keep` intact ones.
 
-    `logs` has the logs of pieces that checkpoints use. One damaged log must not ruin all checkpoints. So for each log
-    of the newest, the newest intact checkpoint without that log stays too.
+    `logs` names the logs of pieces that each checkpoint uses. One damaged log must not ruin all checkpoints. So if all
+    kept checkpoints use the same log, the newest intact checkpoint without that log stays too.
     """
-    rest, logs = iter(ids), logs or {}
+    logs = logs or {}
+    remaining = iter(ids)
     kept: list[int] = []
     while len(kept) < keep:
-        id_ = next(rest, None)
+        id_ = next(remaining, None)
         if id_ is None:
             return ()
         if is_intact(id_):
             kept.append(id_)
-    in_all = {log for log in logs.get(kept[0], ()) if is_shared(log) and all(log in logs.get(n, ()) for n in kept)}
-    gone = []
-    for id_ in rest:
-        if in_all.difference(logs.get(id_, ())) and is_intact(id_):
-            in_all.intersection_update(logs.get(id_, ()))
+    used_by_all_kept = {log for log in logs.get(kept[0], ()) if is_shared(log)}
+    for id_ in kept:
+        used_by_all_kept.intersection_update(logs.get(id_, ()))
+    to_prune = []
+    for id_ in remaining:
+        own_logs = logs.get(id_, ())
+        is_independent = not used_by_all_kept.issubset(own_logs)
+        if is_independent and is_intact(id_):  # keep it, as a fallback for the logs that it does not use
+            used_by_all_kept.intersection_update(own_logs)
         else:
-            gone.append(id_)
-    return tuple(gone)
+            to_prune.append(id_)
+    return tuple(to_prune)
 
 
 def check_keep(keep: int) -> int:

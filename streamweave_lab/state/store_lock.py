@@ -1,4 +1,8 @@
-"""Threads use a store one at a time. The event loop does not wait for a thread or a server that is stuck."""
+"""Lock a store and connect to its server, without freezing a caller that must not wait.
+
+Stores block, and are mostly called from threads. Code on the event loop calls them inside `without_waiting()`, where
+`may_wait()` is False. These helpers then give up soon if another thread or the server is stuck.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,8 @@ from streamweave_lab.threads import in_thread
 
 T = TypeVar("T")
 
-_CONNECTED_AFTER = 1.0
+_NO_TIMEOUT = -1
+_CONNECT_SECONDS = 1.0
 """Seconds for a new connection, which takes seven round trips with TLS and a password."""
 
 
@@ -25,8 +30,12 @@ class _Lock(Protocol):
 
 @contextmanager
 def turn(lock: _Lock, where: str) -> Iterator[None]:
-    """Hold a lock of the store `where`. Raises: InUseError if another thread has it and this one must not wait."""
-    if not lock.acquire(timeout=-1 if may_wait() else BRIEFLY_MS / 1000):
+    """Hold `lock`, by which threads take turns at the store that `where` names in messages.
+
+    Raises: InUseError if another thread has it and this one must not wait.
+    """
+    timeout = _NO_TIMEOUT if may_wait() else BRIEFLY_MS / 1000
+    if not lock.acquire(timeout=timeout):
         raise InUseError(f"{where} is in use: another thread of this process still reads or writes it")
     try:
         yield
@@ -35,7 +44,7 @@ def turn(lock: _Lock, where: str) -> Iterator[None]:
 
 
 def first_answer(connect: Callable[[], T]) -> Future[T]:
-    """Call `connect` in a thread. Return its outcome, which is not done yet if the server is silent."""
+    """Call `connect` in a thread, and wait a second for it. The returned future is not done if the server is silent."""
     answer = in_thread(connect, "connecting to a store")
-    wait([answer], _CONNECTED_AFTER)
+    wait([answer], _CONNECT_SECONDS)
     return answer

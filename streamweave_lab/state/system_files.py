@@ -1,6 +1,7 @@
-"""What Windows does differently with files: locks, folders on the disk, and files that are open.
+"""File operations that work the same on Windows and on POSIX: locking, syncing a folder, moving and opening.
 
-Windows refuses to rename, replace or delete a file that a program has open, unless that program has allowed it.
+Stores and file connectors use these. The main difference is that Windows refuses to rename, replace or delete a file
+that a program has open, unless that program has allowed it.
 """
 
 from __future__ import annotations
@@ -13,11 +14,13 @@ from io import FileIO
 from pathlib import Path
 from threading import Event
 
-_PAUSE = 0.02
+_PAUSE_SECONDS = 0.02
 _TRIES = 50
 """Virus scanners and other readers have a new file open for a moment, so a move waits up to a second for them."""
-_ACCESS_DENIED, _SHARING_VIOLATION = 5, 32
-"""The codes of Windows for an open file: if it is to be replaced or is in the folder; if it is to be moved."""
+_ACCESS_DENIED = 5
+"""The error of Windows for replacing an open file, or moving a folder that has one."""
+_SHARING_VIOLATION = 32
+"""The error of Windows for moving an open file."""
 
 
 def may_be_open(error: BaseException) -> bool:
@@ -33,14 +36,17 @@ def patiently(move: Callable[..., object], *arguments: object) -> None:
         except PermissionError as error:
             if not may_be_open(error):
                 raise
-            Event().wait(_PAUSE)
+            Event().wait(_PAUSE_SECONDS)
         else:
             return
-    move(*arguments)
+    move(*arguments)  # a last attempt, whose error is raised
 
 
 def move_own_file(move: Callable[[], object], close: Callable[[], object]) -> None:
-    """Rename or delete a file that the caller has open. It stays open, and so locked, if the system allows that."""
+    """Rename or delete, by `move`, a file that the caller has open. Only if that is refused, `close` it first.
+
+    So the file keeps its lock during the move wherever the system allows that.
+    """
     try:
         move()
     except PermissionError:
@@ -53,9 +59,11 @@ if sys.platform == "win32":
     import msvcrt
     from ctypes import wintypes
 
-    _FAR = 1 << 42
-    """Nobody else can read a locked byte, so the lock is far behind the content."""
-    _GENERIC_READ, _SHARE_EVERYTHING, _OPEN_EXISTING = 0x80000000, 7, 3
+    _LOCK_OFFSET = 1 << 42
+    """Windows locks ranges of bytes, which nobody else can read then. So we lock one byte far beyond the content."""
+    _GENERIC_READ = 0x80000000
+    _SHARE_EVERYTHING = 7  # FILE_SHARE_READ | FILE_SHARE_WRITE | FILE_SHARE_DELETE
+    _OPEN_EXISTING = 3
 
     _create_file = ctypes.WinDLL("kernel32", use_last_error=True).CreateFileW
     _create_file.restype = wintypes.HANDLE
@@ -72,12 +80,12 @@ if sys.platform == "win32":
     def lock(descriptor: int, *, shared: bool = False, wait: bool = False) -> None:  # noqa: ARG001 - one kind of lock
         """Lock a file until it is closed. No lock is shared here. Raises: BlockingIOError, unless it may `wait`."""
         position = os.lseek(descriptor, 0, os.SEEK_CUR)
-        os.lseek(descriptor, _FAR, os.SEEK_SET)
+        os.lseek(descriptor, _LOCK_OFFSET, os.SEEK_SET)
         try:
             while not _try_to_lock(descriptor):
                 if not wait:
                     raise BlockingIOError(errno.EAGAIN, "it is locked")
-                Event().wait(_PAUSE)
+                Event().wait(_PAUSE_SECONDS)
         finally:
             os.lseek(descriptor, position, os.SEEK_SET)
 
@@ -97,7 +105,7 @@ if sys.platform == "win32":
 
     def _open_shared(path: str, _flags: int) -> int:
         handle = _create_file(os.fspath(path), _GENERIC_READ, _SHARE_EVERYTHING, None, _OPEN_EXISTING, 0, None)
-        if handle == wintypes.HANDLE(-1).value:
+        if handle == wintypes.HANDLE(-1).value:  # INVALID_HANDLE_VALUE
             error = ctypes.WinError(ctypes.get_last_error())
             error.filename = os.fspath(path)
             raise error
@@ -108,7 +116,10 @@ else:
 
     def lock(descriptor: int, *, shared: bool = False, wait: bool = False) -> None:
         """Lock a file until it is closed. Raises: BlockingIOError if another has the lock, unless it may `wait`."""
-        fcntl.flock(descriptor, (fcntl.LOCK_SH if shared else fcntl.LOCK_EX) | (0 if wait else fcntl.LOCK_NB))
+        operation = fcntl.LOCK_SH if shared else fcntl.LOCK_EX
+        if not wait:
+            operation |= fcntl.LOCK_NB
+        fcntl.flock(descriptor, operation)
 
     def sync_folder(folder: Path) -> None:
         """Write a folder to the disk. Otherwise a new file in it may be missing after a power failure."""

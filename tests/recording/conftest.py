@@ -36,6 +36,6 @@ def any_store(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Any]:
 
 @pytest.fixture
 def hurried(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Make the record look and retry a hundred times as often. The time limit for a hanging shelf stays."""
-    for module, name in [(recorder, "LOOK"), (recorder, "BEHIND"), (writer, "RETRY")]:
+    """Make the record sample and retry a hundred times as often. The time limit for a hanging storage stays."""
+    for module, name in [(recorder, "SAMPLE"), (recorder, "BEHIND"), (writer, "RETRY")]:
         monkeypatch.setattr(module, f"{name}_SECONDS", getattr(module, f"{name}_SECONDS") / 100)

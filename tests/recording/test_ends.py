@@ -18,8 +18,8 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
-from streamweave_lab.recording import segments as book
-from streamweave_lab.recording.entries import MOMENT, Entry, unpacked
+from streamweave_lab.recording import segments
+from streamweave_lab.recording.entries import MOMENT, Entry, unpack_entries
 from streamweave_lab.status.run_end import RunEnd
 from tests.recording.shop import ended, endless, events, pages, price, shop, until
 
@@ -54,7 +54,7 @@ def test_the_end_is_on_the_disk_when_a_verb_returns(store, verb, how):
         assert sw.read_record(store).runs[0].end.how == "running"
         await getattr(run, verb)()
         (page,) = pages(store)
-        assert book.last_pulse(unpacked(page.read_bytes())[0]).how == how
+        assert segments.last_pulse(unpack_entries(page.read_bytes())[0]).how == how
 
     asyncio.run(main())
     assert [each.level for each in events(ended(shop(), store), "run.previous")] == ["info"]
@@ -88,7 +88,7 @@ import asyncio, os, sys, streamweave_lab as sw
 from streamweave_lab.engine.events import recording as recorded
 from streamweave_lab.recording import recorder
 recorded.FIRST_SECONDS = 60.0
-recorder.LOOK_SECONDS, recorder.BEHIND_SECONDS = 0.02, 0.05
+recorder.SAMPLE_SECONDS, recorder.BEHIND_SECONDS = 0.02, 0.05
 def step(n):
     return os.kill(os.getpid(), 9) if sys.argv[2] == "first item" else n
 async def main():
@@ -149,7 +149,7 @@ def test_the_record_names_the_line_that_blocks_the_loop_and_the_signal_that_wait
 
 
 def test_a_crash_loop_keeps_its_first_and_last_runs_and_names_the_first_cause(store, monkeypatch):
-    monkeypatch.setattr(book, "LAST_OF_LOOP", 2)
+    monkeypatch.setattr(segments, "LAST_OF_LOOP", 2)
     ended(shop({"price": 1}), store)
     ended(shop(None), store)
     for _ in range(8):
@@ -176,7 +176,7 @@ class Keyed(sw.Config):
 
 def all_text(store):
     """Return everything that is in the record, decompressed."""
-    entries = [e for page in pages(store) for e in unpacked(page.read_bytes())[0]]
+    entries = [e for page in pages(store) for e in unpack_entries(page.read_bytes())[0]]
     return repr([entry.value(dict) for entry in entries])
 
 

@@ -8,13 +8,12 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.clock import VirtualClock
-from streamweave_lab.recording import recorder, vitals
-from streamweave_lab.recording import segments as book
-from streamweave_lab.recording.entries import EVENT, MOMENT, PULSE, Entry
+from streamweave_lab.recording import recorder, segments, vitals
+from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MOMENT, Entry
 from streamweave_lab.recording.reading import read_shelf
 from streamweave_lab.recording.recorder import Recorder
-from streamweave_lab.recording.segments import Book
-from streamweave_lab.state.record_storage import FolderShelf
+from streamweave_lab.recording.segments import SegmentLog
+from streamweave_lab.state.record_storage import FolderRecordStorage
 from streamweave_lab.status.run_end import RunEnd
 from tests.recording.shop import ended, shop
 
@@ -25,43 +24,43 @@ def size_of(folder: Path) -> int:
     return sum(page.stat().st_size for page in folder.iterdir())
 
 
-def write(opened: Book, at: int, chance: random.Random, kind: bytes = MOMENT) -> None:
-    opened.add([Entry(kind, at, chance.randbytes(400)), Entry.of(PULSE, at, RunEnd("running", number=opened.run))])
+def write(opened: SegmentLog, at: int, chance: random.Random, kind: bytes = MOMENT) -> None:
+    opened.add([Entry(kind, at, chance.randbytes(400)), Entry.of(HEARTBEAT, at, RunEnd("running", number=opened.run))])
     opened.make_room()
 
 
 @pytest.mark.parametrize("kind", [MOMENT, EVENT])
 def test_a_long_run_stays_within_the_limit_by_thinning_its_past(tmp_path, kind):
-    opened, chance = Book(FolderShelf(tmp_path), "shop", LIMIT), random.Random(1)
+    opened, chance = SegmentLog(FolderRecordStorage(tmp_path), "shop", LIMIT), random.Random(1)
     for at in range(1500):
         write(opened, at, chance, kind)
         assert at % 10 or size_of(tmp_path) <= LIMIT
-    (run,) = read_shelf(FolderShelf(tmp_path), "shop").runs
+    (run,) = read_shelf(FolderRecordStorage(tmp_path), "shop").runs
     times = [entry.at for entry in run._entries if entry.kind == kind]
     assert (times == sorted(times), times[0] < 100, times[-30:]) == (True, True, list(range(1470, 1500)))
 
 
 def test_many_short_runs_stay_within_the_limit_and_the_number_of_runs(tmp_path, monkeypatch):
-    monkeypatch.setattr(book, "MOST_RUNS", 30)
+    monkeypatch.setattr(segments, "MAX_RUNS", 30)
     chance = random.Random(1)
     for _ in range(40):
-        opened = Book(FolderShelf(tmp_path), "shop", 20_000)
+        opened = SegmentLog(FolderRecordStorage(tmp_path), "shop", 20_000)
         for at in range(3):
             write(opened, at, chance)
-        opened.forget_runs(0)
+        opened.delete_old_runs(0)
         assert size_of(tmp_path) <= 20_000
-    numbers = [run.end.number for run in read_shelf(FolderShelf(tmp_path), "shop").runs]
+    numbers = [run.end.number for run in read_shelf(FolderRecordStorage(tmp_path), "shop").runs]
     assert (len(numbers) <= 30, numbers[-1]) == (True, 40)
 
 
 def test_a_smaller_size_shrinks_the_record_at_the_next_start(any_store):
     shop().run_to_end(store=any_store, record=False)
-    opened, chance = Book(shelf := any_store.record_shelf(), "shop", 1_000_000), random.Random(1)
+    opened, chance = SegmentLog(storage := any_store.record_shelf(), "shop", 1_000_000), random.Random(1)
     for at in range(20):
         opened.add([Entry(MOMENT, at, chance.randbytes(1000)) for _ in range(10)])
     ended(shop(), any_store, record="100kB")
-    assert sum(shelf.sizes().values()) <= 100_000
-    shelf.close()
+    assert sum(storage.sizes().values()) <= 100_000
+    storage.close()
     assert sw.read_record(any_store).runs[-1].end.how == "finished"
 
 
@@ -77,14 +76,14 @@ def writes_of(monkeypatch, status_at, seconds):
     clock = VirtualClock()
     clock.used_by_thread = recorder.SYSTEM_CLOCK.used_by_thread  # the thread of an earlier test's run may still wake up
     monkeypatch.setattr(recorder, "SYSTEM_CLOCK", clock)
-    monkeypatch.setattr(Recorder, "_live", lambda _: None)
+    monkeypatch.setattr(Recorder, "_run_thread", lambda _: None)
     monkeypatch.setattr(vitals, "memory_bytes", lambda: 1000)
     looking = Recorder(lambda: status_at(int(clock.now())))
     looking.writer = writes = Writes()
     looking.begin(writes=True)
     for second in range(1, seconds):
         clock.move_to(second)
-        looking.look()
+        looking.sample()
     return writes
 
 

@@ -14,7 +14,7 @@ from streamweave_lab.engine.events import recording as recorded
 from streamweave_lab.errors import StateError
 from streamweave_lab.recording import writer
 from streamweave_lab.state.lease import Lease
-from streamweave_lab.state.record_storage import FolderShelf
+from streamweave_lab.state.record_storage import FolderRecordStorage
 from tests.recording.shop import Quiet, ended, endless, events, pages, shop, until
 
 pytestmark = pytest.mark.usefixtures("hurried")
@@ -71,7 +71,7 @@ def test_a_disk_that_refuses_is_reported_once_and_the_record_catches_up_later(st
 
     async def main():
         with monkeypatch.context() as broken:
-            broken.setattr(FolderShelf, "append", refuse)
+            broken.setattr(FolderRecordStorage, "append", refuse)
             run = endless().start(store=store)
             await work(run)
             await until(lambda: len(attempts) > 3)
@@ -94,14 +94,14 @@ def test_a_file_in_the_place_of_the_record_is_reported(store):
 
 
 def test_the_last_room_on_a_disk_is_left_to_the_checkpoints(store, monkeypatch):
-    monkeypatch.setattr(FolderShelf, "free_bytes", lambda _: 1000)
+    monkeypatch.setattr(FolderRecordStorage, "free_bytes", lambda _: 1000)
     (warning,) = events(ended(shop(), store), "record.failed")
     assert "left to the checkpoints" in warning.message
 
 
 @pytest.mark.parametrize("method", ["sizes", "append"])
-def test_a_shelf_that_hangs_holds_up_neither_the_loop_nor_items_nor_the_end(store, monkeypatch, method):
-    answer, threads, real = threading.Event(), set(), getattr(FolderShelf, method)
+def test_a_storage_that_hangs_holds_up_neither_the_loop_nor_items_nor_the_end(store, monkeypatch, method):
+    answer, threads, real = threading.Event(), set(), getattr(FolderRecordStorage, method)
 
     def hang(*given):
         threads.add(threading.current_thread())
@@ -115,7 +115,7 @@ def test_a_shelf_that_hangs_holds_up_neither_the_loop_nor_items_nor_the_end(stor
         assert (await run.drain()).complete
         return run
 
-    monkeypatch.setattr(FolderShelf, method, hang)
+    monkeypatch.setattr(FolderRecordStorage, method, hang)
     monkeypatch.setattr(recorded, "FIRST_SECONDS", 0.0)
     monkeypatch.setattr(writer, "HANG_SECONDS", 0.1)
     try:

@@ -58,7 +58,7 @@ class Host:
     def record(self) -> None:
         """Do what the recorder's thread does every second."""
         if self.recording is not None and (recorder := self.recording._recorder) is not None:
-            recorder.look(is_urgent=True)
+            recorder.sample(is_urgent=True)
 
     def kill(self) -> None:
         """End without a last checkpoint, and without a word in the record."""

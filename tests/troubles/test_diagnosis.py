@@ -110,7 +110,9 @@ class ServedProcess(process.Process):
 def written(host: Any) -> None:
     """Wait until the writer's thread has written what the recorder has seen."""
     if (writer := host and host.recording and host.recording._writer) is not None:
-        while not writer.done.done() and (writer._pulse or writer._busy_since is not None) and not writer._is_failing:
+        while (
+            not writer.done.done() and (writer._heartbeat or writer._busy_since is not None) and not writer._is_failing
+        ):
             Event().wait(0.001)
 
 

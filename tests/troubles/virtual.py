@@ -36,8 +36,8 @@ def virtual_process(clock: VirtualClock) -> Iterator[None]:
         # The servers live in virtual time too, so a run can wait for them as long as a real one does.
         (outages.Outage, "failed", _failed_in_real_time),
         (message_source, "_ENDLESS_AFTER", inf),
-        # The trial has the recorder look, instead of its thread.
-        (Recorder, "_live", lambda _: None),
+        # The trial has the recorder sample, instead of its thread.
+        (Recorder, "_run_thread", lambda _: None),
         (VirtualRecording, "_is_worth_mentioning", lambda *_: True),
         # Fewer polls and attempts, so that hours are cheap.
         (split_source, "_READ_TIMEOUT", POLL_SECONDS),

@@ -48,6 +48,21 @@ async def diagnose(
     if several graphs use the store. A bottleneck or a growing lag counts if it has lasted for `patience` seconds. The
     run's own last minutes show that; a run that is younger, or does not tell them, is watched.
 
+    What counts as a cause:
+
+    - A bottleneck counts after 10 s, unless the run keeps up or works off a stock. A lag counts if it grows and is a
+      minute long.
+    - A source is silent after the time that `quiet=` allows, or after a minute if it holds other sources back.
+    - One lost item counts. Late or refused items that a port keeps count above 1 %, and items without a match above 25
+      %.
+    - Suspends and drains are a `restart loop` only at the sixth new start within 30 minutes.
+    - A call that hung until a drain or suspend timed out is the root cause until a later run works.
+
+    The root cause comes first, and wrong results come before a crash that was repaired. A trouble becomes a hint when a
+    run has gone back to a checkpoint from before it, if all sinks are effectively once. Hints also name new code, new
+    settings, a `Filter` that suddenly lets nothing pass, and small or old troubles. A store that lacks the run at `url`
+    is named and left out.
+
     Raises: ValueError if `url` is not an address, or `ca_file` cannot be used.
     """
     sight = Sight(SYSTEM_CLOCK.wall(), log=log, patience=patience)
@@ -142,7 +157,8 @@ def _damage(store: Store, graph: str) -> str:
 def _extent(runs: tuple[PastRun, ...]) -> str:
     if not runs:
         return "no figures"
-    first, moments = (*runs[0].moments, runs[0].last)[0], sum(len(run.moments) + 1 for run in runs)
+    first = (*runs[0].moments, runs[0].last)[0]
+    moments = sum(len(run.moments) + 1 for run in runs)
     return f"{how_many(moments, 'moment')} of {how_many(len(runs), 'run')} since {instant(int(first.taken_at))}"
 
 

@@ -1,6 +1,9 @@
 """Split values of NumPy and pandas into parts that the codec can store, and build them again.
 
-Only their public interfaces are used, so state stays readable with other versions of these libraries. They are imported
+The codec turns the state of nodes into bytes without pickle. It splits any part that is such a value again, so a
+DataFrame becomes ["frame", columns, index, ...], and each column then ["array", layout, shape, bytes].
+
+Only the libraries' public interfaces are used, so state stays readable with other versions of them. They are imported
 when such a value is met. The first part of each value names its form; stored state has these names.
 """
 
@@ -21,6 +24,7 @@ def split_numpy(value: Any) -> list[Any] | None:
         return None
     array = np.asarray(value)
     if array.dtype.hasobject:  # its bytes are addresses
+        # "O" is object and "T" is StringDType. Records that contain objects, and dtypes with options, are refused.
         is_plain = array.dtype.kind in "OT" and array.dtype == np.dtype(array.dtype.kind)
         return ["objects", array.dtype.kind, array.shape, array.ravel().tolist()] if is_plain else None
     layout = np.lib.format.dtype_to_descr(array.dtype)
@@ -51,58 +55,65 @@ def split_pandas(value: Any) -> list[Any] | None:
 
     match value:
         case pd.DataFrame():
-            columns = [_values(column) for _, column in value.items()]
+            columns = [_column_values(column) for _, column in value.items()]
             return ["frame", columns, value.index, value.columns, value.attrs]
         case pd.Series():
-            return ["series", _values(value), value.index, value.name, value.attrs]
+            return ["series", _column_values(value), value.index, value.name, value.attrs]
         case pd.RangeIndex():
             return ["range", value.start, value.stop, value.step, value.name]
         case pd.MultiIndex():
             return ["levels", list(value.levels), list(value.codes), list(value.names)]
         case pd.DatetimeIndex() | pd.TimedeltaIndex():
-            return ["index", _values(value), value.name, value.freqstr]
+            return ["index", _column_values(value), value.name, value.freqstr]
         case pd.Index():
-            return ["index", _values(value), value.name, None]
+            return ["index", _column_values(value), value.name, None]
         case pd.api.extensions.ExtensionArray():
             return _split_array(value)
         case pd.Timestamp():
-            return ["timestamp", value.to_datetime64(), _zone(value.tz)]
+            return ["timestamp", value.to_datetime64(), _storable_zone(value.tz)]
         case pd.Timedelta():
             return ["timedelta", value.to_timedelta64()]
         case pd.Period():
             return ["period", value.ordinal, value.freqstr]
         case pd.Interval():
             return ["interval", value.left, value.right, value.closed]
-    return ["NA"] if value is pd.NA else ["NaT"] if value is pd.NaT else None
+    if value is pd.NA:
+        return ["NA"]
+    if value is pd.NaT:
+        return ["NaT"]
+    return None
 
 
-def _values(column: Any) -> Any:
+def _column_values(column: Any) -> Any:
     import numpy as np
 
     return column.to_numpy() if isinstance(column.dtype, np.dtype) else column.array
 
 
 def _split_array(array: Any) -> list[Any] | None:
+    """Return the parts of an extension array of pandas; None if its dtype cannot be stored."""
     import pandas as pd
 
     dtype = array.dtype
     if isinstance(dtype, pd.CategoricalDtype):
         return ["categories", array.codes, array.categories, array.ordered]
     if isinstance(dtype, pd.DatetimeTZDtype):
-        return ["timestamps", array.tz_convert(None).to_numpy(), _zone(dtype.tz)]
+        return ["timestamps", array.tz_convert(None).to_numpy(), _storable_zone(dtype.tz)]
     if isinstance(dtype, pd.ArrowDtype) and dtype.name == "string[pyarrow]":  # this name would give a StringDtype
         return ["array", array.tolist(), "utf8[pyarrow]"]
     name = f"string[{dtype.storage}]" if str(dtype) == "string" else str(dtype)
-    try:
+    try:  # the dtype is stored by its name, so that name must give the same dtype again
         is_named = pd.array([], dtype=name).dtype == dtype
     except (TypeError, NotImplementedError):
         is_named = False
     return ["array", array.tolist(), name] if is_named else None
 
 
-def _zone(zone: dt.tzinfo | None) -> str | dt.time | None:
+def _storable_zone(zone: dt.tzinfo | None) -> str | dt.time | None:
     """Return the name of a pytz zone, or else a time in the zone, because the codec stores zones only in times."""
-    return None if zone is None else getattr(zone, "zone", None) or dt.time(tzinfo=zone)
+    if zone is None:
+        return None
+    return getattr(zone, "zone", None) or dt.time(tzinfo=zone)
 
 
 def build_pandas(parts: list[Any]) -> Any:
@@ -110,17 +121,17 @@ def build_pandas(parts: list[Any]) -> Any:
     import pandas as pd
 
     builders: dict[str, Callable[..., Any]] = {
-        "frame": _frame,
-        "series": _series,
+        "frame": _build_frame,
+        "series": _build_series,
         "range": lambda start, stop, step, name: pd.RangeIndex(start, stop, step, name=name),
         "levels": lambda levels, codes, names: pd.MultiIndex(levels, codes, names=names),
-        "index": _index,
+        "index": _build_index,
         "categories": pd.Categorical.from_codes,
         "timestamps": lambda values, zone: _in_zone(pd.array(values), zone),
         "array": pd.array,
         "timestamp": lambda value, zone: _in_zone(pd.Timestamp(value), zone),
         "timedelta": pd.Timedelta,
-        "period": lambda ordinal, step: pd.Period(ordinal=ordinal, freq=step),
+        "period": lambda ordinal, frequency: pd.Period(ordinal=ordinal, freq=frequency),
         "interval": pd.Interval,
         "NA": lambda: pd.NA,
         "NaT": lambda: pd.NaT,
@@ -128,7 +139,7 @@ def build_pandas(parts: list[Any]) -> Any:
     return builders[parts[0]](*parts[1:])
 
 
-def _frame(columns: list[Any], index: Any, names: Any, attributes: dict[Any, Any]) -> Any:
+def _build_frame(columns: list[Any], index: Any, names: Any, attributes: dict[Any, Any]) -> Any:
     import pandas as pd
 
     # Rows and columns are numbered first, because their labels need not be unique.
@@ -138,7 +149,7 @@ def _frame(columns: list[Any], index: Any, names: Any, attributes: dict[Any, Any
     return frame
 
 
-def _series(values: Any, index: Any, name: Any, attributes: dict[Any, Any]) -> Any:
+def _build_series(values: Any, index: Any, name: Any, attributes: dict[Any, Any]) -> Any:
     import pandas as pd
 
     series = pd.Series(values, index, values.dtype, name)
@@ -146,12 +157,12 @@ def _series(values: Any, index: Any, name: Any, attributes: dict[Any, Any]) -> A
     return series
 
 
-def _index(values: Any, name: Any, step: str | None) -> Any:
+def _build_index(values: Any, name: Any, frequency: str | None) -> Any:
     import pandas as pd
 
     index = pd.Index(values, dtype=values.dtype, name=name, tupleize_cols=False)
     try:
-        return type(index)(index, freq=step) if step else index
+        return type(index)(index, freq=frequency) if frequency else index
     except ValueError:  # a frequency with holidays of its own has no name; all labels are there without it
         return index
 

@@ -2,7 +2,10 @@
 
 Plain values are written as MessagePack, and other types as its extension types. An object is written as its fields and
 the name of its class, and can be read only if that class is imported already. A list that is referred to twice becomes
-two lists.
+two lists. The stored bytes are the array [format version, table of classes, value]; objects refer to the table.
+
+A node may ask for pickle instead. A pickle names each class by its module, which may change between releases. So this
+package's own classes are pickled under lasting names, which every release can resolve.
 """
 
 from __future__ import annotations
@@ -49,7 +52,8 @@ def encode(value: Any, *, any_class: bool = False) -> bytes:
         raise StateError("state contains itself, or is nested too deeply to be stored") from None
     except RuntimeError as error:  # "changed size during iteration": the run continues while a thread encodes
         raise StateError(f"state: {error}; snapshot() must return copies of everything that changes") from error
-    version = 1 if KINDS_OF_FORMAT_2.isdisjoint(entry[0] for entry in writer.table) else 2
+    kinds_of_classes = (entry[0] for entry in writer.table)  # such as "dataclass" or "numpy"
+    version = 1 if KINDS_OF_FORMAT_2.isdisjoint(kinds_of_classes) else 2
     return encoder.encode([version, writer.table, msgspec.Raw(body)])
 
 
@@ -71,7 +75,7 @@ def decode(data: bytes, *, classes: Iterable[type] = ()) -> Any:
         return Reader(table, classes).value(body)
     except StateError:
         raise
-    except user_failure() as error:  # damaged data can fail in any constructor
+    except user_failure() as error:  # whatever a user's code may raise: damaged data can fail in any constructor
         raise StateError(f"this state is damaged: {show_error(error)}") from error
 
 
@@ -79,7 +83,7 @@ def encode_pickled(value: Any) -> bytes:
     """Pickle a value, for a node with `pickled_state = True`. Raises: StateError."""
     try:
         data = pickle.dumps(value, protocol=5)
-        return _pickled_by_lasting_names(value) if _OUR_MODULES in data else data
+        return _pickled_by_lasting_names(value) if _PACKAGE_PREFIX in data else data
     except user_failure() as error:  # a user's __reduce__ may raise anything
         raise StateError(f"state of type {type(value).__name__} cannot be pickled: {show_text(error)}") from error
 
@@ -94,7 +98,8 @@ def decode_pickled(data: bytes) -> Any:
         raise StateError(f"this pickled state cannot be read: {show_error(error)}") from error
 
 
-_OUR_MODULES = f"{__name__.partition('.')[0]}.".encode()
+_PACKAGE_PREFIX = f"{__name__.partition('.')[0]}.".encode()
+"""A pickle without these bytes has no class of this package."""
 
 
 def _pickled_by_lasting_names(value: Any) -> bytes:
@@ -105,12 +110,16 @@ def _pickled_by_lasting_names(value: Any) -> bytes:
 
 
 class _Pickler(pickle.Pickler):
+    """Pickles each class or function of this package as the call `resolve_name(lasting name)`."""
+
     def reducer_override(self, value: Any) -> Any:
         name = lasting_name(value) if isinstance(value, type | FunctionType) else ""
         return (resolve_name, (name,)) if name else NotImplemented
 
 
 class _Unpickler(pickle.Unpickler):
+    """Finds this package's classes where they are today, whichever release has pickled them."""
+
     def find_class(self, module: str, name: str) -> Any:
         if (module, name) == (resolve_name.__module__, resolve_name.__name__):
             return _resolve_lasting_name

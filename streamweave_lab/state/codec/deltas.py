@@ -1,7 +1,14 @@
 """The encoding "tables": a node's state as a sequence of frames, so that a checkpoint can add only what has changed.
 
-Each frame has a header and encoded data. Most set or remove some keys of one table. The last is the snapshot, with a
-mark in the place of each table. Frames of tables that it does not mention are out of date, and are not decoded.
+A table is a large dict in a node's state, such as a total for each key. The engine numbers the tables, and writes their
+changes as frames. Each frame is a header and encoded data, and is of one of these kinds:
+
+    append    set keys, and move them to the end of the table's order
+    update    set keys, and leave them where they are
+    remove    delete keys
+    snapshot  always the last: the node's state, with a TableMark in the place of each table
+
+Reading replays the frames of each marked table. Frames of other tables are out of date, and are not decoded.
 """
 
 from __future__ import annotations
@@ -23,14 +30,14 @@ _KINDS = ("snapshot", "append", "update", "remove")
 
 
 class TableMark(NamedTuple):
-    """Stands for a table in a snapshot."""
+    """Stands for a table in a snapshot. `form` says how the node wants it back: as a dict, a list of pairs, etc."""
 
     number: int
     form: Form
 
 
 class Frame(NamedTuple):
-    """What has happened to some keys of a table. `content` is their list and that of their values, maybe encoded."""
+    """One change of a table, or the snapshot. The `content` of a change is [keys, values], encoded or not yet."""
 
     kind: str
     table: int
@@ -61,22 +68,23 @@ def with_tables(snapshot: Any, frames: Iterable[Frame]) -> Any:
     for frame in frames:
         by_table.setdefault(frame.table, []).append(frame)
 
-    def filled(value: Any) -> Any:
+    def fill_marks(value: Any) -> Any:
         kind = type(value)
         if kind is TableMark:
-            return in_form(value.form, _entries(by_table.get(value.number, ())))
+            return in_form(value.form, _replay(by_table.get(value.number, ())))
         if kind is dict:
-            return {key: filled(part) for key, part in value.items()}
-        return kind(map(filled, value)) if kind in (list, tuple) else value
+            return {key: fill_marks(part) for key, part in value.items()}
+        return kind(map(fill_marks, value)) if kind in (list, tuple) else value
 
-    return filled(snapshot)
+    return fill_marks(snapshot)
 
 
-def _entries(frames: Iterable[Frame]) -> dict[Any, Any]:
+def _replay(frames: Iterable[Frame]) -> dict[Any, Any]:
+    """Apply the frames of one table in their order, and return its entries."""
     entries: dict[Any, Any] = {}
     for frame in frames:
         keys, values = _decoded(frame)
-        if frame.kind != "update":
+        if frame.kind != "update":  # "append" deletes too, so that its keys go to the end
             for key in entries.keys() & keys:
                 del entries[key]
         entries.update(zip(keys, values, strict=False))  # a frame that removes keys has no values
@@ -89,12 +97,13 @@ def _decoded(frame: Frame) -> Any:
 
 
 def _frames_in(data: memoryview) -> Iterator[Frame]:
-    at = 0
-    while at < len(data):
+    offset = 0
+    while offset < len(data):
         try:
-            kind, table, size = _HEADER.unpack_from(data, at)
+            kind, table, size = _HEADER.unpack_from(data, offset)
             name = _KINDS[kind]
         except (struct_error, IndexError):
-            raise StateError(f"this state is damaged at byte {at}") from None
-        at += _HEADER.size + size
-        yield Frame(name, table, data[at - size : at])
+            raise StateError(f"this state is damaged at byte {offset}") from None
+        start = offset + _HEADER.size
+        offset = start + size
+        yield Frame(name, table, data[start:offset])

@@ -1,6 +1,12 @@
-"""How objects are stored: the extension types of the codec, and each kind of class split into parts and built again.
+"""How the codec stores objects without pickle: it splits each into parts, and builds it again from them.
 
-There may be a hundred thousand objects of one class, so everything that depends only on the class is looked up once.
+The codec turns the state of nodes into MessagePack. For each kind of class (dataclass, named tuple, Struct, enum,
+pydantic model, exception) this module makes a splitter and a builder. The class itself is stored once, in a table of
+classes: its kind, its name and the names of its parts. A builder compares those names with the class as it is today,
+gives new fields their defaults, and refuses other changes.
+
+There may be a hundred thousand objects of one class, so everything that depends only on the class is looked up once,
+outside the inner functions `split` and `build`.
 """
 
 from __future__ import annotations
@@ -75,7 +81,7 @@ def splitter_for(value: Any, *, any_class: bool = False) -> Splitter:
     cls = type(value)
     kind = _kind_of(cls)
     if kind is None:
-        raise _unknown(value)
+        raise _unknown_type_error(value)
     if kind in _LIBRARIES:
         return _library_splitter(kind)
     if not any_class and _find_class(cls.__module__, cls.__qualname__) is None:
@@ -86,6 +92,7 @@ def splitter_for(value: Any, *, any_class: bool = False) -> Splitter:
 
 def class_entry(cls: type, names: tuple[str, ...]) -> list[Any]:
     """Return the entry in the table of classes for objects of `cls` with parts of these names."""
+    # If a class of this package has moved, it is stored under its first name. `today_name` translates that back.
     return [_kind_of(cls), *first_name(cls.__module__, cls.__qualname__), list(names)]
 
 
@@ -142,24 +149,25 @@ def _find_class(module: str, qualname: str) -> type | None:
     found: Any = sys.modules.get(module)
     for name in qualname.split("."):
         found = getattr(found, "__dict__", {}).get(name)
-    return found if isinstance(found, type) else _KNOWN.get((module, qualname))
+    return found if isinstance(found, type) else _REGISTERED_CLASSES.get((module, qualname))
 
 
-_KNOWN: WeakValueDictionary[tuple[str, str], type] = WeakValueDictionary()
+_REGISTERED_CLASSES: WeakValueDictionary[tuple[str, str], type] = WeakValueDictionary()
 
 
 def make_known(cls: type) -> None:
     """Let the codec find a class that its module does not have, such as that of a notebook cell in a worker."""
-    _KNOWN[cls.__module__, cls.__qualname__] = cls
+    _REGISTERED_CLASSES[cls.__module__, cls.__qualname__] = cls
 
 
 # --- Each kind of class ---
 
 
 def _dataclass_splitter(cls: Any) -> Splitter:
+    """Return a splitter whose values are the fields, and then a dict of any other attributes or None."""
     names = tuple(field.name for field in fields(cls))
     in_slots = [isinstance(getattr(cls, name, None), MemberDescriptorType) for name in names]
-    get = attrgetter(*names) if len(names) > 1 and all(in_slots) else None
+    get_slots = attrgetter(*names) if len(names) > 1 and all(in_slots) else None
     builtin = _is_builtin(cls)
 
     def split(value: Any) -> Parts:
@@ -167,22 +175,26 @@ def _dataclass_splitter(cls: Any) -> Splitter:
             raise NotStorableError(
                 value, "a dataclass that is also a built-in type cannot be stored; store its parts instead"
             )
-        own = getattr(value, "__dict__", {})
-        if tuple(own) == names and own:
-            return names, [*own.values(), None]
-        if get is not None and not own:
+        instance_dict = getattr(value, "__dict__", {})
+        # Two fast paths come first: exactly the fields in `__dict__`, or all of them in slots.
+        if tuple(instance_dict) == names and instance_dict:
+            return names, [*instance_dict.values(), None]
+        if get_slots is not None and not instance_dict:
             try:
-                return names, [*get(value), None]
+                return names, [*get_slots(value), None]
             except AttributeError:  # not all fields have a value
                 pass
-        there = tuple(n for n, slot in zip(names, in_slots, strict=True) if n in own or (slot and hasattr(value, n)))
-        more = {name: child for name, child in own.items() if name not in there}
-        return there, [*(getattr(value, name) for name in there), more or None]
+        present = tuple(
+            n for n, slot in zip(names, in_slots, strict=True) if n in instance_dict or (slot and hasattr(value, n))
+        )
+        extras = {name: child for name, child in instance_dict.items() if name not in present}
+        return present, [*(getattr(value, name) for name in present), extras or None]
 
     return split
 
 
 def _is_builtin(cls: Any) -> bool:
+    """Return whether a class derives from a built-in type such as dict, so that `object.__new__` cannot make it."""
     try:
         object.__new__(cls)
     except TypeError:
@@ -193,23 +205,24 @@ def _is_builtin(cls: Any) -> bool:
 def _dataclass_builder(cls: Any, names: tuple[str, ...]) -> Builder:
     known = {field.name: field for field in fields(cls)}
     _refuse_removed(cls, names, known)
-    new = [field for name, field in known.items() if name not in names]
-    for field in new:
+    new_fields = [field for name, field in known.items() if name not in names]
+    for field in new_fields:
         if field.init and field.default is MISSING and field.default_factory is MISSING:
-            raise _changed(cls, f"has a new field {field.name!r} without a default")
+            raise _changed_class_error(cls, f"has a new field {field.name!r} without a default")
     in_slots = any(isinstance(getattr(cls, name, None), MemberDescriptorType) for name in known)
 
     def build(values: list[Any]) -> Any:
-        built, more = object.__new__(cls), values.pop()
+        built = object.__new__(cls)
+        extras = values.pop()
         if in_slots:
             for name, value in zip(names, values, strict=True):
                 object.__setattr__(built, name, value)  # the class may be frozen
         else:
             built.__dict__.update(zip(names, values, strict=True))
-        for field in new:
+        for field in new_fields:
             _set_default(built, field)
-        if more:
-            built.__dict__.update(more)
+        if extras:
+            built.__dict__.update(extras)
         return built
 
     return build
@@ -240,12 +253,12 @@ def _tuple_builder(cls: Any, names: tuple[str, ...]) -> Builder:
     if names == cls._fields:
         return lambda values: tuple.__new__(cls, values)
     _refuse_removed(cls, names, cls._fields)
-    if new := [name for name in cls._fields if name not in names and name not in cls._field_defaults]:
-        raise _changed(cls, f"has a new field {new[0]!r} without a default")
+    if new_fields := [name for name in cls._fields if name not in names and name not in cls._field_defaults]:
+        raise _changed_class_error(cls, f"has a new field {new_fields[0]!r} without a default")
 
     def build(values: list[Any]) -> Any:
-        had = cls._field_defaults | dict(zip(names, values, strict=True))
-        return tuple.__new__(cls, [had[name] for name in cls._fields])
+        stored = cls._field_defaults | dict(zip(names, values, strict=True))
+        return tuple.__new__(cls, [stored[name] for name in cls._fields])
 
     return build
 
@@ -267,16 +280,18 @@ def _struct_builder(cls: Any, names: tuple[str, ...]) -> Builder:
         try:
             return cls(**dict(zip(names, values, strict=True)))
         except TypeError as error:
-            raise _changed(cls, f"has changed ({error})") from error
+            raise _changed_class_error(cls, f"has changed ({error})") from error
 
     return build
 
 
 def _library_splitter(library: str) -> Splitter:
+    split_value, _ = _LIBRARIES[library]
+
     def split(value: Any) -> Parts:
-        parts = _LIBRARIES[library][0](value)
+        parts = split_value(value)
         if parts is None:
-            raise _unknown(value)
+            raise _unknown_type_error(value)
         return (), parts
 
     return split
@@ -289,13 +304,14 @@ def _library_builder(library: str) -> Builder:
         raise StateError(
             f"this state holds values of {library}, which is missing; {install_command(library)}"
         ) from error
-    return _LIBRARIES[library][1]
+    _, build_value = _LIBRARIES[library]
+    return build_value
 
 
 def _enum_builder(cls: Any, _names: tuple[str, ...]) -> Builder:
     def build(values: list[Any]) -> Any:
         if values[0] not in cls.__members__:
-            raise _changed(cls, f"has no member {values[0]!r} any more")
+            raise _changed_class_error(cls, f"has no member {values[0]!r} any more")
         return cls.__members__[values[0]]
 
     return build
@@ -306,9 +322,11 @@ def _flag_builder(cls: Any, _names: tuple[str, ...]) -> Builder:
         try:
             flag = cls(values[0])
         except ValueError as error:
-            raise _changed(cls, f"has changed ({error})") from error
-        if sys.version_info < (3, 11, 4) and getattr(flag, "value", flag) != values[0]:  # these drop unknown members
-            raise _changed(cls, f"has changed (it has no value {values[0]})")
+            raise _changed_class_error(cls, f"has changed ({error})") from error
+        if (
+            sys.version_info < (3, 11, 4) and getattr(flag, "value", flag) != values[0]
+        ):  # older Pythons drop unknown bits
+            raise _changed_class_error(cls, f"has changed (it has no value {values[0]})")
         return flag
 
     return build
@@ -321,13 +339,14 @@ def _split_model(value: Any) -> Parts:
 def _model_builder(cls: Any, _names: tuple[str, ...]) -> Builder:
     def build(values: list[Any]) -> Any:
         (state,) = values
-        had = state["__dict__"]
-        _refuse_removed(cls, [name for name in had if name in state["__pydantic_fields_set__"]], cls.model_fields)
-        new = {name: field for name, field in cls.model_fields.items() if name not in had}
-        if required := [name for name, field in new.items() if field.is_required()]:
-            raise _changed(cls, f"has a new field {required[0]!r} without a default")
-        values_now = had | {
-            name: field.get_default(call_default_factory=True, validated_data=had) for name, field in new.items()
+        stored = state["__dict__"]
+        _refuse_removed(cls, [name for name in stored if name in state["__pydantic_fields_set__"]], cls.model_fields)
+        new_fields = {name: field for name, field in cls.model_fields.items() if name not in stored}
+        if required := [name for name, field in new_fields.items() if field.is_required()]:
+            raise _changed_class_error(cls, f"has a new field {required[0]!r} without a default")
+        values_now = stored | {
+            name: field.get_default(call_default_factory=True, validated_data=stored)
+            for name, field in new_fields.items()
         }
         built = cls.__new__(cls)
         private = _private_attributes(cls, state["__pydantic_private__"] or {})
@@ -337,25 +356,26 @@ def _model_builder(cls: Any, _names: tuple[str, ...]) -> Builder:
     return build
 
 
-def _private_attributes(cls: type[BaseModel], had: dict[str, Any]) -> dict[str, Any] | None:
+def _private_attributes(cls: type[BaseModel], stored: dict[str, Any]) -> dict[str, Any] | None:
     """Return the private attributes that the class has now, with the stored values or else their defaults."""
     if not cls.__private_attributes__:
         return None
-    now = {name: had.get(name, attribute.get_default()) for name, attribute in cls.__private_attributes__.items()}
+    now = {name: stored.get(name, attribute.get_default()) for name, attribute in cls.__private_attributes__.items()}
     return {name: value for name, value in now.items() if value is not PydanticUndefined}
 
 
 def _split_error(value: Any) -> Parts:
-    _, args, *more = _builtin_base(type(value)).__reduce__(value)
-    return (), [args, more[0] if more else None]
+    """Return an exception's arguments and attributes, as pickle would take them."""
+    _, args, *extras = _builtin_base(type(value)).__reduce__(value)
+    return (), [args, extras[0] if extras else None]
 
 
 def _error_builder(cls: Any, _names: tuple[str, ...]) -> Builder:
     def build(values: list[Any]) -> Any:
-        args, more = values
+        args, extras = values
         built = _builtin_base(cls).__new__(cls, *args)
         _builtin_base(cls).__init__(built, *args)
-        built.__setstate__(more)
+        built.__setstate__(extras)
         return built
 
     return build
@@ -368,17 +388,17 @@ def _builtin_base(cls: type) -> Any:
 
 def _refuse_removed(cls: type, names: Any, known: Any) -> None:
     if removed := [name for name in names if name not in known]:
-        raise _changed(cls, f"has no field {removed[0]!r} any more")
+        raise _changed_class_error(cls, f"has no field {removed[0]!r} any more")
 
 
-def _changed(cls: type, how: str) -> StateError:
+def _changed_class_error(cls: type, how: str) -> StateError:
     return StateError(
         f"{cls.__qualname__} {how}; keep old fields and give new ones a default, or store plain data and migrate it"
     )
 
 
 class Kind(NamedTuple):
-    """For a class of one kind: returns the function that splits its objects, and the one that builds them."""
+    """Two factories for one kind of class. Given a class, they return its splitter and its builder."""
 
     splitter: Callable[[Any], Splitter]
     builder: Callable[[Any, tuple[str, ...]], Builder]
@@ -399,6 +419,7 @@ _LIBRARIES = {"numpy": (split_numpy, build_numpy), "pandas": (split_pandas, buil
 """Kinds that are named after a library. Their classes are not looked up, because the libraries move them."""
 
 KINDS_OF_FORMAT_2 = frozenset({"struct", *_LIBRARIES})
+"""The kinds that version 1 of the encoding lacks. State without them stays readable for earlier releases."""
 
 
 # --- Values that cannot be stored ---
@@ -417,13 +438,13 @@ class NotStorableError(Exception):
         super().__init__(why)
 
 
-def _unknown(value: Any) -> NotStorableError:
+def _unknown_type_error(value: Any) -> NotStorableError:
     cls = type(value)
     return NotStorableError(value, f"a {cls.__module__}.{cls.__qualname__} cannot be stored; {REMEDY}")
 
 
 def path_to(wanted: Any, root: Any) -> str:
-    """Return how one would write the way from the state `root` to the object `wanted`: `state["open"][3].due`."""
+    """Return how one would write the path from the state `root` to the object `wanted`: `state["open"][3].due`."""
     paths: deque[tuple[str, Any]] = deque([("state", root)])
     seen: set[int] = set()
     while paths:

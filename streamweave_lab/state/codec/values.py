@@ -1,4 +1,12 @@
-"""Translate between Python values and what MessagePack knows; `codec` has the functions to call."""
+"""Translate between Python values and MessagePack, for `encode` and `decode`, which store the state of nodes.
+
+MessagePack has only scalars, arrays and maps. Every other type (tuple, set, datetime, an object) is written as an
+extension type: `Ext(code, bytes)`, where the bytes are mostly an array of the value's parts. `Raw` wraps bytes that are
+MessagePack already. Objects refer by number to a table of classes, which is stored with the value.
+
+This runs for every value of a large state, so it is written for speed. A container of plain values is handed to msgspec
+whole, instead of being translated item by item. Long ones go in chunks, so that other threads get the GIL.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +47,8 @@ CHUNK = 4096
 _SCALARS = frozenset({type(None), bool, int, float, str, bytes})
 _TUPLE = frozenset({tuple})
 _DICT = frozenset({dict})
-_ROW_FIELDS = 16
+_MAX_MEAN_ROW_FIELDS = 16
+"""Wider rows are not encoded a chunk at a time, which would hold the GIL for too long."""
 FACTORIES: dict[str, Any] = {cls.__name__: cls for cls in (list, dict, set, int, float, str, tuple)} | {"": None}
 """The default factories that a stored defaultdict may have: reading calls no others."""
 
@@ -50,7 +59,7 @@ class Writer:
     def __init__(self, *, any_class: bool = False) -> None:
         self._any_class = any_class
         self.table: list[list[Any]] = []
-        self._numbers: dict[tuple[type, tuple[str, ...]], int] = {}
+        self._table_indexes: dict[tuple[type, tuple[str, ...]], int] = {}
         self._splitters: dict[type, Splitter] = {}
 
     def packable(self, value: Any) -> Any:
@@ -67,58 +76,63 @@ class Writer:
         if cls not in self._splitters:
             self._splitters[cls] = splitter_for(value, any_class=self._any_class)
         names, values = self._splitters[cls](value)
-        number = self._numbers.setdefault((cls, names), len(self.table))
-        if number == len(self.table):
+        number = self._table_indexes.setdefault((cls, names), len(self.table))
+        if number == len(self.table):  # the first object of this class with these fields
             self.table.append(class_entry(cls, names))
         values.append(number)
         return Ext(Code.OBJECT, self._array(values))
 
     def list(self, value: list[Any]) -> Any:
         """Return a list, with its items translated if necessary."""
-        if value and type(value[0]) is tuple and (tuples := _at_once(value, _are_tuples, _ARRAY)) is not None:
+        # Fast paths for a list of flat tuples and a list of flat dicts. The first item says which to try.
+        if value and type(value[0]) is tuple and (tuples := _encode_if_all(value, _are_tuples, _ARRAY)) is not None:
             return Ext(Code.TUPLES, tuples)
-        if value and type(value[0]) is dict and (rows := _at_once(value, _are_rows, _ARRAY)) is not None:
+        if value and type(value[0]) is dict and (rows := _encode_if_all(value, _are_rows, _ARRAY)) is not None:
             return Raw(rows)
         return Raw(self._array(value))
 
     def _array(self, items: Iterable[Any]) -> bytes:
+        """Encode items as one array, and translate them first unless all are scalars."""
         items = items if isinstance(items, list | tuple) else [*items]
-        at_once = _at_once(items, _are_scalars, _ARRAY)
-        return _chunked([self.packable(item) for item in items], _ARRAY) if at_once is None else at_once
+        encoded = _encode_if_all(items, _are_scalars, _ARRAY)
+        return _encode_in_chunks([self.packable(item) for item in items], _ARRAY) if encoded is None else encoded
 
     def dict(self, value: dict[Any, Any]) -> Any:
         """Return a dict; if it has keys other than scalars and tuples of scalars, as pairs."""
-        if (scalars := _at_once(value, _are_keys_of_scalars, _MAP)) is not None:
+        if (scalars := _encode_if_all(value, _maps_to_scalars, _MAP)) is not None:
             return Raw(scalars)
-        if (tuples := _at_once(value, _are_keys_of_tuples, _MAP)) is not None:
+        if (tuples := _encode_if_all(value, _maps_to_tuples, _MAP)) is not None:
             return Ext(Code.TUPLE_VALUES, tuples)
-        if _at_once(list(value), _are_keys, _ARRAY) is None:
+        if _encode_if_all(list(value), _are_keys, _ARRAY) is None:
             return self.ext(Code.PAIRS, *chain.from_iterable(value.items()))
-        return Raw(_chunked({key: self.packable(child) for key, child in value.items()}, _MAP))
+        return Raw(_encode_in_chunks({key: self.packable(child) for key, child in value.items()}, _MAP))
 
 
-def _int(_writer: Writer, value: int) -> Any:
+def _write_int(_writer: Writer, value: int) -> Any:
     if -(2**63) <= value < 2**64:
         return value
     return Ext(Code.INT, value.to_bytes(value.bit_length() // 8 + 1, "big", signed=True))
 
 
-def _str(_writer: Writer, value: str) -> Any:
-    if value.isascii() or _at_once([value], _are_scalars, _ARRAY):
+def _write_str(_writer: Writer, value: str) -> Any:
+    if value.isascii() or _encode_if_all([value], _are_scalars, _ARRAY):  # it is valid UTF-8
         return value
     return Ext(Code.STR, value.encode("utf-8", "surrogatepass"))
 
 
-def _datetime(writer: Writer, value: dt.datetime) -> Ext:
+def _write_datetime(writer: Writer, value: dt.datetime) -> Ext:
     when = (value.year, value.month, value.day, value.hour, value.minute, value.second, value.microsecond)
-    return writer.ext(Code.DATETIME, *when, value.fold, _zone(value))
+    return writer.ext(Code.DATETIME, *when, value.fold, _storable_zone(value))
 
 
-def _time(writer: Writer, value: dt.time) -> Ext:
-    return writer.ext(Code.TIME, value.hour, value.minute, value.second, value.microsecond, value.fold, _zone(value))
+def _write_time(writer: Writer, value: dt.time) -> Ext:
+    return writer.ext(
+        Code.TIME, value.hour, value.minute, value.second, value.microsecond, value.fold, _storable_zone(value)
+    )
 
 
-def _zone(value: dt.datetime | dt.time) -> Any:
+def _storable_zone(value: dt.datetime | dt.time) -> Any:
+    """Return a time zone as None, as the key of a ZoneInfo, or as [offset, its own name or None]."""
     zone = value.tzinfo
     if zone is None:
         return None
@@ -133,7 +147,7 @@ def _zone(value: dt.datetime | dt.time) -> Any:
     raise NotStorableError(value, why)
 
 
-def _defaultdict(writer: Writer, value: defaultdict[Any, Any]) -> Ext:
+def _write_defaultdict(writer: Writer, value: defaultdict[Any, Any]) -> Ext:
     factory = getattr(value.default_factory, "__name__", "")
     if factory not in FACTORIES or FACTORIES[factory] is not value.default_factory:
         why = f"a defaultdict of {show(value.default_factory)} cannot be stored; return a dict from snapshot()"
@@ -141,7 +155,8 @@ def _defaultdict(writer: Writer, value: defaultdict[Any, Any]) -> Ext:
     return writer.ext(Code.DEFAULTDICT, factory, dict(value))
 
 
-def _as(code: int, parts: Callable[[Any], Iterable[Any]]) -> Callable[[Writer, Any], Ext]:
+def _ext_writer(code: int, parts: Callable[[Any], Iterable[Any]]) -> Callable[[Writer, Any], Ext]:
+    """Return a function that writes a value as the extension type `code`, holding `parts(value)`."""
     return lambda writer, value: writer.ext(code, *parts(value))
 
 
@@ -151,71 +166,83 @@ def _itself(_writer: Writer, value: Any) -> Any:
 
 _WRITERS: dict[type, Callable[[Writer, Any], Any]] = {
     **dict.fromkeys((type(None), bool, float, bytes), _itself),
-    BehindTime: lambda _, value: float(value),  # its extra attributes matter only until the item reaches a window
-    int: _int,
-    str: _str,
+    BehindTime: lambda _, value: float(value),  # an event time: a float with an attribute that need not be stored
+    int: _write_int,
+    str: _write_str,
     list: Writer.list,
     dict: Writer.dict,
-    tuple: _as(Code.TUPLE, lambda value: value),
-    set: _as(Code.SET, lambda value: value),
-    frozenset: _as(Code.FROZENSET, lambda value: value),
-    dt.datetime: _datetime,
-    dt.date: _as(Code.DATE, lambda value: (value.year, value.month, value.day)),
-    dt.time: _time,
-    dt.timedelta: _as(Code.TIMEDELTA, lambda value: (value.days, value.seconds, value.microseconds)),
-    Decimal: _as(Code.DECIMAL, lambda value: (str(value),)),
-    Fraction: _as(Code.FRACTION, lambda value: (value.numerator, value.denominator)),
-    UUID: _as(Code.UUID, lambda value: (value.bytes,)),
-    complex: _as(Code.COMPLEX, lambda value: (value.real, value.imag)),
-    bytearray: _as(Code.BYTEARRAY, lambda value: (bytes(value),)),
-    deque: _as(Code.DEQUE, lambda value: (value.maxlen, list(value))),
-    array: _as(Code.ARRAY, lambda value: (value.typecode, value.tolist())),
-    OrderedDict: _as(Code.ORDERED, lambda value: (dict(value),)),
-    Counter: _as(Code.COUNTER, lambda value: (dict(value),)),
-    defaultdict: _defaultdict,
+    tuple: _ext_writer(Code.TUPLE, lambda value: value),
+    set: _ext_writer(Code.SET, lambda value: value),
+    frozenset: _ext_writer(Code.FROZENSET, lambda value: value),
+    dt.datetime: _write_datetime,
+    dt.date: _ext_writer(Code.DATE, lambda value: (value.year, value.month, value.day)),
+    dt.time: _write_time,
+    dt.timedelta: _ext_writer(Code.TIMEDELTA, lambda value: (value.days, value.seconds, value.microseconds)),
+    Decimal: _ext_writer(Code.DECIMAL, lambda value: (str(value),)),
+    Fraction: _ext_writer(Code.FRACTION, lambda value: (value.numerator, value.denominator)),
+    UUID: _ext_writer(Code.UUID, lambda value: (value.bytes,)),
+    complex: _ext_writer(Code.COMPLEX, lambda value: (value.real, value.imag)),
+    bytearray: _ext_writer(Code.BYTEARRAY, lambda value: (bytes(value),)),
+    deque: _ext_writer(Code.DEQUE, lambda value: (value.maxlen, list(value))),
+    array: _ext_writer(Code.ARRAY, lambda value: (value.typecode, value.tolist())),
+    OrderedDict: _ext_writer(Code.ORDERED, lambda value: (dict(value),)),
+    Counter: _ext_writer(Code.COUNTER, lambda value: (dict(value),)),
+    defaultdict: _write_defaultdict,
 }
 
-_ARRAY, _MAP = 0xDC, 0xDE  # the first byte of those with up to 65,535 entries; longer ones have the next number
+_ARRAY = 0xDC
+_MAP = 0xDE
+"""MessagePack's type bytes for up to 65,535 entries. Longer arrays and maps have the next number."""
 
 
-def _chunked(value: Any, mark: int) -> bytes:
+def _encode_in_chunks(value: Any, type_byte: int) -> bytes:
     """Encode a list, tuple or dict in chunks, so that other threads can run between them."""
-    return _joined(map(encoder.encode, _chunks(value)), len(value), mark)
+    return _join_chunks(map(encoder.encode, _chunks(value)), len(value), type_byte)
 
 
-def _at_once(value: Any, fit: Callable[[Any], bool], mark: int) -> bytes | None:
-    """Do the same if all its chunks `fit`; else return None, also if there is a long int or a lone surrogate."""
+def _encode_if_all(value: Any, is_plain: Callable[[Any], bool], type_byte: int) -> bytes | None:
+    """Encode a container without translating its items, if `is_plain` is true for all its chunks.
+
+    Else return None; also if it has an int beyond 64 bits or a lone surrogate, which MessagePack cannot hold.
+    """
     parts = []
     try:
         if len(value) <= CHUNK:
-            return encoder.encode(value) if fit(value) else None
+            return encoder.encode(value) if is_plain(value) else None
         for chunk in _chunks(value):
-            if not fit(chunk):
+            if not is_plain(chunk):
                 return None
             parts.append(encoder.encode(chunk))
     except (OverflowError, UnicodeEncodeError):
         return None
-    return _joined(parts, len(value), mark)
+    return _join_chunks(parts, len(value), type_byte)
 
 
 def _chunks(value: Any) -> Iterator[Any]:
     if len(value) <= CHUNK:
         yield value
         return
-    entries, make = (iter(value.items()), dict) if isinstance(value, dict) else (iter(value), list)
+    is_dict = isinstance(value, dict)
+    entries = iter(value.items() if is_dict else value)
+    make = dict if is_dict else list
     while chunk := make(islice(entries, CHUNK)):
         yield chunk
 
 
-def _joined(parts: Iterable[bytes], size: int, mark: int) -> bytes:
-    """Join several arrays or maps to one. Their headers are replaced: 1 byte below 16 entries, and else 3."""
+def _join_chunks(parts: Iterable[bytes], size: int, type_byte: int) -> bytes:
+    """Join encoded arrays or maps to one with `size` entries, by replacing their headers with a single one.
+
+    A header has 1 byte below 16 entries, and else 3. Only the last chunk can be that short.
+    """
     if size <= CHUNK:
         return next(iter(parts))
-    long = size > 0xFFFF
-    last = 1 if 0 < size % CHUNK < 16 else 3
+    if size > 0xFFFF:
+        header = bytes([type_byte + 1]) + size.to_bytes(4, "big")
+    else:
+        header = bytes([type_byte]) + size.to_bytes(2, "big")
+    last_header_size = 1 if 0 < size % CHUNK < 16 else 3
     bodies = [memoryview(part) for part in parts]
-    header = bytes([mark + long]) + size.to_bytes(4 if long else 2, "big")
-    return b"".join([header, *(body[3:] for body in bodies[:-1]), bodies[-1][last:]])
+    return b"".join([header, *(body[3:] for body in bodies[:-1]), bodies[-1][last_header_size:]])
 
 
 def _are_scalars(values: Iterable[Any]) -> bool:
@@ -232,7 +259,7 @@ def _are_rows(values: list[Any]) -> bool:
     """Return whether all are small dicts of scalars."""
     return (
         _DICT.issuperset(map(type, values))
-        and sum(map(len, values)) <= _ROW_FIELDS * CHUNK
+        and sum(map(len, values)) <= _MAX_MEAN_ROW_FIELDS * CHUNK
         and _are_scalars(chain.from_iterable(map(dict.values, values)))
         and _are_scalars(chain.from_iterable(values))
     )
@@ -243,11 +270,11 @@ def _are_keys(keys: Iterable[Any]) -> bool:
     return _are_scalars(keys) or _are_tuples(keys)
 
 
-def _are_keys_of_scalars(value: dict[Any, Any]) -> bool:
+def _maps_to_scalars(value: dict[Any, Any]) -> bool:
     return _are_scalars(value.values()) and _are_keys(value)
 
 
-def _are_keys_of_tuples(value: dict[Any, Any]) -> bool:
+def _maps_to_tuples(value: dict[Any, Any]) -> bool:
     return bool(value) and _are_tuples(value.values()) and _are_keys(value)
 
 

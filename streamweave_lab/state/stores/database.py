@@ -1,4 +1,20 @@
-"""TransactionalStore: what the stores in databases have in common, whichever database it is."""
+"""TransactionalStore: the logic that the checkpoint stores in SQLite and PostgreSQL share.
+
+A checkpoint is the saved state of all nodes of a graph, as bytes for each node. It is kept in four tables:
+
+    streamweave_checkpoints  a row for each checkpoint, with its manifest: JSON with sizes and checksums
+    streamweave_states       a row for each node of a checkpoint, with the tail of its state
+    streamweave_pieces       pieces: chunks of large states, numbered within named, append-only logs
+    streamweave_piece_uses   uses: which checkpoint needs how many pieces of which log
+
+A node's state is its pieces followed by its tail. A small state has no pieces, so its tail is all of it. Successive
+checkpoints share a log and append only what is new; a log is deleted with its last use. The module `in_tables` has the
+SQL for the last two tables.
+
+A subclass supplies transactions, ids and the lease (the lock that admits one run of a graph). A method that takes `db`
+works inside the caller's transaction. Runs on workers use those, and some private methods, to commit checkpoints
+together with rows of their own.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +74,7 @@ class Database(Protocol):
         """Execute one statement for each of `rows`."""
 
 
-class TransactionalStore(OwnNames, ABC):
+class TransactionalStore(OwnNames, ABC):  # OwnNames keeps a user's subclass from clashing with our attributes
     """A Store in a database, whose transactions can write checkpoints and rows of other tables together."""
 
     _damage_errors: ClassVar[tuple[type[Exception], ...]] = ()
@@ -82,8 +98,8 @@ class TransactionalStore(OwnNames, ABC):
         return False
 
     def write(self, checkpoint: Checkpoint) -> Info:
-        """Write a checkpoint in one transaction; see `Store`."""
-        with self._writing("written", alone=checkpoint.id != 0) as db:
+        """Write a checkpoint and prune the oldest, in one transaction. Raises: StateError."""
+        with self._writing("written", alone=checkpoint.id != 0) as db:  # an id of the caller's must not race
             return self.write_in(db, checkpoint)
 
     def transaction(self, *, alone: bool = True) -> AbstractContextManager[Database]:
@@ -102,12 +118,12 @@ class TransactionalStore(OwnNames, ABC):
     def write_in(self, db: Database, checkpoint: Checkpoint) -> Info:
         """Write a checkpoint in a transaction that is under way."""
         checkpoint = replace(checkpoint, id=self._new_id(db, checkpoint.id))
-        ends, logs = self._divided(checkpoint)
-        text = write_manifest(ends, logs=logs)
+        with_tails, logs = self._split_off_pieces(checkpoint)
+        text = write_manifest(with_tails, logs=logs)
         in_tables.write_pieces(db, logs, self._where)
-        states = [(checkpoint.id, name, state.data) for name, state in ends.nodes.items()]
+        states = [(checkpoint.id, name, state.data) for name, state in with_tails.nodes.items()]
         db.executemany("INSERT INTO streamweave_states VALUES (?, ?, ?)", states)
-        self._add(db, checkpoint.graph, checkpoint.id, text, logs)
+        self._insert_and_prune(db, checkpoint.graph, checkpoint.id, text, logs)
         return Info(checkpoint.id, checkpoint.taken_at, checkpoint.bytes, checkpoint.reason, checkpoint.epoch)
 
     def copy_in(self, db: Database, graph: str, id: int, as_graph: str) -> Info:  # noqa: A002 - as in Store
@@ -120,34 +136,40 @@ class TransactionalStore(OwnNames, ABC):
         """
         if overrides(self, "write_in") or overrides(self, "read_in"):  # they may store it in another way
             return self.write_in(db, replace(self.read_in(db, graph, id), graph=as_graph, id=0))
-        manifest: Manifest = self._manifest(db, graph, id) | {"id": self._new_id(db, 0), "graph": as_graph}
+        manifest: Manifest = self._manifest(db, graph, id) | {"id": self._new_id(db, given=0), "graph": as_graph}
         logs = logs_in(manifest)
-        is_there = not logs or in_tables.lock_uses(db, graph, id)
-        if not is_there or len(db.execute(_COPY_STATES, (manifest["id"], id)).fetchall()) < len(manifest["nodes"]):
-            raise StateError(f"{self._what(id)} cannot be copied: it is damaged, or was pruned just now")
-        self._add(db, as_graph, manifest["id"], json.dumps(manifest, indent=1).encode(), logs)
+        incomplete = f"{self._describe(id)} cannot be copied: it is damaged, or was pruned just now"
+        if logs and not in_tables.lock_uses(db, graph, id):
+            raise StateError(incomplete)
+        copied_nodes = db.execute(_COPY_STATES, (manifest["id"], id)).fetchall()
+        if len(copied_nodes) < len(manifest["nodes"]):
+            raise StateError(incomplete)
+        self._insert_and_prune(db, as_graph, manifest["id"], json.dumps(manifest, indent=1).encode(), logs)
         return to_info(manifest)
 
     def latest(self, graph: str) -> Checkpoint | None:
-        """Return the newest intact checkpoint; see `Store`."""
+        """Return the newest intact checkpoint; None if there is none. Raises: StateError if all are damaged."""
         with self._reading() as db:
-            read = self.read_in if overrides(self, "read_in") else partial(self._read_with, _reader(db))
+            # One reader for all, so that a damaged log that they share is read only once.
+            read = self.read_in if overrides(self, "read_in") else partial(self._read_with, _piece_reader(db))
             return newest_intact(self._ids(db, graph), partial(read, db, graph), what=f"{self._where}, graph {graph!r}")
 
     def read(self, graph: str, id: int) -> Checkpoint:  # noqa: A002 - as in Store
-        """Return the checkpoint with that id, verified; see `Store`."""
+        """Return the checkpoint with that id. Raises: StateError if it is missing or damaged."""
         with self._reading() as db:
             return self.read_in(db, graph, id)
 
     def list(self, graph: str) -> tuple[Info, ...]:
         """Verify and return all checkpoints, the newest first."""
         with self._reading() as db:
-            reader = _reader(db)
-            return tuple(self._info(db, graph, n, reader) for n in self._ids(db, graph))
+            reader = _piece_reader(db)
+            return tuple(self._verified_info(db, graph, number, reader) for number in self._ids(db, graph))
 
     def graphs(self) -> tuple[str, ...]:
         """Return the names of the graphs that have checkpoints here."""
-        return tuple(name for name in self._stored_names() if "@" not in name)  # see savepoints.py
+        return tuple(
+            name for name in self._stored_names() if "@" not in name
+        )  # those with "@" are savepoints and notes
 
     def _stored_names(self) -> tuple[str, ...]:
         with self._reading() as db:
@@ -155,31 +177,40 @@ class TransactionalStore(OwnNames, ABC):
             return tuple(graph for (graph,) in rows)
 
     def _newest_ids(self, graph: str) -> tuple[int, int]:
-        """Return the id of a graph's newest checkpoint on one loop, and of the newest of its shards; 0 for none."""
+        """Return the id of a graph's newest checkpoint from one process, and the newest from workers; 0 for none.
+
+        On workers, each shard (a copy of the graph) writes under the name "GRAPH.shard-N".
+        """
         with self._reading() as db:
             return self._newest_ids_in(db, graph)
 
     def _newest_ids_in(self, db: Database, graph: str) -> tuple[int, int]:
         newest = dict(db.execute("SELECT graph, max(id) FROM streamweave_checkpoints GROUP BY graph").fetchall())
-        of_shards = [id_ for name, id_ in newest.items() if re.fullmatch(rf"{re.escape(graph)}\.shard-\d+", name)]
-        return newest.get(graph, 0), max(of_shards, default=0)
+        shard_ids = [id_ for name, id_ in newest.items() if re.fullmatch(rf"{re.escape(graph)}\.shard-\d+", name)]
+        return newest.get(graph, 0), max(shard_ids, default=0)
 
     def verify(self, graph: str, id: int) -> tuple[str, ...]:  # noqa: A002 - as in Store
-        """Return what is wrong with a checkpoint; see `Store`."""
+        """Return a sentence for everything that is wrong with a checkpoint; () if it is intact."""
         with self._reading() as db:
-            return self._info(db, graph, id, _reader(db)).problems
+            return self._verified_info(db, graph, id, _piece_reader(db)).problems
 
     def prune(self, graph: str, keep: int) -> tuple[int, ...]:
-        """Delete the checkpoints older than the newest `keep` intact ones; see `Store`."""
+        """Delete the checkpoints older than the newest `keep` intact ones, and return their ids."""
         with self._writing("pruned") as db:
-            ids, (_, uses), reader = self._ids(db, graph), self._ids_and_uses(db, graph), _reader(db)
-            gone = ids_to_prune(ids, check_keep(keep), lambda n: not self._info(db, graph, n, reader).problems, uses)
-            self._delete(db, gone)
-        return gone
+            ids = self._ids(db, graph)
+            _, uses = self._ids_and_uses(db, graph)
+            reader = _piece_reader(db)
+
+            def is_intact(number: int) -> bool:
+                return not self._verified_info(db, graph, number, reader).problems
+
+            to_delete = ids_to_prune(ids, check_keep(keep), is_intact, uses)
+            self._delete(db, to_delete)
+        return to_delete
 
     @abstractmethod
     def hold(self, graph: str, alive: Callable[[], bool] = always) -> Lease:
-        """Take the lease on a graph; see `Store`."""
+        """Take the lease on a graph. `alive` returns whether the run still runs. Raises: StoreHeldError."""
 
     @abstractmethod
     def held(self, graph: str) -> StoreHeldError | None:
@@ -196,8 +227,8 @@ class TransactionalStore(OwnNames, ABC):
         """Read everything as of one moment, whatever another process writes and prunes meanwhile."""
 
     @abstractmethod
-    def _writing(self, done: str, *, alone: bool = False) -> AbstractContextManager[Database]:
-        """Write everything or nothing. Errors say that the store cannot be `done`.
+    def _writing(self, action: str, *, alone: bool = False) -> AbstractContextManager[Database]:
+        """Write everything or nothing. Errors say that the store cannot be `action`.
 
         If `alone`, no other transaction of this store runs at the same time, in any process.
         """
@@ -212,16 +243,16 @@ class TransactionalStore(OwnNames, ABC):
 
     # --- Inside a transaction ---
 
-    def _check_new(self, given: int, last: int) -> None:
+    def _check_id_grows(self, given: int, last: int) -> None:
         if given <= last:
             raise StateError(old_id_text(self._where, given, last))
 
-    def _what(self, number: int) -> str:
+    def _describe(self, number: int) -> str:
         return f"checkpoint {number} in {self._where}"
 
     def read_in(self, db: Database, graph: str, number: int) -> Checkpoint:
         """Read and verify a checkpoint in a transaction that is under way."""
-        return self._read_with(_reader(db), db, graph, number)
+        return self._read_with(_piece_reader(db), db, graph, number)
 
     def _read_nodes(self, db: Database, graph: str, number: int, nodes: Collection[str]) -> Checkpoint:
         """Read and verify only some nodes of a checkpoint, so that others may be large or damaged."""
@@ -231,61 +262,65 @@ class TransactionalStore(OwnNames, ABC):
         manifest["nodes"] = {name: entry for name, entry in manifest["nodes"].items() if name in nodes}
         query = "SELECT data FROM streamweave_states WHERE checkpoint = ? AND node = ?"
         rows = {name: db.execute(query, (number, name)).fetchone() for name in manifest["nodes"]}
-        data, problems = _reader(db).whole(manifest, {name: row and as_bytes(row[0]) for name, row in rows.items()})
-        return to_checkpoint(manifest, data, problems, what=self._what(number))
+        tails = {name: None if row is None else as_bytes(row[0]) for name, row in rows.items()}
+        data, problems = _piece_reader(db).read_whole(manifest, tails)
+        return to_checkpoint(manifest, data, problems, what=self._describe(number))
 
     def _read_with(self, reader: PieceReader, db: Database, graph: str, number: int) -> Checkpoint:
         try:
             manifest = self._manifest(db, graph, number)
-            data, problems = reader.whole(manifest, self._data(db, number))
+            data, problems = reader.read_whole(manifest, self._read_tails(db, number))
         except self._damage_errors as error:
             if not means_damage(error):
                 raise
-            raise StateError(f"{self._what(number)} is damaged: {error}") from error
-        return to_checkpoint(manifest, data, problems, what=self._what(number))
+            raise StateError(f"{self._describe(number)} is damaged: {error}") from error
+        return to_checkpoint(manifest, data, problems, what=self._describe(number))
 
-    def _info(self, db: Database, graph: str, number: int, reader: PieceReader) -> Info:
-        damages: tuple[type[Exception], ...] = (StateError, *self._damage_errors)
+    def _verified_info(self, db: Database, graph: str, number: int, reader: PieceReader) -> Info:
+        """Read a checkpoint, and return its summary with any damage as `problems`."""
+        damage_errors: tuple[type[Exception], ...] = (StateError, *self._damage_errors)
         try:
             manifest = self._manifest(db, graph, number)
-            return to_info(manifest, reader.problems(manifest, self._data(db, number)))
-        except damages as error:
-            return Info(number, 0.0, 0, "", problems=(str(error),))
+            return to_info(manifest, reader.problems(manifest, self._read_tails(db, number)))
+        except damage_errors as error:
+            return Info(number, taken_at=0.0, bytes=0, reason="", problems=(str(error),))
 
     def _manifest(self, db: Database, graph: str, number: int) -> Manifest:
-        there = self._ids(db, graph)
-        if number not in there:
-            ids = ", ".join(map(str, there)) or "none"
+        """Read and verify the manifest of the checkpoint with the id `number`. Raises: StateError."""
+        ids_there = self._ids(db, graph)
+        if number not in ids_there:
+            ids = ", ".join(map(str, ids_there)) or "none"
             raise StateError(f"{self._where} has no checkpoint {number} of graph {graph!r}; there are: {ids}")
-        if (row := db.execute(_MANIFEST, (number,)).fetchone()) is None:  # a transaction that writes sees others' work
-            raise StateError(f"{self._what(number)} was pruned just now")
+        if (row := db.execute(_MANIFEST, (number,)).fetchone()) is None:  # another transaction has committed
+            raise StateError(f"{self._describe(number)} was pruned just now")
         stored_as, text, digest = row
-        manifest = read_manifest(as_bytes(text), digest, number, what=self._what(number))
+        manifest = read_manifest(as_bytes(text), digest, number, what=self._describe(number))
         if stored_as != manifest["graph"]:
-            raise StateError(f"{self._what(number)} is damaged: it is stored as one of graph {stored_as!r}")
+            raise StateError(f"{self._describe(number)} is damaged: it is stored as one of graph {stored_as!r}")
         return manifest
 
-    def _data(self, db: Database, number: int) -> dict[str, bytes | None]:
+    def _read_tails(self, db: Database, number: int) -> dict[str, bytes | None]:
         rows = db.execute("SELECT node, data FROM streamweave_states WHERE checkpoint = ?", (number,)).fetchall()
         return {node: as_bytes(data) for node, data in rows}
 
-    def _divided(self, checkpoint: Checkpoint) -> tuple[Checkpoint, in_tables.Logs]:
-        """Return what is stored with the checkpoint itself, and what is stored in pieces."""
+    def _split_off_pieces(self, checkpoint: Checkpoint) -> tuple[Checkpoint, in_tables.Logs]:
+        """Return the checkpoint with only the tail of each state, and the pieces that come before the tails."""
         if self._takes_pieces:
             return in_tables.with_large_states_cut(checkpoint)
         return without_pieces(checkpoint, self._where), {}
 
-    def _add(self, db: Database, graph: str, number: int, manifest: bytes, logs: in_tables.Logs) -> None:
-        """Add a checkpoint whose states and pieces are there, and prune the oldest without reading them."""
+    def _insert_and_prune(self, db: Database, graph: str, number: int, manifest: bytes, logs: in_tables.Logs) -> None:
+        """Insert the row of a checkpoint whose tails and pieces are written. Prune the oldest without reading them."""
         row = (number, graph, manifest, checksum(manifest))
         db.execute("INSERT INTO streamweave_checkpoints VALUES (?, ?, ?, ?)", row)
         in_tables.add_uses(db, graph, number, logs)
         ids, uses = self._ids_and_uses(db, graph)
-        gone = ids_to_prune(ids, self.keep, lambda _: True, uses)
-        self._delete_rows(db, gone)
-        in_tables.delete_unused(db, graph, uses, set(ids).difference(gone))
+        to_delete = ids_to_prune(ids, self.keep, is_intact=lambda _: True, logs=uses)
+        self._delete_rows(db, to_delete)
+        in_tables.delete_unused(db, graph, uses, kept=set(ids).difference(to_delete))
 
     def _ids_and_uses(self, db: Database, graph: str) -> tuple[Sequence[int], dict[int, set[str]]]:
+        """Return the ids of a graph's checkpoints, the newest first, and the names of the logs that each uses."""
         if self._takes_pieces:
             return in_tables.ids_and_uses(db, graph)
         rows = db.execute("SELECT id FROM streamweave_checkpoints WHERE graph = ? ORDER BY id DESC", (graph,))
@@ -299,12 +334,12 @@ class TransactionalStore(OwnNames, ABC):
 
     def _delete_rows(self, db: Database, ids: tuple[int, ...]) -> None:
         if ids:
-            gone = [(number,) for number in ids]
-            db.executemany("DELETE FROM streamweave_states WHERE checkpoint = ?", gone)
-            db.executemany("DELETE FROM streamweave_checkpoints WHERE id = ?", gone)
+            to_delete = [(number,) for number in ids]
+            db.executemany("DELETE FROM streamweave_states WHERE checkpoint = ?", to_delete)
+            db.executemany("DELETE FROM streamweave_checkpoints WHERE id = ?", to_delete)
 
 
-def _reader(db: Database) -> PieceReader:
+def _piece_reader(db: Database) -> PieceReader:
     return PieceReader(partial(in_tables.fetch_pieces, db))
 
 
@@ -315,7 +350,8 @@ def execute_for_rows(db: Database, sql: str, rows: Sequence[Sequence[Any]], *fir
     """
     for start in range(0, len(rows), _ROWS_AT_ONCE):
         some = rows[start : start + _ROWS_AT_ONCE]
-        places = ", ".join([f"({', '.join('?' * len(some[0]))})"] * len(some))
+        one_row = "(" + ", ".join("?" * len(some[0])) + ")"  # such as (?, ?, ?)
+        places = ", ".join([one_row] * len(some))
         db.execute(sql.format(places), [*first, *(value for row in some for value in row)])
 
 

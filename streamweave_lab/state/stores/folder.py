@@ -1,4 +1,19 @@
-"""FolderStore: each checkpoint is a folder, on this machine or behind a URL."""
+"""FolderStore: each checkpoint is a folder, on this machine or behind a URL.
+
+The layout under `base` is:
+
+    17/metadata.json    the id and the source's position, for other programs
+    17/NODE.bin         the tail of each node's state
+    17/manifest.json    the graph's name, and the size and checksum of each state
+    17/COMMITTED        written last, with the checksum of the manifest
+    pieces/             pieces: chunks of large states, in append-only logs that successive checkpoints share
+    .held-GRAPH         the lease, which lets one run at a time write a graph's checkpoints
+    .record/            the history of the runs
+
+A node's state is its pieces, if it has any, followed by its tail. Ids count through all graphs in the store. Other
+processes may write and prune at any time, and reading takes no lock against them. So a read that fails checks whether
+the checkpoint has just been pruned, before it reports damage.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +44,7 @@ from streamweave_lab.state.manifest import (
 )
 from streamweave_lab.state.outages import may_wait
 from streamweave_lab.state.pieces import Pieces
-from streamweave_lab.state.record_storage import FolderShelf, RemoteShelf, Shelf
+from streamweave_lab.state.record_storage import FolderRecordStorage, RecordStorage, RemoteRecordStorage
 from streamweave_lab.state.store import (
     Checkpoint,
     Info,
@@ -46,13 +61,14 @@ from streamweave_lab.state.stores.piece_logs.in_folders import LogFolders
 from streamweave_lab.state.stores.piece_logs.stored_form import PieceReader
 from streamweave_lab.state.stores.url_lease import RemoteLease
 
-METADATA, MANIFEST, COMMITTED = "metadata.json", "manifest.json", "COMMITTED"
-"""The files of a checkpoint besides one for each node. COMMITTED is written last, and holds the manifest's checksum."""
+METADATA = "metadata.json"
+MANIFEST = "manifest.json"
+COMMITTED = "COMMITTED"
 
-_TRIES = 1000
+_ID_ATTEMPTS = 1000
 
 
-class FolderStore(OwnNames):
+class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing with our attributes
     """Keep checkpoints under the folder `base`, a path or the URL of any filesystem that fsspec knows.
 
     The newest `keep` are kept. With `shard`, the folder of a checkpoint is `<id>/shard_<shard>` instead of `<id>`.
@@ -62,6 +78,7 @@ class FolderStore(OwnNames):
     """
 
     _takes_pieces = True
+    """Tells the engine that it may hand over large states in pieces."""
 
     def __init__(
         self,
@@ -75,18 +92,18 @@ class FolderStore(OwnNames):
         self.keep = check_keep(keep)
         self.shard = shard
         self._files = _files_at(self.base, options or {})
-        self._graphs: dict[int, str] = {}  # the graph of each checkpoint, which never changes
-        self._uses: dict[int, set[str]] = {}  # the logs of pieces that each uses, if its manifest could be read
-        self._just_held: set[str] = set()  # the graphs for which the owner of a new lease has not written yet
+        self._graph_by_id: dict[int, str] = {}  # the graph of each checkpoint, which never changes
+        self._logs_by_id: dict[int, set[str]] = {}  # the logs of pieces that each uses, if its manifest could be read
+        self._newly_held: set[str] = set()  # graphs with a new lease, whose next write cleans up after a crash
         self._lock = RLock()
 
     def __repr__(self) -> str:
         return f"FolderStore({self.base!r}, keep={self.keep})"
 
     def write(self, checkpoint: Checkpoint) -> Info:
-        """Write a checkpoint to a folder of its own; see `Store`."""
-        with self._working("written"):
-            if checkpoint.graph in self._just_held:
+        """Write a checkpoint to a folder of its own, and prune the oldest. Raises: StateError."""
+        with self._locked("written"):
+            if checkpoint.graph in self._newly_held:
                 self._delete_orphans(checkpoint.graph)
             checkpoint = self._create_with_pieces(checkpoint)
             # Do not read the older ones again, which would take longer than this write: they were intact when written.
@@ -94,89 +111,93 @@ class FolderStore(OwnNames):
         return Info(checkpoint.id, checkpoint.taken_at, checkpoint.bytes, checkpoint.reason, checkpoint.epoch)
 
     def latest(self, graph: str) -> Checkpoint | None:
-        """Return the newest intact checkpoint; see `Store`."""
-        with self._working("read"):
-            while True:
-                ids, read = self._ids(graph), partial(self._read, reader=self._reader(graph))
+        """Return the newest intact checkpoint; None if there is none. Raises: StateError if all are damaged."""
+        with self._locked("read"):
+            while True:  # again if another process has pruned meanwhile, which looks like damage
+                ids = self._ids(graph)
+                read = partial(self._read, reader=self._piece_reader(graph))
                 try:
                     found = newest_intact(ids, read, what=f"{self.base}, graph {graph!r}")
                 except StateError:
-                    if self._exist(ids):
+                    if self._all_still_exist(ids):
                         raise
                 else:
-                    if found is None or not found.passed_over or self._exist(ids):
+                    has_skipped_damage = found is not None and bool(found.passed_over)
+                    if not has_skipped_damage or self._all_still_exist(ids):
                         return found
 
     def read(self, graph: str, id: int) -> Checkpoint:  # noqa: A002 - as in Store
-        """Return the checkpoint with that id, verified; see `Store`."""
-        with self._working("read"):
+        """Return the checkpoint with that id. Raises: StateError if it is missing or damaged."""
+        with self._locked("read"):
             try:
-                return self._read(self._existing(graph, id), self._reader(graph))
+                return self._read(self._require(graph, id), self._piece_reader(graph))
             except StateError:
-                self._existing(graph, id)  # another process may have pruned it meanwhile: then say so
+                self._require(graph, id)  # another process may have pruned it meanwhile: then say so
                 raise
 
     def list(self, graph: str) -> tuple[Info, ...]:
         """Verify and return all checkpoints, the newest first."""
-        with self._working("read"):
-            while ids := self._ids(graph):
-                reader = self._reader(graph)
-                infos = [self._info(number, reader) for number in ids]
-                there = set(self._numbers())
+        with self._locked("read"):
+            while ids := self._ids(graph):  # again if another process has pruned all of them meanwhile
+                reader = self._piece_reader(graph)
+                infos = [self._verified_info(number, reader) for number in ids]
+                there = set(self._all_ids())
                 if found := tuple(info for info in infos if info.id in there):
                     return found
             return ()
 
     def graphs(self) -> tuple[str, ...]:
         """Return the names of the graphs that have readable checkpoints here."""
-        return tuple(name for name in self._stored_names() if "@" not in name)  # see savepoints.py
+        return tuple(
+            name for name in self._stored_names() if "@" not in name
+        )  # those with "@" are savepoints and notes
 
     def _stored_names(self) -> tuple[str, ...]:
-        with self._working("read"):
-            return tuple(sorted({graph for number in self._numbers() if (graph := self._graph(number)) is not None}))
+        with self._locked("read"):
+            return tuple(sorted({graph for number in self._all_ids() if (graph := self._graph_of(number)) is not None}))
 
     def verify(self, graph: str, id: int) -> tuple[str, ...]:  # noqa: A002 - as in Store
-        """Return what is wrong with a checkpoint; see `Store`."""
+        """Return a sentence for everything that is wrong with a checkpoint; () if it is intact."""
         try:
-            with self._working("read"):
-                problems = self._info(self._existing(graph, id), self._reader(graph)).problems
-                self._existing(graph, id)  # as in `read`
+            with self._locked("read"):
+                problems = self._verified_info(self._require(graph, id), self._piece_reader(graph)).problems
+                self._require(graph, id)  # as in `read`
                 return problems
         except StateError as error:
             return (str(error),)
 
     def prune(self, graph: str, keep: int) -> tuple[int, ...]:
-        """Delete the checkpoints older than the newest `keep` intact ones; see `Store`."""
-        with self._working("pruned"):
-            reader = self._reader(graph)
-            return self._prune(graph, check_keep(keep), lambda number: not self._info(number, reader).problems)
+        """Delete the checkpoints older than the newest `keep` intact ones, and return their ids."""
+        with self._locked("pruned"):
+            reader = self._piece_reader(graph)
+            return self._prune(graph, check_keep(keep), lambda number: not self._verified_info(number, reader).problems)
 
     def hold(self, graph: str, alive: Callable[[], bool] = always) -> Lease:
-        """Take the lease on a graph; see `Store`.
+        """Take the lease on a graph, so that no other run can write it. Raises: StoreHeldError, StateError.
 
         In a folder of this machine the lease is a lock on a file, which ends with its process. At a URL it is a file
         that its owner renews every 15 seconds. If the owner has died, the lease is free at once on the same machine,
         and after 60 seconds on another.
         """
-        self._check_answers()
+        self._check_server_answers()
         try:  # without the lock, because the previous owner may still be writing
             lease = self._lease(graph, alive).take()
         except OSError as error:
             raise StateError(error_text(self.base, "written", error)) from error
-        self._just_held.add(graph)
+        self._newly_held.add(graph)
         return lease
 
     def held(self, graph: str) -> StoreHeldError | None:
         """Return the StoreHeldError that `hold` would raise now, or None. This changes nothing. Raises: OSError."""
         return self._lease(graph, always).taken()
 
-    def record_shelf(self) -> Shelf:
+    def record_shelf(self) -> RecordStorage:
         """Return where runs keep their record: in the folder `.record`, next to the checkpoints."""
         name = ".record" + ("" if self.shard is None else f".shard_{self.shard}")
         if isinstance(self._files, LocalFiles):
-            return FolderShelf(self._files.base / name)
+            return FolderRecordStorage(self._files.base / name)
         assert isinstance(self._files, RemoteFiles)  # noqa: S101 - there is no third kind
-        return RemoteShelf(self._files, name, self.base)
+        return RemoteRecordStorage(self._files, name, self.base)
 
     def close(self) -> None:
         """Do nothing: no file stays open."""
@@ -189,22 +210,26 @@ class FolderStore(OwnNames):
         return RemoteLease(self._files, name, graph, self.base, self.write, self._withdraw, alive)
 
     def _withdraw(self, number: int) -> None:
-        with self._working("withdrawn"):
+        """Delete a checkpoint that a run wrote while it lost its lease."""
+        with self._locked("withdrawn"):
             self._delete((number,))
 
     @contextmanager
-    def _working(self, done: str) -> Iterator[None]:
+    def _locked(self, action: str) -> Iterator[None]:
         """Have the lock, and raise errors of the filesystem as StateError. The methods below are called inside this."""
-        self._check_answers()
+        self._check_server_answers()
         with turn(self._lock, str(self.base)):
             try:
                 yield
             except OSError as error:
-                raise StateError(error_text(self.base, done, error)) from error
+                raise StateError(error_text(self.base, action, error)) from error
 
-    def _check_answers(self) -> None:
+    def _check_server_answers(self) -> None:
         """Raise InUseError if the caller must not wait and the server behind a URL is silent."""
-        if not may_wait() and isinstance(self._files, RemoteFiles) and not first_answer(self._files.names).done():
+        if may_wait() or not isinstance(self._files, RemoteFiles):
+            return
+        listing = first_answer(self._files.names)  # in a thread, for a second at most
+        if not listing.done():
             raise InUseError(f"{self.base} cannot be read: the server does not answer")
 
     # --- Which checkpoints exist ---
@@ -212,39 +237,43 @@ class FolderStore(OwnNames):
     def _folder(self, number: int) -> str:
         return f"{number}" if self.shard is None else f"{number}/shard_{self.shard}"
 
-    def _what(self, number: int) -> str:
+    def _describe(self, number: int) -> str:
         return f"checkpoint {self.base}/{self._folder(number)}"
 
-    def _numbers(self) -> Sequence[int]:
+    def _all_ids(self) -> Sequence[int]:
         names = (int(name) for name in self._files.names() if name.isascii() and name.isdigit())
-        return [n for n in names if self.shard is None or f"shard_{self.shard}" in self._files.names(f"{n}")]
+        return [
+            number for number in names if self.shard is None or f"shard_{self.shard}" in self._files.names(f"{number}")
+        ]
 
     def _ids(self, graph: str) -> Sequence[int]:
         """Return the ids of a graph's checkpoints, the newest first, and of those too damaged to say their graph."""
-        return [n for n in sorted(self._numbers(), reverse=True) if self._graph(n) in (graph, None)]
+        return [number for number in sorted(self._all_ids(), reverse=True) if self._graph_of(number) in (graph, None)]
 
-    def _existing(self, graph: str, number: int) -> int:
+    def _require(self, graph: str, number: int) -> int:
+        """Return `number` if the graph has that checkpoint. Raises: StateError."""
         ids = self._ids(graph)
         if number not in ids:
             there = ", ".join(map(str, ids)) or "none"
             raise StateError(f"{self.base} has no checkpoint {number} of graph {graph!r}; there are: {there}")
         return number
 
-    def _exist(self, numbers: Sequence[int]) -> bool:
+    def _all_still_exist(self, numbers: Sequence[int]) -> bool:
         """Return whether no other process has pruned any of these meanwhile."""
-        return set(numbers) <= set(self._numbers())
+        return set(numbers) <= set(self._all_ids())
 
-    def _graph(self, number: int) -> str | None:
-        if number not in self._graphs:
+    def _graph_of(self, number: int) -> str | None:
+        """Return the graph of a checkpoint, and cache it with its logs; None if damage hides it."""
+        if number not in self._graph_by_id:
             try:
                 manifest = self._manifest(number)
             except UncommittedError:
                 return self._uncommitted_graph(number)
             except StateError:  # a damaged manifest may name a wrong graph
                 return None
-            self._graphs[number] = str(manifest["graph"])
-            self._uses[number] = {pieces.log for logs in logs_in(manifest).values() for pieces in logs}
-        return self._graphs[number]
+            self._graph_by_id[number] = str(manifest["graph"])
+            self._logs_by_id[number] = {pieces.log for logs in logs_in(manifest).values() for pieces in logs}
+        return self._graph_by_id[number]
 
     def _uncommitted_graph(self, number: int) -> str | None:
         try:
@@ -261,36 +290,40 @@ class FolderStore(OwnNames):
     def _logs(self, graph: str) -> LogFolders:
         return LogFolders(self._files, graph, self.shard)
 
-    def _reader(self, graph: str) -> PieceReader:
+    def _piece_reader(self, graph: str) -> PieceReader:
         return PieceReader(self._logs(graph).fetch)
 
     def _read(self, number: int, reader: PieceReader) -> Checkpoint:
         manifest = self._manifest(number)
-        data, problems = reader.whole(manifest, self._data(number, manifest))
-        return to_checkpoint(manifest, data, problems + self._damage(manifest), what=self._what(number))
+        data, problems = reader.read_whole(manifest, self._read_tails(number, manifest))
+        return to_checkpoint(manifest, data, problems + self._metadata_problems(manifest), what=self._describe(number))
 
-    def _info(self, number: int, reader: PieceReader) -> Info:
+    def _verified_info(self, number: int, reader: PieceReader) -> Info:
         try:
             manifest = self._manifest(number)
-            return to_info(manifest, reader.problems(manifest, self._data(number, manifest)) + self._damage(manifest))
+            return to_info(
+                manifest,
+                reader.problems(manifest, self._read_tails(number, manifest)) + self._metadata_problems(manifest),
+            )
         except (StateError, OSError) as error:
-            return Info(number, 0.0, 0, "", problems=(str(error),))
+            return Info(number, taken_at=0.0, bytes=0, reason="", problems=(str(error),))
 
     def _manifest(self, number: int) -> Manifest:
-        folder, what = self._folder(number), self._what(number)
+        folder = self._folder(number)
+        what = self._describe(number)
         committed = self._files.read(f"{folder}/{COMMITTED}")
-        if committed is None and self._files.atomic:
+        if committed is None and self._files.atomic:  # the folder appeared complete, so the file was lost later
             raise UncommittedError(f"{what} is damaged: its {COMMITTED} is missing")
         if committed is None:
             raise UnfinishedError(f"{what} was never finished: it has no {COMMITTED}")
         text = self._files.read(f"{folder}/{MANIFEST}") or b""
         return read_manifest(text, committed.decode("ascii", "replace").strip(), number, what=what)
 
-    def _data(self, number: int, manifest: Manifest) -> dict[str, bytes | None]:
+    def _read_tails(self, number: int, manifest: Manifest) -> dict[str, bytes | None]:
         folder = self._folder(number)
         return {name: self._files.read(f"{folder}/{entry['file']}") for name, entry in manifest["nodes"].items()}
 
-    def _damage(self, manifest: Manifest) -> tuple[str, ...]:
+    def _metadata_problems(self, manifest: Manifest) -> tuple[str, ...]:
         expected = _metadata(manifest["id"], manifest["positions"])
         if self._files.read(f"{self._folder(manifest['id'])}/{METADATA}") == expected:
             return ()
@@ -299,7 +332,8 @@ class FolderStore(OwnNames):
     # --- Writing ---
 
     def _create_with_pieces(self, checkpoint: Checkpoint) -> Checkpoint:
-        graph, logs = checkpoint.graph, _pieces_of(checkpoint)
+        graph = checkpoint.graph
+        logs = _pieces_of(checkpoint)
         try:
             self._logs(graph).write(logs, self.base)
             return self._create(checkpoint)
@@ -309,48 +343,50 @@ class FolderStore(OwnNames):
             raise
 
     def _create(self, checkpoint: Checkpoint) -> Checkpoint:
-        for _ in range(_TRIES):
-            last = max(self._numbers(), default=0)
+        """Write the folder of a checkpoint under the next free id, unless it has an id. Return it with that id."""
+        for _ in range(_ID_ATTEMPTS):
+            last = max(self._all_ids(), default=0)
             if checkpoint.id and checkpoint.id <= last:
                 raise StateError(old_id_text(self.base, checkpoint.id, last))
-            one = replace(checkpoint, id=checkpoint.id or last + 1)
+            numbered = replace(checkpoint, id=checkpoint.id or last + 1)
             try:
-                self._files.create_folder(self._folder(one.id), _contents(one))
+                self._files.create_folder(self._folder(numbered.id), _contents(numbered))
             except FileExistsError:  # another process has just used this id
                 continue
-            self._graphs.pop(one.id, None)  # somebody may have emptied the folder, so that ids begin again
-            return one
-        raise StateError(f"{self.base}: other processes took the next id {_TRIES} times; try again")
+            self._graph_by_id.pop(numbered.id, None)  # somebody may have emptied the folder, so that ids begin again
+            return numbered
+        raise StateError(f"{self.base}: other processes took the next id {_ID_ATTEMPTS} times; try again")
 
     # --- Deleting ---
 
     def _prune(self, graph: str, keep: int, is_intact: Callable[[int], bool]) -> tuple[int, ...]:
-        gone = ids_to_prune(self._ids(graph), keep, is_intact, self._uses)
-        self._delete(gone)
-        return gone
+        to_delete = ids_to_prune(self._ids(graph), keep, is_intact, self._logs_by_id)
+        self._delete(to_delete)
+        return to_delete
 
     def _delete(self, numbers: Sequence[int]) -> None:
         """Delete checkpoints, and then the logs that only they have used."""
         logs: dict[str, set[str]] = {}
         for number in numbers:
-            self._files.delete_folder(self._folder(number), COMMITTED)
-            if (graph := self._graphs.pop(number, None)) is not None:
-                logs.setdefault(graph, set()).update(self._uses.pop(number))
+            self._files.delete_folder(self._folder(number), last=COMMITTED)
+            if (graph := self._graph_by_id.pop(number, None)) is not None:
+                logs.setdefault(graph, set()).update(self._logs_by_id.pop(number))
         for graph, used in logs.items():
             self._delete_logs(graph, used)
 
     def _delete_logs(self, graph: str, logs: set[str]) -> None:
         """Delete those of these logs that no checkpoint uses."""
         if logs:
-            self._logs(graph).delete(logs.difference(*(self._uses.get(n, ()) for n in self._ids(graph))))
+            in_use = {log for number in self._ids(graph) for log in self._logs_by_id.get(number, ())}
+            self._logs(graph).delete(logs - in_use)
 
     def _delete_orphans(self, graph: str) -> None:
         """Delete the logs that a crash has left. Only the owner of the lease knows that nobody is writing them."""
         logs = self._logs(graph).names()
-        if logs and any(number not in self._uses for number in self._ids(graph)):
+        if logs and any(number not in self._logs_by_id for number in self._ids(graph)):
             return  # a manifest that cannot be read may name them: look again at the next write
         self._delete_logs(graph, logs)
-        self._just_held.discard(graph)
+        self._newly_held.discard(graph)
 
 
 def _files_at(base: str, options: Mapping[str, Any]) -> Files:
@@ -362,6 +398,7 @@ def _files_at(base: str, options: Mapping[str, Any]) -> Files:
 
 
 def _pieces_of(checkpoint: Checkpoint) -> dict[str, Pieces]:
+    """Return the pieces that come before the tail, for each node that has any."""
     return {node: state._before for node, state in checkpoint.nodes.items() if state._before and state._before.count}
 
 

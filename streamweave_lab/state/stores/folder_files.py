@@ -1,4 +1,9 @@
-"""Folders of files that appear complete or not at all, on this machine's disks and on other filesystems."""
+"""The file operations of FolderStore, which keeps each checkpoint as a folder of files.
+
+After a crash, a half-written or half-deleted folder must never pass for a complete one. `Files` is the protocol, and
+there are two ways to keep that promise. `LocalFiles` writes a temporary folder and renames it in one step.
+`RemoteFiles`, for S3 and the like, cannot: it writes one marker file last and deletes it first.
+"""
 
 from __future__ import annotations
 
@@ -77,7 +82,7 @@ class LocalFiles:
         return (self.base / path).is_file()
 
     def add_files(self, folder: str, files: Iterable[tuple[str, bytes]]) -> None:
-        """Write each file under a temporary name, and rename it; see `Files`."""
+        """Write each file under a temporary name, and rename it."""
         target = self.base / folder
         if not target.is_dir():
             self._create_base()
@@ -95,7 +100,7 @@ class LocalFiles:
         sync_folder(target)
 
     def create_folder(self, folder: str, files: Mapping[str, bytes]) -> None:
-        """Write the files to a temporary folder, and rename that; see `Files`."""
+        """Write the files to a temporary folder, and rename that."""
         self._create_base()
         self._delete_leftovers()
         target = self.base / folder
@@ -114,7 +119,7 @@ class LocalFiles:
             sync_folder(above)
 
     def delete_folder(self, folder: str, last: str) -> None:
-        """Rename the folder, so that it disappears in one step, and delete it; see `Files`."""
+        """Rename the folder, so that it disappears in one step, and delete it."""
         gone = self.base / f".gone-{folder.replace('/', '-')}-{uuid4().hex}"
         with suppress(FileNotFoundError):  # another process has pruned it
             patiently((self.base / folder).rename, gone)
@@ -131,7 +136,7 @@ class LocalFiles:
 
     def _delete_leftovers(self) -> None:
         """Delete the temporary folders that a crash has left."""
-        for path in self.base.glob(".*-*"):
+        for path in self.base.glob(".*-*"):  # ".tmp-" was being written, and ".gone-" was being deleted
             with suppress(OSError):
                 if not path.name.startswith((".tmp-", ".gone-")):
                     continue
@@ -196,25 +201,25 @@ class RemoteFiles:
         return False
 
     def add_files(self, folder: str, files: Iterable[tuple[str, bytes]]) -> None:
-        """Write the files one after the other; see `Files`."""
+        """Write the files one after the other."""
         with _as_os_error():
             self._files.makedirs(str(self._base / folder), exist_ok=True)
             for name, content in files:
                 self._files.pipe_file(str(self._base / folder / name), content)
 
     def create_folder(self, folder: str, files: Mapping[str, bytes]) -> None:
-        """Write the files one after the other; see `Files`."""
+        """Write the files one after the other."""
         if self.names(folder):
             raise FileExistsError(errno.EEXIST, "it exists already", folder)
-        first, *others = files.items()
+        (first_name, first_content), *others = files.items()
         with _as_os_error():
             self._files.makedirs(str(self._base / folder), exist_ok=True)
-            self._create(str(self._base / folder / first[0]), first[1])
+            self._create(str(self._base / folder / first_name), first_content)  # this claims the folder
             for name, content in others:
                 self._files.pipe_file(str(self._base / folder / name), content)
 
     def delete_folder(self, folder: str, last: str) -> None:
-        """Delete the last file first, and then the rest; see `Files`."""
+        """Delete the last file first, and then the rest."""
         self.delete(f"{folder}/{last}")
         with suppress(FileNotFoundError), _as_os_error():
             self._files.rm(str(self._base / folder), recursive=True)

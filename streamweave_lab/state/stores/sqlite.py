@@ -1,4 +1,13 @@
-"""SqliteStore: all checkpoints in one SQLite file."""
+"""SqliteStore: all checkpoints in one SQLite file.
+
+The base class reads and writes checkpoints: a row with the manifest (JSON that describes one, with checksums), a row
+for the state of each node, and further tables for pieces, the chunks of large states. This module adds what is
+particular to SQLite: creating and checking the file, transactions, ids, and the lease, a lock file that lets one run at
+a time write a graph.
+
+Threads take turns at one connection. The file is in WAL mode, so other processes can read during a write. After
+a write the WAL is emptied into the file, because SQLite would not report damage in the WAL.
+"""
 
 from __future__ import annotations
 
@@ -20,13 +29,14 @@ from streamweave_lab.state.file_errors import DAMAGE_REMEDY, error_text, is_outa
 from streamweave_lab.state.lease import Lease, LocalLease, always, file_name_for
 from streamweave_lab.state.manifest import checksum, newer_format_text
 from streamweave_lab.state.outages import lock_wait_ms, may_wait, without_waiting
-from streamweave_lab.state.record_storage import FolderShelf, Shelf
+from streamweave_lab.state.record_storage import FolderRecordStorage, RecordStorage
 from streamweave_lab.state.store import FORMAT_VERSION
 from streamweave_lab.state.store_lock import turn
 from streamweave_lab.state.stores.database import Database, TransactionalStore, as_bytes
 from streamweave_lab.state.stores.piece_logs import in_tables
 
-_ROWS = "SELECT id, graph FROM streamweave_checkpoints NOT INDEXED ORDER BY id DESC"
+_IDS_AND_GRAPHS = "SELECT id, graph FROM streamweave_checkpoints NOT INDEXED ORDER BY id DESC"
+"""Without the index, because a damaged index would silently leave rows out."""
 
 
 class SqliteStore(TransactionalStore):
@@ -43,14 +53,14 @@ class SqliteStore(TransactionalStore):
     def __init__(self, path: str | PathLike[str], keep: int = 10) -> None:
         super().__init__(keep)
         self.path = Path(path)
-        self._identity = uuid4().hex
+        self._identity = uuid4().hex  # names the lock files of a store in ":memory:"
         self._lock = RLock()
-        self._open: sqlite3.Connection | None = None
-        self._close_open: Callable[[], object] = bool
+        self._open: sqlite3.Connection | None = None  # opened at the first use
+        self._close_connection: Callable[[], object] = lambda: None
         self._leases: WeakSet[LocalLease] = WeakSet()
-        self._upgraded: sqlite3.Connection | None = None
-        """The connection that knows that the tables for pieces exist."""
-        self._graphs: dict[int, str | None] = {}
+        self._upgraded_connection: sqlite3.Connection | None = None
+        """The connection that has made sure that the tables for pieces exist. Files of earlier releases lack them."""
+        self._manifest_graphs: dict[int, str | None] = {}
         """The graph that each manifest names: remembered, so that a write does not read those of other graphs again."""
 
     def __reduce__(self) -> tuple[type[SqliteStore], tuple[str, int]]:
@@ -69,11 +79,14 @@ class SqliteStore(TransactionalStore):
         return True
 
     def transaction(self, *, alone: bool = True) -> AbstractContextManager[Database]:
-        """See TransactionalStore. With `alone=False` the last ones may stay in the `-wal` file."""
+        """Return a context in which everything is written, or nothing. No other one runs at the same time.
+
+        With `alone=False` the commit is cheaper, and may stay in the `-wal` file for now. Raises: StateError.
+        """
         return self._writing("written", empty_wal=alone)
 
     def hold(self, graph: str, alive: Callable[[], bool] = always) -> Lease:
-        """Take the lease on a graph: a lock on a file next to this one, which ends with its process; see `Store`.
+        """Take the lease on a graph: a lock on a file next to this one, which ends with its process.
 
         Raises: StateError also if the file is damaged or no store, so that no sink begins with it.
         """
@@ -87,17 +100,17 @@ class SqliteStore(TransactionalStore):
         """Return the StoreHeldError that `hold` would raise now, or None. This changes nothing. Raises: OSError."""
         return self._lease(graph, always).taken()
 
-    def record_shelf(self) -> Shelf | None:
+    def record_shelf(self) -> RecordStorage | None:
         """Return where runs keep their record: in the folder `.NAME-record` next to the file, so it needs no lock."""
         if str(self.path) == ":memory:":
             return None
         real = Path(os.path.realpath(self.path))
-        return FolderShelf(real.with_name(f".{real.name}-record"), as_private_as=real)
+        return FolderRecordStorage(real.with_name(f".{real.name}-record"), as_private_as=real)
 
     def close(self) -> None:
         """Close the file."""
         with self._lock:
-            self._close_open()
+            self._close_connection()
             self._open = None
 
     def _close_if_idle(self) -> None:
@@ -115,7 +128,7 @@ class SqliteStore(TransactionalStore):
         try:
             if os.path.exists(self.path):  # noqa: PTH110 - Path.exists raises if the folder may not be read
                 with without_waiting(), self._reading():
-                    pass
+                    pass  # opening the file checks it
         except StateError as error:
             if not is_outage(error):
                 raise
@@ -125,7 +138,7 @@ class SqliteStore(TransactionalStore):
         if str(self.path) == ":memory:":  # each such store is a database of its own
             real = Path(gettempdir(), f"streamweave-{self._identity}")
         lock = real.with_name(f"{real.name}-{file_name_for(graph)}.held")
-        lease = LocalLease(lock, graph, str(self.path), self.write, alive, self._close_if_idle)
+        lease = LocalLease(lock, graph, str(self.path), self.write, alive, released=self._close_if_idle)
         self._leases.add(lease)
         return lease
 
@@ -149,17 +162,23 @@ class SqliteStore(TransactionalStore):
                 self._close_if_idle()
 
     @contextmanager
-    def _writing(self, done: str, *, alone: bool = True, empty_wal: bool = True) -> Iterator[sqlite3.Connection]:
+    def _writing(self, action: str, *, alone: bool = True, empty_wal: bool = True) -> Iterator[sqlite3.Connection]:
+        """Write everything or nothing. `action`, such as "written", is for error messages.
+
+        `alone` is ignored, because SQLite has only one writer at a time anyway.
+        """
         with turn(self._lock, self._where):
             try:
                 db = self._connection()
                 db.execute("BEGIN IMMEDIATE")  # so that no other process takes the same id
                 try:
-                    if self._upgraded is not db:  # not when the file is opened, because a reader changes nothing
+                    if (
+                        self._upgraded_connection is not db
+                    ):  # not when the file is opened, because a reader changes nothing
                         _create_tables_for_pieces(db)
                     yield db
                     db.execute("COMMIT")
-                    self._upgraded = db
+                    self._upgraded_connection = db
                     if empty_wal:
                         _empty_wal(db)
                 except BaseException:
@@ -167,7 +186,7 @@ class SqliteStore(TransactionalStore):
                         db.execute("ROLLBACK")
                     raise
             except (sqlite3.Error, UnicodeDecodeError, OSError) as error:
-                raise StateError(error_text(self.path, done, error)) from error
+                raise StateError(error_text(self.path, action, error)) from error
             finally:
                 self._close_if_idle()
 
@@ -175,32 +194,36 @@ class SqliteStore(TransactionalStore):
         if self._open is None:
             self._open = _open_file(self.path)
             # Python 3.13 warns if a connection is dropped without being closed.
-            self._close_open = finalize(self, self._open.close)
+            self._close_connection = finalize(self, self._open.close)
         self._open.execute(f"PRAGMA busy_timeout = {lock_wait_ms(_WAIT_MS)}")
         return self._open
 
     # --- Inside a transaction ---
 
     def _new_id(self, db: Database, given: int) -> int:
+        """Return `given`, or the next id if that is 0. Raises: StateError if `given` is not greater than the last."""
         (last,) = db.execute(
             "SELECT coalesce(max(seq), 0) FROM sqlite_sequence WHERE name = 'streamweave_checkpoints'"
         ).fetchone()
         if given:
-            self._check_new(given, last)
+            self._check_id_grows(given, last)
         return given or last + 1
 
     def _ids(self, db: Database, graph: str) -> Sequence[int]:
-        """Return the ids of a graph's checkpoints, the newest first: those whose row or manifest names the graph."""
-        rows = db.execute(_ROWS).fetchall()
+        """Return the ids of a graph's checkpoints, the newest first: those whose row or manifest names the graph.
+
+        Both count, so that damage to the column `graph` cannot hide a checkpoint.
+        """
+        rows = db.execute(_IDS_AND_GRAPHS).fetchall()
         there = {number for number, _ in rows}
-        self._graphs = {number: named for number, named in self._graphs.items() if number in there}
+        self._manifest_graphs = {number: named for number, named in self._manifest_graphs.items() if number in there}
         for number, stored_as in rows:
-            if stored_as != graph and number not in self._graphs:
-                self._graphs[number] = _graph_in(db, number)
-        return [number for number, stored_as in rows if graph in (stored_as, self._graphs.get(number))]
+            if stored_as != graph and number not in self._manifest_graphs:
+                self._manifest_graphs[number] = _graph_in_manifest(db, number)
+        return [number for number, stored_as in rows if graph in (stored_as, self._manifest_graphs.get(number))]
 
 
-def _graph_in(db: Database, number: int) -> str | None:
+def _graph_in_manifest(db: Database, number: int) -> str | None:
     """Return the graph that a manifest names; None if the manifest is damaged."""
     text, digest = db.execute("SELECT manifest, sha256 FROM streamweave_checkpoints WHERE id = ?", (number,)).fetchone()
     manifest = as_bytes(text)
@@ -242,7 +265,7 @@ def _open_file(path: Path) -> sqlite3.Connection:
     try:
         db.execute("PRAGMA journal_mode = WAL")
         db.execute("PRAGMA synchronous = FULL")  # WAL alone would lose the last commits in a power cut
-        _prepare(db, path)
+        _create_or_check_tables(db, path)
         _empty_wal(db)  # of a process that was killed before it could do so
     except BaseException:
         db.close()
@@ -293,7 +316,7 @@ def _create_tables_for_pieces(db: sqlite3.Connection) -> None:
         db.execute(f"CREATE TABLE IF NOT EXISTS {table} {columns}")
 
 
-def _prepare(db: sqlite3.Connection, path: Path) -> None:
+def _create_or_check_tables(db: sqlite3.Connection, path: Path) -> None:
     """Create the tables in a file that has none of them, and check them in all others."""
     there = {name for (name,) in db.execute("SELECT name FROM sqlite_master WHERE type = 'table'")} & _TABLES
     if not there:

@@ -1,5 +1,9 @@
 """Leases on stores behind a URL, where nothing can be locked: a small file that its owner renews.
 
+A lease lets one run at a time write the checkpoints of a graph. Here the file names the owner (host, process and a
+random token) and has the time of its last renewal, its sign of life. The base class `Lease` calls `_take`, `_refusal`
+(a dry run of taking), `_check_still_held` before each write, `_write` and `_release`. Its `me` is this run as an owner.
+
 A second run is refused while the first shows signs of life. A run checks before and after each write that the lease is
 still its own, and writes nothing once another has it. Two runs can both take the lease only if they start in the same
 instant, or if the clocks of their machines differ by more than a minute; then the next checkpoint of one of them is
@@ -44,7 +48,8 @@ class SmallFiles(Protocol):
 class RemoteLease(Lease):
     """A lease in the file `name`. A thread renews it while the run is alive or still writes.
 
-    `withdraw` deletes the checkpoint with an id: one that was written while the lease went to another run.
+    `what` names the store in messages, and `write` is the store's method. `withdraw` deletes a checkpoint that was
+    written while the lease went to another run. `alive` returns whether the run still runs.
     """
 
     def __init__(
@@ -58,77 +63,86 @@ class RemoteLease(Lease):
         alive: Callable[[], bool],
     ) -> None:
         super().__init__(f"{what} {name}", graph, what, write, alive)
-        self._files, self._name, self._withdraw = files, name, withdraw
-        self._over = Event()
-        self._renewing = Lock()
+        self._files = files
+        self._name = name
+        self._withdraw = withdraw
+        self._is_released = Event()
+        self._file_lock = Lock()
 
     def __del__(self) -> None:
-        self._over.set()
+        self._is_released.set()
 
     def leave(self) -> None:
         """Release the lease, in a thread: the network may take time that an event loop does not have."""
-        self._left = True
+        self._has_left = True
         Thread(target=super().leave, name=f"releasing the store of {self.graph}").start()
 
     def _take(self) -> None:
-        if (refusal := self._taken()) is not None:
-            raise refusal from BlockingIOError(self.where)
+        if (refusal := self._refusal()) is not None:
+            raise refusal from BlockingIOError(self.where)  # the same cause as for a locked local file
         self._files.write(self._name, self.me.to_json())
-        self._check()  # another run may have written in the same instant
-        Thread(target=_renew, args=(ref(self), self._over), name=f"store lease of {self.graph}", daemon=True).start()
+        self._check_still_held()  # another run may have written in the same instant
+        Thread(
+            target=_renew_regularly,
+            args=(ref(self), self._is_released),
+            name=f"store lease of {self.graph}",
+            daemon=True,
+        ).start()
 
-    def _taken(self) -> StoreHeldError | None:
-        owner = self._owner()
+    def _refusal(self) -> StoreHeldError | None:
+        owner = self._read_owner()
         if owner is None or not self._is_alive(owner):
             return None
         free = f"if that process has died, the store is free {LEASE_SECONDS:g} s after its last sign of life"
         return self.held_by(owner, free)
 
-    def _owner(self) -> LeaseOwner | None:
+    def _read_owner(self) -> LeaseOwner | None:
         return LeaseOwner.from_json(self._files.read(self._name))
 
     def _is_alive(self, other: LeaseOwner) -> bool:
-        if other.host == self.me.host and _namespace(other) == _namespace(self.me) != "":
+        """Return whether the owner in the file still has the lease. On this machine, that can be known at once."""
+        namespace = _namespace(self.me)  # "" if the system does not tell
+        if namespace and other.host == self.me.host and _namespace(other) == namespace:
             if other.pid == os.getpid() and other.process == self.me.process:
-                here = Lease._held.get(self.where)
+                here = Lease._held.get(self.where)  # the lease that this process has on the same file
                 return here is not None and here.me.token == other.token
-            if process_identity(other.pid) != other.process:
+            if process_identity(other.pid) != other.process:  # it has ended, or its pid was used again
                 return False
             if other.seen > SYSTEM_CLOCK.wall():  # the process runs, and this machine's clock was set back
                 return True
         return is_recent(other.seen, LEASE_SECONDS)
 
-    def _check(self) -> None:
-        owner = self._owner()
+    def _check_still_held(self) -> None:
+        owner = self._read_owner()
         if owner is None or owner.token != self.me.token:
             raise self.lost(owner)
 
     def _write(self, checkpoint: Checkpoint) -> Info:
         info = self._store_write(checkpoint)
         try:
-            self._check()
+            self._check_still_held()
         except Exception:  # the lease was lost meanwhile, or nobody knows
             self._withdraw(info.id)
             raise
         return info
 
     def _release(self) -> None:
-        with self._renewing:
-            if self._over.is_set():
+        with self._file_lock:
+            if self._is_released.is_set():
                 return
-            self._over.set()
-            owner = self._owner()
+            self._is_released.set()
+            owner = self._read_owner()
             if owner is not None and owner.token == self.me.token:
                 self._files.delete(self._name)
 
-    def _renewed(self) -> bool:
+    def _renew_once(self) -> bool:
         """Show a sign of life, also during a long write. Return False if the lease is not this run's any more."""
         if not self._alive():
             super().leave()  # not in another thread: this is one already
-        with self._renewing:
-            if self._over.is_set():
+        with self._file_lock:
+            if self._is_released.is_set():
                 return False
-            owner = self._owner()
+            owner = self._read_owner()
             if owner is None or owner.token != self.me.token:
                 self.is_lost = True
                 return False
@@ -141,13 +155,13 @@ def _namespace(owner: LeaseOwner) -> str:
     return owner.process.partition(" ")[0]
 
 
-def _renew(lease: ref[RemoteLease], over: Event) -> None:
+def _renew_regularly(lease: ref[RemoteLease], is_released: Event) -> None:
     """Renew a lease until it is over, without keeping the object alive."""
-    while not over.wait(RENEW_SECONDS):
+    while not is_released.wait(RENEW_SECONDS):
         held = lease()
         if held is None:
             return
         with suppress(OSError):  # the network may come back
-            if not held._renewed():
+            if not held._renew_once():
                 return
-        del held
+        del held  # no strong reference while waiting

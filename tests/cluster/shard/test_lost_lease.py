@@ -20,7 +20,7 @@ GRAPH = sw.Graph("ticks", sw.Replay("n", range(1000), every=1) >> sw.Count("seen
 
 @pytest.fixture(autouse=True)
 def quick_and_without_dask(monkeypatch):
-    monkeypatch.setattr(postgres_lease, "_LOOK_EVERY", 0.02)
+    monkeypatch.setattr(postgres_lease, "_POLL_SECONDS", 0.02)
     monkeypatch.setattr(postgres_lease, "_NOTICED_AFTER", 0.0)
     monkeypatch.setattr(dask, "OwnWorkers", WorkerInThisProcess)
 

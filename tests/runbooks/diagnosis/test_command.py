@@ -15,7 +15,7 @@ from click.testing import CliRunner
 
 import streamweave_lab as sw
 from streamweave_lab.cli.main import main
-from streamweave_lab.recording.starts import MOST_STARTS, StartNote
+from streamweave_lab.recording.starts import MAX_STARTS, StartNote
 from streamweave_lab.runbooks import diagnosis
 from streamweave_lab.runbooks.diagnosis import Cause, Diagnosis
 from streamweave_lab.runbooks.diagnosis.next_runbook import next_runbook
@@ -99,10 +99,10 @@ def test_notes_of_starts_are_few_and_count_only_for_their_graph(tmp_path):
         StartNote(shelf).begin()
         assert list(tmp_path.iterdir()) == []  # a first start that is refused leaves nothing
         ended(shop(), store)
-        for graph in ["shop"] * MOST_STARTS + ["", "another"]:
+        for graph in ["shop"] * MAX_STARTS + ["", "another"]:
             (note := StartNote(shelf)).begin()
             note.update(how="refused", graph=graph)
-    assert [start.graph for start in sw.read_record(store).starts] == ["shop"] * (MOST_STARTS - 2) + [""]
+    assert [start.graph for start in sw.read_record(store).starts] == ["shop"] * (MAX_STARTS - 2) + [""]
     assert asyncio.run(diagnosis.diagnose(store=tmp_path)).cause == "start refused"
 
 

@@ -73,7 +73,7 @@ def test_a_run_takes_its_lock_again_unless_another_has_had_it(
     pooled: str, postgres: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
-        "streamweave_lab.state.stores.postgres.lease._LOOK_EVERY", 3600
+        "streamweave_lab.state.stores.postgres.lease._POLL_SECONDS", 3600
     )  # so that the other run is first
     store = sw.PostgresStore(pooled)
     with store.hold("flights") as lease:

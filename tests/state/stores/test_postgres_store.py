@@ -302,7 +302,7 @@ def test_a_run_takes_its_lease_again_on_a_new_connection(store: PostgresStore, m
 def test_a_run_that_had_no_connection_while_another_had_the_lease_writes_nothing(
     store: PostgresStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(postgres_lease, "_LOOK_EVERY", 3600)  # so that the other run is first
+    monkeypatch.setattr(postgres_lease, "_POLL_SECONDS", 3600)  # so that the other run is first
     lease: Any = store.hold("flights")
     lease.write(example("flights", 1))
     break_connection(lease._session).close()

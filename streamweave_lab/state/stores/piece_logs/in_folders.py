@@ -1,4 +1,9 @@
-"""Logs of pieces in a FolderStore: a folder for each log, with a file for each piece."""
+"""Keep the large states of a FolderStore: a folder for each log, with a file for each piece.
+
+A large state is stored as pieces (chunks of bytes), numbered from 0 in a named, append-only log. Successive checkpoints
+share a log, and each adds only its new pieces. A `Pieces` value names a log, and carries the pieces that are `new`. The
+path of a piece is `pieces/of-GRAPH/LOG/NUMBER.bin`.
+"""
 
 from __future__ import annotations
 
@@ -15,19 +20,23 @@ class LogFolders:
 
     def __init__(self, files: Files, graph: str, shard: int | None) -> None:
         self._files = files
-        self._folder = "pieces/" + ("" if shard is None else f"shard_{shard}-") + f"of-{file_name_for(graph)}"
+        prefix = "" if shard is None else f"shard_{shard}-"  # stores of several shards may share one folder
+        self._folder = f"pieces/{prefix}of-{file_name_for(graph)}"
 
     def names(self) -> set[str]:
-        """Return the logs that are there."""
+        """Return the names of the logs that exist."""
         return set(self._files.names(self._folder))
 
     def write(self, logs: Mapping[str, Pieces], where: str) -> None:
-        """Write the new pieces of each node durably. Raises: LostPiecesError, before anything is written; OSError."""
+        """Write the new pieces of each node durably. `logs` is by node, and `where` names the store in messages.
+
+        Raises: LostPiecesError, before anything is written, if earlier pieces of a log are gone; OSError.
+        """
         for node, pieces in logs.items():
             check_earlier(pieces, self._are_there, node=node, where=where)
         for pieces in logs.values():
             if pieces.new:
-                self._files.add_files(f"{self._folder}/{pieces.log}", self._lacking(pieces))
+                self._files.add_files(f"{self._folder}/{pieces.log}", self._files_to_write(pieces))
 
     def fetch(self, log: str, count: int) -> Iterator[bytes | None]:
         """Yield the first pieces of a log, and None for one that is missing."""
@@ -35,21 +44,26 @@ class LogFolders:
 
     def delete(self, logs: Collection[str]) -> None:
         """Delete logs, if they are there."""
-        for log in self.names().intersection(logs) if logs else ():  # so that no manifest can name another folder
-            self._files.delete_folder(f"{self._folder}/{log}", _file(0))
+        if not logs:
+            return
+        # The names come from stored data. Accept only those in our folder, so that none can point elsewhere.
+        for log in self.names().intersection(logs):
+            self._files.delete_folder(
+                f"{self._folder}/{log}", last=_file_name(0)
+            )  # without piece 0 a log counts as lost
 
     def _path(self, log: str, number: int) -> str:
-        return f"{self._folder}/{log}/{_file(number)}"
+        return f"{self._folder}/{log}/{_file_name(number)}"
 
     def _are_there(self, log: str, numbers: set[int]) -> bool:
         return all(self._files.exists(self._path(log, number)) for number in numbers)
 
-    def _lacking(self, pieces: Pieces) -> Iterator[tuple[str, bytes]]:
-        """Yield the files to write. One that is complete is left alone, because a checkpoint may use it."""
+    def _files_to_write(self, pieces: Pieces) -> Iterator[tuple[str, bytes]]:
+        """Yield names and contents. Skip a file that an earlier attempt has completed: a checkpoint may use it."""
         for number, stored in new_pieces(pieces):
             if self._files.read(self._path(pieces.log, number)) != stored:
-                yield _file(number), stored
+                yield _file_name(number), stored
 
 
-def _file(number: int) -> str:
+def _file_name(number: int) -> str:
     return f"{number}.bin"

@@ -1,4 +1,12 @@
-"""Logs of pieces in a database: one table has the pieces, and another says which checkpoints use them."""
+"""The SQL by which the stores in SQLite and PostgreSQL keep large states. It all runs in the caller's transaction.
+
+A large state is stored as pieces (chunks of bytes), numbered from 0 in a named, append-only log, and a tail that stays
+with the checkpoint. Successive checkpoints share a log, and each adds only its new pieces. A `Pieces` value stands for
+the first `count` pieces of a log.
+
+`streamweave_pieces` has the pieces. `streamweave_piece_uses` has the uses: a row says that a checkpoint needs so many
+pieces of a log. Pieces are deleted when no use needs them. An orphan is a use whose checkpoint was deleted.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +35,8 @@ TABLES = {
 
 _IDS_AND_USES = """SELECT id, NULL FROM streamweave_checkpoints WHERE graph = ?
     UNION ALL SELECT checkpoint, log FROM streamweave_piece_uses WHERE graph = ?"""
-_WITH_ORPHANS = """SELECT DISTINCT graph FROM streamweave_piece_uses
+"""A row with NULL for each checkpoint, and a row for each use. One statement sees both as of the same moment."""
+_GRAPHS_WITH_ORPHANS = """SELECT DISTINCT graph FROM streamweave_piece_uses
     WHERE NOT EXISTS (SELECT 1 FROM streamweave_checkpoints WHERE id = checkpoint) ORDER BY graph"""
 _DELETE_UNUSED = """DELETE FROM streamweave_pieces WHERE log = ?
     AND number >= (SELECT coalesce(max(pieces), 0) FROM streamweave_piece_uses WHERE log = ?)"""
@@ -37,24 +46,29 @@ Logs = Mapping[str, Sequence[Pieces]]
 
 
 def with_large_states_cut(checkpoint: Checkpoint) -> tuple[Checkpoint, Logs]:
-    """Return the logs of a checkpoint, and the checkpoint with only the bytes that follow them."""
-    nodes, logs = {}, {}
+    """Return the checkpoint with only the tail of each state, and the logs that come before the tails."""
+    nodes = dict(checkpoint.nodes)
+    logs = {}
     for node, state in checkpoint.nodes.items():
-        own = [state._before] if state._before is not None and state._before.count else []
-        if is_large := len(state.data) > LARGE_BYTES:
-            own.append(cut_up(state.data))
-        nodes[node] = replace(state, data=b"" if is_large else state.data, _before=None) if own else state
-        if own:
-            logs[node] = own
+        node_logs = []
+        tail = state.data
+        if state._before is not None and state._before.count:  # the pieces that the engine has made
+            node_logs.append(state._before)
+        if len(tail) > LARGE_BYTES:
+            node_logs.append(cut_up(tail))
+            tail = b""
+        if node_logs:
+            nodes[node] = replace(state, data=tail, _before=None)
+            logs[node] = node_logs
     return replace(checkpoint, nodes=nodes), logs
 
 
 def write_pieces(db: Database, logs: Logs, where: str) -> None:
     """Write the new pieces. Raises: LostPiecesError, before anything is written."""
-    for node, own in logs.items():
-        for pieces in own:
+    for node, node_logs in logs.items():
+        for pieces in node_logs:
             check_earlier(pieces, partial(_are_there, db), node=node, where=where)
-    for pieces in _all_of(logs):
+    for pieces in _all_logs(logs):
         for number, stored in new_pieces(pieces):
             row = (pieces.log, number, stored)
             db.execute("INSERT INTO streamweave_pieces VALUES (?, ?, ?) ON CONFLICT DO NOTHING", row)
@@ -62,13 +76,14 @@ def write_pieces(db: Database, logs: Logs, where: str) -> None:
 
 def add_uses(db: Database, graph: str, checkpoint: int, logs: Logs) -> None:
     """Note that a checkpoint uses these logs."""
-    for pieces in _all_of(logs):
+    for pieces in _all_logs(logs):
         row = (graph, checkpoint, pieces.log, pieces.count)
         db.execute("INSERT INTO streamweave_piece_uses VALUES (?, ?, ?, ?)", row)
 
 
 def lock_uses(db: Database, graph: str, checkpoint: int) -> bool:
-    """Keep others from deleting the pieces of a checkpoint until the transaction ends. Return False if it is late."""
+    """Keep others from deleting a checkpoint's pieces until the transaction ends. Return False if they are gone."""
+    # An UPDATE that changes nothing locks the rows in both databases.
     lock = "UPDATE streamweave_piece_uses SET pieces = pieces WHERE graph = ? AND checkpoint = ? RETURNING log"
     return bool(db.execute(lock, (graph, checkpoint)).fetchall())
 
@@ -90,16 +105,18 @@ def delete_unused(db: Database, graph: str, uses: Mapping[int, set[str]], kept: 
     gone = uses.keys() - kept
     for checkpoint in sorted(gone):
         db.execute("DELETE FROM streamweave_piece_uses WHERE graph = ? AND checkpoint = ?", (graph, checkpoint))
-    used = {log for checkpoint in uses.keys() - gone for log in uses[checkpoint]}
-    for log in sorted({log for checkpoint in gone for log in uses[checkpoint]} - used):
-        # A lock. Of two transactions that delete the last two uses, the second must see that the first has done so.
+    still_used = {log for checkpoint in uses.keys() - gone for log in uses[checkpoint]}
+    released = {log for checkpoint in gone for log in uses[checkpoint]}
+    for log in sorted(released - still_used):
+        # This UPDATE only locks the log, which other graphs may use too.
+        # Of two transactions that delete the last two uses, the second must see that the first has done so.
         db.execute("UPDATE streamweave_pieces SET number = 0 WHERE log = ? AND number = 0", (log,))
         db.execute(_DELETE_UNUSED, (log, log))
 
 
 def delete_orphans(db: Database) -> None:
     """Delete the pieces that only deleted checkpoints have used, whatever their graph."""
-    for (graph,) in db.execute(_WITH_ORPHANS).fetchall():
+    for (graph,) in db.execute(_GRAPHS_WITH_ORPHANS).fetchall():
         ids, uses = ids_and_uses(db, graph)
         delete_unused(db, graph, uses, ids)
 
@@ -109,20 +126,23 @@ def fetch_pieces(db: Database, log: str, count: int) -> Iterator[bytes | None]:
     measure = "SELECT number, length(data) FROM streamweave_pieces WHERE log = ? AND number < ?"
     fetch = "SELECT number, data FROM streamweave_pieces WHERE log = ? AND number BETWEEN ? AND ?"
     sizes = dict(db.execute(measure, (log, count)).fetchall())
-    first = size = 0
+    first = 0  # fetch runs of pieces, from `first` to `last`, of about PIECE_BYTES in all
+    size = 0
     for last in range(count):
         size += sizes.get(last) or 0
         if size >= PIECE_BYTES or last == count - 1:
             rows = db.execute(fetch, (log, first, last)).fetchall()
             found = {number: data if isinstance(data, bytes) else b"" for number, data in rows}
             yield from map(found.get, range(first, last + 1))
-            first, size = last + 1, 0
+            first = last + 1
+            size = 0
 
 
-def _all_of(logs: Logs) -> list[Pieces]:
-    return [pieces for own in logs.values() for pieces in own]
+def _all_logs(logs: Logs) -> list[Pieces]:
+    return [pieces for node_logs in logs.values() for pieces in node_logs]
 
 
 def _are_there(db: Database, log: str, numbers: set[int]) -> bool:
+    """Return whether the log has the pieces with these numbers, of which there are one or two."""
     count = "SELECT count(*) FROM streamweave_pieces WHERE log = ? AND number IN (?, ?)"
     return bool(db.execute(count, (log, min(numbers), max(numbers))).fetchone()[0] == len(numbers))

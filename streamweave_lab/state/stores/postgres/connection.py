@@ -1,4 +1,9 @@
-"""A connection to PostgreSQL that gives up on a silent server when its thread must not wait."""
+"""A connection to PostgreSQL that gives up on a silent server when its thread must not wait.
+
+Code on the event loop calls stores inside `without_waiting()`, where `may_wait()` is False. A server that does not
+answer must not freeze the loop then, so connecting and every statement raise SilenceError after a short time.
+Everywhere else this is an ordinary connection of psycopg.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +20,9 @@ from streamweave_lab.state.store_lock import first_answer
 
 T = TypeVar("T")
 
-_SILENT_AFTER = 0.4
+_SILENCE_SECONDS = 0.4
 """Seconds without a byte from the server. A round trip to another continent is shorter."""
-_SILENCE = "the server does not answer"
+_SILENCE_MESSAGE = "the server does not answer"
 
 
 class SilenceError(psycopg.OperationalError):
@@ -39,33 +44,42 @@ class Connection(psycopg.Connection[Any]):
 
 
 def connect(parameters: Mapping[str, Any]) -> Connection:
-    """Return a new connection on which nothing is prepared. Raises: psycopg.Error, such as SilenceError."""
+    """Return a new connection in autocommit mode. Raises: psycopg.Error, such as SilenceError.
+
+    It prepares no statements, because those would not survive a pooler such as PgBouncer.
+    """
     connecting = partial(Connection.connect, "", autocommit=True, prepare_threshold=None, **parameters)
     if may_wait():
         return connecting()
-    # In a thread, because `connect_timeout` cannot be less than two seconds, and does not limit the search for a name.
-    if not (made := first_answer(connecting)).done():
-        made.add_done_callback(_close_unwanted)
-        raise SilenceError(_SILENCE)
-    return made.result()
+    # In a thread, because `connect_timeout` cannot be less than two seconds, and does not limit the DNS look-up.
+    attempt = first_answer(connecting)  # waits for a second at most
+    if not attempt.done():
+        attempt.add_done_callback(_close_unwanted)
+        raise SilenceError(_SILENCE_MESSAGE)
+    return attempt.result()
 
 
-def _close_unwanted(made: Future[Connection]) -> None:
-    if made.exception() is None:
-        made.result().close()
+def _close_unwanted(attempt: Future[Connection]) -> None:
+    if attempt.exception() is None:
+        attempt.result().close()
 
 
 def _until_silent(steps: Generator[Any, Any, T]) -> Generator[Any, Any, T]:
-    """Pass on what psycopg waits for, and whether its socket is ready. That news comes ten times a second."""
+    """Wrap one of psycopg's I/O generators, and raise SilenceError if the socket has not been ready for too long.
+
+    Such a generator yields the socket events that it waits for, and is sent those that are ready. While none is,
+    psycopg sends an empty answer ten times a second, which lets us check the time.
+    """
     try:
-        wanted, heard = next(steps), SYSTEM_CLOCK.now()
+        socket_events = next(steps)
+        last_ready_at = SYSTEM_CLOCK.now()
         while True:
-            ready = yield wanted
-            if not ready and SYSTEM_CLOCK.now() - heard >= _SILENT_AFTER:
-                raise SilenceError(_SILENCE)
-            wanted = steps.send(ready)
+            ready = yield socket_events
+            if not ready and SYSTEM_CLOCK.now() - last_ready_at >= _SILENCE_SECONDS:
+                raise SilenceError(_SILENCE_MESSAGE)
+            socket_events = steps.send(ready)
             if ready:
-                heard = SYSTEM_CLOCK.now()
+                last_ready_at = SYSTEM_CLOCK.now()
     except StopIteration as end:
         result: T = end.value
         return result

@@ -1,11 +1,14 @@
 """Leases on stores in PostgreSQL: a lock for as long as the owner is connected, and a row that names the owner.
 
-The lock belongs to a connection through which the run also writes. If the process dies, the server releases the lock:
-at once if the operating system closes the connection, and within half a minute if the whole machine has vanished. No
-clocks are compared, and a process that is only stopped or slow keeps its lease.
+A lease lets one run at a time write the checkpoints of a graph. The base class `Lease` calls `_take`, `_refusal` (a dry
+run of taking) and `_release`. Its `me` describes this run as an owner, with a random token.
 
-Behind a pooler a connection is only ours during a transaction. There the lock belongs to a transaction that stays open
-on a second connection. It writes nothing and has no snapshot, so it does not hold up VACUUM.
+The lock is an advisory lock. It belongs to a connection through which the run also writes. If the process dies, the
+server releases the lock: at once if the operating system closes the connection, and within half a minute if the whole
+machine has vanished. No clocks are compared, and a process that is only stopped or slow keeps its lease.
+
+Behind a pooler such as PgBouncer, a connection is only ours during a transaction. There the lock belongs to a
+transaction that stays open on a second connection. It writes nothing and has no snapshot, so VACUUM is not held up.
 
 A connection may also break while its process lives. Then the run takes the lock again within a second, and before it
 writes anything. The row shows whether another run has had the lease meanwhile: in that case this run has lost it. Each
@@ -32,6 +35,7 @@ if TYPE_CHECKING:
     from streamweave_lab.state.stores.postgres.session import Session, Statements
 
 _KEY = "'streamweave_leases'::regclass::oid::int, hashtext(?)"
+"""The two numbers of the lock: our table, which differs between schemas, and the graph's name."""
 _TRY_FOR_SESSION = f"SELECT pg_try_advisory_lock({_KEY})"
 _TRY_FOR_TRANSACTION = f"SELECT pg_try_advisory_xact_lock({_KEY})"
 _OWNER = "SELECT owner FROM streamweave_leases WHERE graph = ?"
@@ -39,14 +43,14 @@ _SET = """SELECT set_config(name, value, ?)
     FROM pg_settings JOIN unnest(?::text[], ?::text[]) AS ours (name, value) USING (name)"""
 """Leaves out the settings that an older server does not know."""
 _ENDLESS_TRANSACTION = {"idle_in_transaction_session_timeout": "0", "transaction_timeout": "0"}
-_FREE = "the store is free as soon as that process has ended, or half a minute after its machine has"
+_WHEN_FREE = "the store is free as soon as that process has ended, or half a minute after its machine has"
 
 _NOTICED_AFTER = 1.0
 """Seconds within which the server notices that a process has ended."""
 _VANISHED_AFTER = 30.0
 """Seconds within which it notices that a connection has broken without a word."""
-_LOOK_EVERY = 1.0
-"""Seconds between two looks whether this run still has the lock."""
+_POLL_SECONDS = 1.0
+"""Seconds between two checks that this run still has the lock."""
 
 
 class PostgresLease(Lease):
@@ -54,18 +58,20 @@ class PostgresLease(Lease):
 
     def __init__(self, session: Session, graph: str, write: Write, alive: Callable[[], bool]) -> None:
         super().__init__(f"{session.where} {graph}", graph, session.where, write, alive)
-        self._session, self._second = session, copy(session)
-        self._second.greetings = []
+        self._session = session
+        self._lock_session = copy(session)
+        """A second connection, which holds the lock behind a pooler, and is not used otherwise."""
+        self._lock_session.on_connect = []
         self._is_pooled = False
         self._locked_on: object = None
         """The connection on which the lock was taken."""
 
     def _take(self) -> None:
-        self._session.greetings.append(self._greet)
+        self._session.on_connect.append(self._prepare_connection)
         try:
             with self._session.writing() as db:
                 if not self._lock_within(db, _NOTICED_AFTER, self._refuse_if_held_here):
-                    raise self.held_by(self._owner(db), _FREE)
+                    raise self.held_by(self._read_owner(db), _WHEN_FREE)
                 db.execute(
                     "INSERT INTO streamweave_leases VALUES (?, ?) "
                     "ON CONFLICT (graph) DO UPDATE SET owner = excluded.owner",
@@ -74,46 +80,46 @@ class PostgresLease(Lease):
         except BaseException:
             self._release()
             raise
-        self._session.before_write = self._keep
+        self._session.before_write = self._confirm_before_write
         Thread(target=_watch, args=(ref(self),), name=f"store lease of {self.graph}", daemon=True).start()
 
-    def _look(self) -> bool:
+    def _relock_if_needed(self) -> bool:
         """Take the lock again if its connection has broken. Return False once the lease is over."""
-        # A run may write rarely, and a coordinator never does. If the server is away, the next look tries again.
+        # Polling is needed, because an owner may write rarely or never. If the server is away, the next poll retries.
         with self._lock, without_waiting(), suppress(StateError):
-            if not self._left and not self.is_lost and self._alive():
+            if not self._has_left and not self.is_lost and self._alive():
                 with self._session.reading() as db:
                     self._try_to_lock(db)
                     self._check_owner(db)
-        if self._left:  # `leave` does not wait for a look
+        if self._has_left:  # `leave` was called while we had `_lock`, and could not release the lease
             self.leave()
-        return not self._left and not self.is_lost
+        return not self._has_left and not self.is_lost
 
-    def _taken(self) -> StoreHeldError | None:
+    def _refusal(self) -> StoreHeldError | None:
         try:
             with self._session.reading() as db:
                 is_free = db.execute(_TRY_FOR_TRANSACTION, (self.graph,)).fetchone()[0]
-                return None if is_free else self.held_by(self._owner(db), _FREE)
+                return None if is_free else self.held_by(self._read_owner(db), _WHEN_FREE)
         finally:
             self._session.close()
 
-    def _check(self) -> None:
-        """Do nothing: `_keep` checks in the transaction of the write."""
+    def _check_still_held(self) -> None:
+        """Do nothing: `_confirm_before_write` checks in the transaction of the write."""
 
     def _release(self) -> None:
         self._session.close()
-        self._second.close()
+        self._lock_session.close()
 
-    def _greet(self, db: Statements, _where: str) -> None:
+    def _prepare_connection(self, db: Statements, _where: str) -> None:
         """Find out whether a new connection is ours alone, and if so, prepare it for being idle for hours."""
         from streamweave_lab.state.stores.postgres.session import KEEPALIVES
 
-        # A pooler makes up the number by which its client can cancel a statement.
+        # A pooler gives its client a made-up process id, which differs from that of the real server process.
         self._is_pooled = db.execute("SELECT pg_backend_pid()").fetchone()[0] != db.raw.info.backend_pid
         if not self._is_pooled:
-            _set(db, KEEPALIVES | {"idle_session_timeout": "0"}, is_local=False)
+            _apply_settings(db, KEEPALIVES | {"idle_session_timeout": "0"}, is_local=False)
 
-    def _keep(self, db: Statements) -> None:
+    def _confirm_before_write(self, db: Statements) -> None:
         """Make sure that this run has the lease until the transaction ends. Raises: StoreHeldError, InUseError."""
         if not self._lock_within(db, _VANISHED_AFTER, self._check_owner):
             raise InUseError(
@@ -132,10 +138,11 @@ class PostgresLease(Lease):
         return True
 
     def _try_to_lock(self, db: Statements) -> bool:
-        with self._second.staying() if self._is_pooled else nullcontext(db) as holder:
+        """Try once to take the lock, unless the current connection has it already. Return whether it has it now."""
+        with self._lock_session.lasting_transaction() if self._is_pooled else nullcontext(db) as holder:
             if holder.raw is not self._locked_on:
                 if self._is_pooled:
-                    _set(holder, _ENDLESS_TRANSACTION, is_local=True)
+                    _apply_settings(holder, _ENDLESS_TRANSACTION, is_local=True)
                 statement = _TRY_FOR_TRANSACTION if self._is_pooled else _TRY_FOR_SESSION
                 if not holder.execute(statement, (self.graph,)).fetchone()[0]:
                     return False
@@ -144,30 +151,32 @@ class PostgresLease(Lease):
 
     def _refuse_if_held_here(self, db: Database) -> None:
         """Raise StoreHeldError if a run of this process has the lease, because then no wait can help."""
-        owner, here = self._owner(db), Lease._held.get(self.where)
+        owner = self._read_owner(db)
+        here = Lease._held.get(self.where)  # the lease that this process has on the same graph
         if owner is not None and here is not None and here.me.token == owner.token:
-            raise self.held_by(owner, _FREE)
+            raise self.held_by(owner, _WHEN_FREE)
 
     def _check_owner(self, db: Database, locking: str = "") -> None:
-        owner = self._owner(db, locking)
+        """Raise StoreHeldError unless the row names this run. `locking` is a clause to add to the SELECT."""
+        owner = self._read_owner(db, locking)
         if owner is None or owner.token != self.me.token:
             self._release()  # this run may have the lock, which the owner needs for its next write
             raise self.lost(owner)
 
-    def _owner(self, db: Database, locking: str = "") -> LeaseOwner | None:
+    def _read_owner(self, db: Database, locking: str = "") -> LeaseOwner | None:
         row = db.execute(_OWNER + locking, (self.graph,)).fetchone()
         return None if row is None else LeaseOwner.from_json(row[0])
 
 
 def _watch(lease: ref[PostgresLease]) -> None:
     """Keep the lock of a lease until that is over, without keeping the object alive."""
-    while not Event().wait(_LOOK_EVERY):
-        if (held := lease()) is None or not held._look():
+    while not Event().wait(_POLL_SECONDS):
+        if (held := lease()) is None or not held._relock_if_needed():
             return
-        del held
+        del held  # no strong reference while waiting
 
 
-def _set(db: Database, settings: Mapping[str, str], *, is_local: bool) -> None:
+def _apply_settings(db: Database, settings: Mapping[str, str], *, is_local: bool) -> None:
     db.execute(_SET, (is_local, [*settings], [*settings.values()]))
 
 

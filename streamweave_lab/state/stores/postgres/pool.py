@@ -1,4 +1,9 @@
-"""A few connections to PostgreSQL that many threads share."""
+"""A few connections to PostgreSQL that many threads share, so that a worker process does not need one for each.
+
+A Session is one connection, which is opened at its first use and offers transactions by `reading` and `writing`.
+SessionPool stands in for one, and runs each transaction on a free Session of its own. If the server refuses a further
+connection, the threads make do with those that are open.
+"""
 
 from __future__ import annotations
 
@@ -22,49 +27,54 @@ _SPARE_SECONDS = 10.0
 class SessionPool(Session):
     """Gives each transaction one of at most `size` connections, of which writers always leave one for readers.
 
-    The connections are not `patient`: a thread that waits for a lock gives its connection up after a second, and its
-    caller must try again.
+    A thread that waits for a database lock gives its connection up after a second, and its caller must try again.
     """
 
     def __init__(self, session: Session, size: int) -> None:
-        super().__init__(session._url, session.greetings, patient=False)
-        self._all: list[Session] = [copy(self) for _ in range(size)]
-        self._free = dict.fromkeys(self._all, -inf)
-        """With the time of their last use."""
-        self._changed, self._writers = Condition(), Semaphore(size - 1)
+        super().__init__(session._url, session.on_connect, patient=False)
+        self._sessions: list[Session] = [copy(self) for _ in range(size)]  # a copy is a plain, unconnected Session
+        self._free_since = dict.fromkeys(self._sessions, -inf)
+        """The free sessions, each with the time of its last use; -inf for never."""
+        self._freed = Condition()
+        self._writer_slots = Semaphore(size - 1)
         self._queued: dict[int, Callable[[], None]] = {}
-        """By thread that waits to write: what to call when another has written."""
+        """For each thread that waits to write, its callback for when another thread has written.
+
+        From that the waiting thread learns that the server works, and does not report an outage.
+        """
         self._refused_at = -inf
+        """When the server last refused a further connection."""
 
     @contextmanager
     def reading(self) -> Iterator[Statements]:
-        """See `Session`."""
-        with self._lent(Session.reading) as db:
+        """Return a context in which everything is read as of one moment. Raises: StateError."""
+        with self._transaction(Session.reading) as db:
             yield db
 
     @contextmanager
-    def writing(self, done: str = "written", first: str = "NULL") -> Iterator[Statements]:
-        """See `Session`."""
-        with self._writers_turn():
-            with self._lent(lambda session: session.writing(done, first)) as db:
+    def writing(self, action: str = "written", first_expression: str = "NULL") -> Iterator[Statements]:
+        """Return a context in which everything is written, or nothing. The arguments are passed to the Session."""
+        with self._writer_slot():
+            with self._transaction(lambda session: session.writing(action, first_expression)) as db:
                 yield db
-            for tell in self._queued.copy().values():
-                tell()
+            for on_answer in self._queued.copy().values():
+                on_answer()
 
     def close(self) -> None:
         """Close all connections, each when its transaction has ended."""
-        for session in self._all:
+        for session in self._sessions:
             session.close()
 
     @contextmanager
-    def _writers_turn(self) -> Iterator[None]:
+    def _writer_slot(self) -> Iterator[None]:
         self._queued[get_ident()] = ON_ANSWER.get()
-        with self._writers:
+        with self._writer_slots:
             del self._queued[get_ident()]
             yield
 
     @contextmanager
-    def _lent(self, begin: Callable[[Session], AbstractContextManager[Statements]]) -> Iterator[Statements]:
+    def _transaction(self, begin: Callable[[Session], AbstractContextManager[Statements]]) -> Iterator[Statements]:
+        """Borrow a session, and `begin` a transaction on it. If it cannot connect while others can, try another."""
         while True:
             with ExitStack() as stack:
                 session = self._take()
@@ -80,25 +90,26 @@ class SessionPool(Session):
                     return
 
     def _has_connection(self) -> bool:
-        return any(session.is_connected for session in self._all)
+        return any(session.is_connected for session in self._sessions)
 
     def _take(self) -> Session:
-        with self._changed:
-            while (session := self._best()) is None:
-                self._changed.wait(_REFUSED_SECONDS)
-            del self._free[session]
+        with self._freed:
+            while (session := self._choose_free()) is None:
+                self._freed.wait(_REFUSED_SECONDS)
+            del self._free_since[session]
             return session
 
-    def _best(self) -> Session | None:
-        """Return the free session that was used last, so that the others become spare."""
+    def _choose_free(self) -> Session | None:
+        """Return a free session, or None. Prefer the open one that was used last, so that the others become spare."""
         may_connect = SYSTEM_CLOCK.now() > self._refused_at + _REFUSED_SECONDS or not self._has_connection()
-        usable = [session for session in self._free if session.is_connected or may_connect]
-        return max(usable, key=lambda session: (session.is_connected, self._free[session]), default=None)
+        usable = [session for session in self._free_since if session.is_connected or may_connect]
+        return max(usable, key=lambda session: (session.is_connected, self._free_since[session]), default=None)
 
     def _give_back(self, session: Session) -> None:
-        with self._changed:
-            self._free[session] = now = SYSTEM_CLOCK.now()
-            for spare, used_at in self._free.items():
+        with self._freed:
+            now = SYSTEM_CLOCK.now()
+            self._free_since[session] = now
+            for spare, used_at in self._free_since.items():
                 if spare.is_connected and now > used_at + _SPARE_SECONDS:
                     spare.close()
-            self._changed.notify_all()
+            self._freed.notify_all()

@@ -1,4 +1,8 @@
-"""The Shelf of a PostgresStore: a table of its own, on a connection of its own."""
+"""Keep the record, which is the history of a graph's runs, in a PostgreSQL table.
+
+The record is a set of named, append-only files. Here a file is called a page, and each append adds one row to it,
+numbered by `part`. The table is used through a connection of its own, so it never holds up a checkpoint.
+"""
 
 from __future__ import annotations
 
@@ -16,37 +20,37 @@ _APPEND = """INSERT INTO streamweave_record
     SELECT ?, coalesce(max(part), 0) + 1, ? FROM streamweave_record WHERE page = ?"""
 
 
-class PostgresShelf:
-    """Keeps each page as rows of the table `streamweave_record`, which the first writer creates; see `Shelf`."""
+class PostgresRecordStorage:
+    """The RecordStorage of a PostgresStore. The first append creates the table."""
 
     def __init__(self, url: str) -> None:
-        self._session = Session(url, patient=False)
+        self._session = Session(url, patient=False)  # do not wait for a server that is away: the caller tries again
 
     def __str__(self) -> str:
         return self._session.where
 
     def sizes(self) -> dict[str, int]:
-        """Return the size of every page; see `Shelf`."""
+        """Return the size of every page."""
         with self._session.reading() as db:
-            if _is_missing(db):
+            if _is_table_missing(db):
                 return {}
             return dict(db.execute("SELECT page, sum(length(data)) FROM streamweave_record GROUP BY page").fetchall())
 
     def read(self, name: str) -> bytes | None:
-        """Return the rows of a page, joined; see `Shelf`."""
+        """Return the rows of a page, joined."""
         with self._session.reading() as db:
             rows = db.execute("SELECT data FROM streamweave_record WHERE page = ? ORDER BY part", (name,)).fetchall()
         return b"".join(data for (data,) in rows) if rows else None
 
     def append(self, name: str, data: bytes) -> None:
-        """Add a row to a page; see `Shelf`."""
+        """Add a row to a page."""
         with self._writing() as db:
-            if _is_missing(db):
+            if _is_table_missing(db):
                 create_tables(db, _SCHEMA)
             db.execute(_APPEND, (name, data, name))
 
     def delete(self, name: str) -> None:
-        """Delete the rows of a page; see `Shelf`."""
+        """Delete the rows of a page."""
         with self._writing() as db:
             db.execute("DELETE FROM streamweave_record WHERE page = ?", (name,))
 
@@ -60,9 +64,9 @@ class PostgresShelf:
     @contextmanager
     def _writing(self) -> Iterator[Statements]:
         with self._session.writing() as db:
-            db.execute("SET LOCAL synchronous_commit = off")  # the disk and the standby are for checkpoints
+            db.execute("SET LOCAL synchronous_commit = off")  # unlike a checkpoint, this need not wait for the disk
             yield db
 
 
-def _is_missing(db: Statements) -> bool:
+def _is_table_missing(db: Statements) -> bool:
     return bool(db.execute(f"SELECT to_regclass('{_TABLE}') IS NULL").fetchone()[0])

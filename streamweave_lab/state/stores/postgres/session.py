@@ -1,6 +1,12 @@
 """A session with a PostgreSQL server: it connects when it is first used, and again when the connection has broken.
 
-Nothing outlasts a transaction, because a pooler may give the server's side of the connection to another client then.
+The checkpoint store and the table sinks do all their work through `Session.reading` and `Session.writing`, each of
+which is one transaction. Errors of psycopg become StateErrors with a remedy. If the connection breaks during a COMMIT,
+the session connects again and asks the server whether the commit was made.
+
+No setting or lock outlasts a transaction, because a pooler such as PgBouncer may then give the server's side of the
+connection to another client. Inside `without_waiting()`, which the event loop uses, a silent server causes a
+SilenceError after a moment.
 """
 
 from __future__ import annotations
@@ -28,19 +34,22 @@ from streamweave_lab.state.store_lock import turn
 from streamweave_lab.state.stores.database import Cursor, Database
 from streamweave_lab.state.stores.postgres.connection import Connection, SilenceError, connect
 
-Greeting = Callable[["Statements", str], None]
+ConnectHook = Callable[["Statements", str], None]
 """Does what is needed on every new connection, in a transaction. The second argument is the server's name for messages.
 
 It must leave nothing in the server's session: SET LOCAL instead of SET, and only locks that end with the transaction.
 """
 
-_CONNECTING = {
+_DEFAULT_PARAMETERS = {
     "connect_timeout": 10,
     "fallback_application_name": "streamweave_lab",
     # Notice within half a minute that the server or the network has vanished.
-    "keepalives_idle": 10, "keepalives_interval": 5, "keepalives_count": 3, "tcp_user_timeout": 25_000,
-}  # fmt: skip
-"""What the URL may say otherwise."""
+    "keepalives_idle": 10,
+    "keepalives_interval": 5,
+    "keepalives_count": 3,
+    "tcp_user_timeout": 25_000,
+}
+"""Parameters of libpq, which the URL may override."""
 
 KEEPALIVES = {"tcp_keepalives_idle": "10", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "3"}
 """The server notices within half a minute that this machine has vanished, and then frees its locks."""
@@ -50,7 +59,7 @@ _SETTINGS = KEEPALIVES | {
 }
 _SET = "".join(f"SET LOCAL {name} = '{value}'; " for name, value in _SETTINGS.items())
 _DURABLY = "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'"
-"""Keeps stricter kinds of synchronous commits."""
+"""Makes a commit wait for the disk if the server is set not to. A stricter setting stays."""
 _PATIENT_MS = 30_000
 """Milliseconds to wait for a lock."""
 
@@ -62,10 +71,13 @@ _LAST_CRASH = "SELECT stats_reset::text FROM pg_stat_bgwriter"
 
 _BROKEN = ("08", "57P")
 """The SQLSTATEs with which a server or a pooler ends a connection."""
-_NOT_NOW = re.compile("the database system is|too many (clients|connections)|connection slots|no more connections")
-"""How a server that runs puts a new connection off."""
+_TEMPORARY_REFUSAL = re.compile(
+    "the database system is|too many (clients|connections)|connection slots|no more connections"
+)
+"""The messages with which a running server refuses a connection for now."""
 
 _PLACEHOLDER = re.compile(r"""('[^']*'|"[^"]*")|\?""")
+"""Matches quoted text, as group 1, or a `?` outside quotes."""
 
 _REMEDIES = {
     "25006": "that server is a read-only copy: name the primary server",
@@ -81,7 +93,7 @@ class UnknownOutcomeError(StateError):
 
 
 class Session:
-    """One connection at a time, for one thread at a time. `greetings` are called with each new connection.
+    """One connection at a time, for one thread at a time. `on_connect` has hooks for each new connection.
 
     A `patient` session waits 10 s for a server that answered before, and 30 s for a lock. Another does not wait for the
     server, and 1 s for a lock. Inside `without_waiting` both give up at once. A copy connects by itself.
@@ -92,28 +104,29 @@ class Session:
     REFUSALS = psycopg.DataError, psycopg.IntegrityError, RaiseException, CardinalityViolation
     """The errors for which a row is to blame."""
 
-    def __init__(self, url: str, greetings: Iterable[Greeting] = (), patient: bool = True) -> None:
+    def __init__(self, url: str, on_connect: Iterable[ConnectHook] = (), patient: bool = True) -> None:
         self._url = url
-        self._parameters, self.where = _read_url(url)
-        self.greetings = [*greetings]
+        self._parameters, self.where = _read_url(url)  # `where` names the server in messages
+        self.on_connect = [*on_connect]
         self.patient = patient
         self.before_write: Callable[[Statements], None] | None = None
         """Is called first in each transaction of `writing`. Copies do not have it."""
         self._lock = RLock()
         self._open: Connection | None = None
-        self._closing: finalize[..., Any] | None = None
-        self._answered = Event()
+        self._close_connection: finalize[..., Any] | None = None
+        self._has_answered = Event()
         """Whether the server has ever answered this session or one of its copies in this process."""
         self._last_crash: object = None
+        """The result of _LAST_CRASH when the connection was made."""
         _sessions.add(self)
 
     def __reduce__(self) -> tuple[type[Session], tuple[object, ...]]:
-        return Session, (self._url, self.greetings, self.patient)
+        return Session, (self._url, self.on_connect, self.patient)
 
     def __copy__(self) -> Session:
-        made = Session(self._url, self.greetings, self.patient)
-        made._answered = self._answered
-        return made
+        twin = Session(self._url, self.on_connect, self.patient)
+        twin._has_answered = self._has_answered
+        return twin
 
     def __deepcopy__(self, _memo: object) -> Session:
         return self.__copy__()
@@ -126,23 +139,28 @@ class Session:
     @contextmanager
     def reading(self) -> Iterator[Statements]:
         """Return a context in which everything is read as of one moment. Raises: StateError."""
-        with turn(self._lock, self.where), self._explained("read"):
-            connection, _ = self._begun(self._begin("REPEATABLE READ READ ONLY"))
+        with turn(self._lock, self.where), self._explaining_errors("read"):
+            connection, _ = self._start_transaction(self._begin_sql("REPEATABLE READ READ ONLY"))
             try:
                 yield Statements(connection)
             finally:
                 _roll_back(connection)
 
     @contextmanager
-    def writing(self, done: str = "written", first: str = "NULL") -> Iterator[Statements]:
-        """Return a context in which everything is written, or nothing. `first` is an expression to begin with.
+    def writing(self, action: str = "written", first_expression: str = "NULL") -> Iterator[Statements]:
+        """Return a context in which everything is written, or nothing.
 
-        Raises: StateError saying that the database cannot be `done`. It is a NeverAnsweredError if the server was never
-        reached, and an UnknownOutcomeError if everything may have been written.
+        `first_expression` is SQL that is evaluated together with BEGIN, such as taking a lock, to save a round trip.
+        `action` completes the error message "... cannot be written".
+
+        Raises: StateError. It is a NeverAnsweredError if the server was never reached, and an UnknownOutcomeError if
+        everything may have been written.
         """
-        with turn(self._lock, self.where), self._explained(done):
-            begin = self._begin("READ COMMITTED READ WRITE")
-            connection, row = self._begun(f"{begin}; SELECT txid_current(), ({_DURABLY}), {first}")
+        with turn(self._lock, self.where), self._explaining_errors(action):
+            begin = self._begin_sql("READ COMMITTED READ WRITE")
+            connection, row = self._start_transaction(
+                f"{begin}; SELECT txid_current(), ({_DURABLY}), {first_expression}"
+            )
             try:
                 db = Statements(connection)
                 if self.before_write is not None:
@@ -151,21 +169,21 @@ class Session:
             except BaseException:
                 _roll_back(connection)
                 raise
-            self._commit(connection, row[0])
+            self._commit(connection, transaction_id=row[0])
 
     @contextmanager
-    def staying(self) -> Iterator[Statements]:
+    def lasting_transaction(self) -> Iterator[Statements]:
         """Return a context in a transaction that stays open afterwards, until `close` or an error.
 
         The next call continues it, or begins another if the connection has broken. A pooler gives the server's side of
         the connection to nobody else meanwhile, and ends it together with this side. Raises: StateError.
         """
-        with turn(self._lock, self.where), self._explained("written"):
+        with turn(self._lock, self.where), self._explaining_errors("written"):
             try:
                 connection = self._open
-                if connection is None or not _answers(connection):
+                if connection is None or not _is_usable(connection):
                     self.close()
-                    connection, _ = self._begun(self._begin("READ COMMITTED READ ONLY"))
+                    connection, _ = self._start_transaction(self._begin_sql("READ COMMITTED READ ONLY"))
                 yield Statements(connection)
                 # A statement with parameters keeps its snapshot until the next, which would hold up VACUUM.
                 connection.execute("SELECT 1")
@@ -176,13 +194,13 @@ class Session:
     def close(self) -> None:
         """Close the connection. The server undoes its transaction and releases its locks."""
         with self._lock:
-            if self._closing is not None:
-                self._closing()
-            self._open = self._closing = None
+            if self._close_connection is not None:
+                self._close_connection()
+            self._open = self._close_connection = None
 
     @contextmanager
-    def _explained(self, done: str) -> Iterator[None]:
-        """Raise errors of the database as StateError, saying that it cannot be `done`."""
+    def _explaining_errors(self, action: str) -> Iterator[None]:
+        """Raise errors of the database as StateError. `action` is "read", "written" or the like."""
         try:
             try:
                 yield
@@ -190,18 +208,19 @@ class Session:
                 raise psycopg.OperationalError(str(error)) from error
         except psycopg.Error as error:
             remedy = _REMEDIES.get(error.sqlstate or "", "")
-            is_unreached = not self._answered.is_set() and not isinstance(error, SilenceError)
+            is_unreached = not self._has_answered.is_set() and not isinstance(error, SilenceError)
             if not remedy and is_unreached:
                 remedy = "check that the server runs, and the URL with its user, password and database"
             kind = NeverAnsweredError if is_unreached and is_outage(error) else StateError
-            raise kind(f"{self.where} cannot be {done}: {_reason(error)}" + (remedy and f"; {remedy}")) from error
+            message = f"{self.where} cannot be {action}: {_reason(error)}"
+            raise kind(f"{message}; {remedy}" if remedy else message) from error
 
-    def _begin(self, how: str) -> str:
-        """Return the statements that begin a transaction with the isolation level `how`."""
+    def _begin_sql(self, isolation: str) -> str:
+        """Return the statements that begin a transaction with the isolation level `isolation`."""
         wait = lock_wait_ms(_PATIENT_MS if self.patient else IMPATIENT_MS)
-        return f"BEGIN ISOLATION LEVEL {how}; {_SET}SET LOCAL lock_timeout = {wait}"
+        return f"BEGIN ISOLATION LEVEL {isolation}; {_SET}SET LOCAL lock_timeout = {wait}"
 
-    def _begun(self, begin: str) -> tuple[Connection, Any]:
+    def _start_transaction(self, begin: str) -> tuple[Connection, Any]:
         """Begin a transaction, on a new connection if there is none or the old one has broken.
 
         Return the connection, and the row of the last statement.
@@ -210,21 +229,21 @@ class Session:
             if connection.info.transaction_status not in (TransactionStatus.IDLE, TransactionStatus.UNKNOWN):
                 raise StateError(f"{self.where}: another transaction is under way in the same thread")
             try:
-                return connection, _start(connection, begin)
+                return connection, _execute_begin(connection, begin)
             except psycopg.OperationalError as error:
                 if not _has_broken(error):
                     raise
         connection = self._connect()
-        return connection, _start(connection, begin)
+        return connection, _execute_begin(connection, begin)
 
-    def _commit(self, connection: Connection, number: int) -> None:
+    def _commit(self, connection: Connection, transaction_id: int) -> None:
         """Commit a transaction. If the connection breaks meanwhile, ask the server how it ended."""
         try:
             answer = connection.execute("COMMIT").statusmessage
         except psycopg.OperationalError as error:
             if not isinstance(error, SilenceError) and not _has_broken(error):
                 raise
-            outcome = None if isinstance(error, SilenceError) else self._outcome(number)
+            outcome = None if isinstance(error, SilenceError) else self._ask_outcome(transaction_id)
             if outcome == "committed":
                 return
             if outcome == "aborted":
@@ -233,21 +252,22 @@ class Session:
         if answer != "COMMIT":
             raise StateError(f"{self.where}: nothing was written, because a statement of the transaction had failed")
 
-    def _outcome(self, number: int) -> str | None:
-        """Return what the server says about a transaction on a new connection; None if it cannot know or say."""
+    def _ask_outcome(self, transaction_id: int) -> str | None:
+        """Return "committed", "aborted" or "in progress", asked on a new connection; None if the server cannot say."""
         before = self._last_crash
         try:
             connection = self._connect()
-            deadline = SYSTEM_CLOCK.now() + (self._patience or (1.0 if may_wait() else 0.0))
+            least_wait = 1.0 if may_wait() else 0.0  # even an impatient session lets the commit finish
+            deadline = SYSTEM_CLOCK.now() + max(self._patience, least_wait)
             while True:
-                asked = connection.execute(f"SELECT txid_status(%s), ({_LAST_CRASH})", (number,))
-                ((outcome, last_crash),) = asked.fetchall()
+                cursor = connection.execute(f"SELECT txid_status(%s), ({_LAST_CRASH})", (transaction_id,))
+                ((outcome, last_crash),) = cursor.fetchall()
                 if last_crash != before:  # the number of a lost transaction may belong to another one now
                     return None
                 if outcome != "in progress" or SYSTEM_CLOCK.now() >= deadline:
                     return str(outcome)
                 Event().wait(0.1)
-        except StoreHeldError:
+        except StoreHeldError:  # from a hook; it is a StateError, but must not be swallowed
             raise
         except (psycopg.Error, StateError):
             return None
@@ -255,9 +275,10 @@ class Session:
     @property
     def _patience(self) -> float:
         """Seconds to wait for the server now."""
-        return _RECONNECT_FOR if self.patient and may_wait() and self._answered.is_set() else 0.0
+        return _RECONNECT_FOR if self.patient and may_wait() and self._has_answered.is_set() else 0.0
 
     def _connect(self) -> Connection:
+        """Open a new connection, trying again while `_patience` lasts, and call the `on_connect` hooks on it."""
         self.close()
         since = SYSTEM_CLOCK.now()
         while True:
@@ -265,32 +286,33 @@ class Session:
                 connection = connect(self._parameters)
                 break
             except psycopg.OperationalError as error:
-                if _NOT_NOW.search(str(error)):
-                    self._answered.set()
+                if _TEMPORARY_REFUSAL.search(str(error)):
+                    self._has_answered.set()
                 if not is_outage(error) or SYSTEM_CLOCK.now() >= since + self._patience:
                     raise
                 Event().wait(0.2)
-        self._answered.set()
-        self._open, self._closing = connection, finalize(self, connection.close)
+        self._has_answered.set()
+        self._open = connection
+        self._close_connection = finalize(self, connection.close)
         try:
-            (self._last_crash,) = _start(connection, f"{self._begin('READ COMMITTED')}; {_LAST_CRASH}")
-            for greet in self.greetings:
-                greet(Statements(connection), self.where)
+            (self._last_crash,) = _execute_begin(connection, f"{self._begin_sql('READ COMMITTED')}; {_LAST_CRASH}")
+            for hook in self.on_connect:
+                hook(Statements(connection), self.where)
             connection.execute("COMMIT")
         except BaseException:
             self.close()
             raise
         return connection
 
-    def _forget(self) -> None:
+    def _detach_after_fork(self) -> None:
         """Leave the connection to the parent process, from which this one was forked."""
         self._lock = RLock()
-        if self._open is not None and self._closing is not None:
-            self._closing.detach()
-            _of_parent.append(self._open)
+        if self._open is not None and self._close_connection is not None:
+            self._close_connection.detach()
+            _parent_connections.append(self._open)
             with suppress(psycopg.Error, OSError):
                 os.close(self._open.fileno())  # else the server would wait for this process to end too
-        self._open = self._closing = None
+        self._open = self._close_connection = None
 
 
 class Statements:
@@ -302,14 +324,14 @@ class Statements:
 
     def execute(self, sql: str, parameters: Sequence[Any] = (), /) -> Cursor:
         """Execute one statement."""
-        return self.raw.execute(_translated(sql), parameters, binary=True)
+        return self.raw.execute(_to_psycopg_sql(sql), parameters, binary=True)
 
     def executemany(self, sql: str, rows: Iterable[Sequence[Any]], /) -> None:
         """Execute one statement for each of `rows`."""
-        self.raw.cursor().executemany(_translated(sql), rows)
+        self.raw.cursor().executemany(_to_psycopg_sql(sql), rows)
 
 
-def _start(connection: Connection, begin: str) -> Any:
+def _execute_begin(connection: Connection, begin: str) -> Any:
     """Send the statements that begin a transaction in one round trip. Return the row of the last, if it has one."""
     try:
         cursor = connection.execute(begin.encode())
@@ -321,7 +343,7 @@ def _start(connection: Connection, begin: str) -> Any:
         raise
 
 
-def _answers(connection: Connection) -> bool:
+def _is_usable(connection: Connection) -> bool:
     """Return whether a connection still works. Raises: SilenceError."""
     try:
         connection.execute("SELECT 1")
@@ -349,7 +371,7 @@ def _roll_back(connection: psycopg.Connection[Any]) -> None:
 
 
 @lru_cache
-def _translated(sql: str) -> bytes:
+def _to_psycopg_sql(sql: str) -> bytes:
     """Return a statement with psycopg's placeholders instead of `?`, except in quotes."""
     return _PLACEHOLDER.sub(lambda found: found[1] or "%s", sql.replace("%", "%%")).encode()
 
@@ -366,27 +388,31 @@ def _read_url(url: str) -> tuple[dict[str, Any], str]:
     try:
         given = conninfo_to_dict(url)
     except psycopg.ProgrammingError:  # its message may quote the password
-        given = {"host": "@"}
+        given = {"host": "@"}  # so that the check below refuses it
     user, host, port, database = (str(given.get(key, "")) for key in ("user", "host", "port", "dbname"))
     if "@" in host + database or (port and not port.replace(",", "").isdecimal()):  # a part of the password is there
         raise ValueError(
             "this is not a URL such as postgresql://user@host:5432/database (it is not shown, because it may have a "
             "password); in a password, write % as %25, / as %2F and @ as %40"
         )
-    where = (user and f"{quote(user)}@") + quote(host, safe=",") + (port and f":{port}")
-    return _CONNECTING | given | {"client_encoding": "UTF8"}, f"postgresql://{where}/{quote(database)}"
+    where = quote(host, safe=",")
+    if user:
+        where = f"{quote(user)}@{where}"
+    if port:
+        where = f"{where}:{port}"
+    return _DEFAULT_PARAMETERS | given | {"client_encoding": "UTF8"}, f"postgresql://{where}/{quote(database)}"
 
 
 # --- Forked processes ---
 
 _sessions: WeakSet[Session] = WeakSet()
-_of_parent: list[object] = []
+_parent_connections: list[object] = []
 """Connections of the parent process, which psycopg would complain about if they were deleted here."""
 
 
 def _after_fork() -> None:
     for session in list(_sessions):
-        session._forget()
+        session._detach_after_fork()
 
 
 if hasattr(os, "register_at_fork"):

@@ -1,4 +1,12 @@
-"""PostgresStore: all checkpoints in a PostgreSQL database."""
+"""PostgresStore: all checkpoints in a PostgreSQL database.
+
+The base class reads and writes checkpoints: a row with the manifest (JSON that describes one), a row for the state of
+each node, and two further tables for pieces, the chunks of large states. This module adds what is particular to
+PostgreSQL: the schema, ids from a sequence, and transactions on a Session, which is a connection that reconnects. The
+lease, which lets one run at a time write a graph, has a Session of its own.
+
+The modules that need psycopg are imported inside functions, because it is an optional dependency.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +18,14 @@ from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.extras import needing
 from streamweave_lab.state.lease import Lease, always
 from streamweave_lab.state.manifest import newer_format_text
-from streamweave_lab.state.record_storage import Shelf
+from streamweave_lab.state.record_storage import RecordStorage
 from streamweave_lab.state.store import FORMAT_VERSION
 from streamweave_lab.state.stores.database import Database, TransactionalStore
 from streamweave_lab.state.stores.piece_logs import in_tables
 from streamweave_lab.state.stores.postgres.lease import PostgresLease
 
-_NOT_ALONE = "pg_advisory_xact_lock_shared('streamweave_checkpoints'::regclass::oid::int, 0)"
-_ALONE = "pg_advisory_xact_lock('streamweave_checkpoints'::regclass::oid::int, 0)"
+_SHARED_LOCK = "pg_advisory_xact_lock_shared('streamweave_checkpoints'::regclass::oid::int, 0)"
+_EXCLUSIVE_LOCK = "pg_advisory_xact_lock('streamweave_checkpoints'::regclass::oid::int, 0)"
 
 
 class PostgresStore(TransactionalStore):
@@ -41,20 +49,21 @@ class PostgresStore(TransactionalStore):
         with needing("PostgresStore", "postgres"):
             from streamweave_lab.state.stores.postgres.session import Session
         self._piece_tables = _PieceTables()
-        self._session = Session(url, [_prepare, self._piece_tables.look])
+        self._session = Session(url, on_connect=[_prepare, self._piece_tables.inspect])
 
     def __copy__(self) -> PostgresStore:
         """Return the same store with a connection of its own."""
-        made = object.__new__(type(self))
-        vars(made).update(vars(self), _session=copy(self._session))
-        return made
+        twin = object.__new__(type(self))
+        vars(twin).update(vars(self), _session=copy(self._session))
+        return twin
 
     def _pooled(self, size: int) -> PostgresStore:
+        """Return this store for many threads, which share at most `size` connections."""
         from streamweave_lab.state.stores.postgres.pool import SessionPool
 
-        made = copy(self)
-        made._session = SessionPool(self._session, size)
-        return made
+        twin = copy(self)
+        twin._session = SessionPool(self._session, size)
+        return twin
 
     def __repr__(self) -> str:
         return f"PostgresStore({self._where!r}, keep={self.keep})"
@@ -68,18 +77,18 @@ class PostgresStore(TransactionalStore):
         return self._piece_tables.are_allowed
 
     def hold(self, graph: str, alive: Callable[[], bool] = always) -> Lease:
-        """Take the lease on a graph: a lock that the server releases when this process ends; see `Store`."""
+        """Take the lease on a graph: a lock that the server releases when this process ends."""
         return self._lease(graph, alive).take()
 
     def held(self, graph: str) -> StoreHeldError | None:
         """Return the StoreHeldError that `hold` would raise now, or None. Raises: StateError."""
         return self._lease(graph, always).taken()
 
-    def record_shelf(self) -> Shelf:
+    def record_shelf(self) -> RecordStorage:
         """Return where runs keep their record: in the table `streamweave_record`, by a connection of its own."""
-        from streamweave_lab.state.stores.postgres.record_storage import PostgresShelf
+        from streamweave_lab.state.stores.postgres.record_storage import PostgresRecordStorage
 
-        return PostgresShelf(self._session._url)
+        return PostgresRecordStorage(self._session._url)
 
     def close(self) -> None:
         """Close the connection."""
@@ -93,23 +102,25 @@ class PostgresStore(TransactionalStore):
         return self._session.reading()
 
     @contextmanager
-    def _writing(self, done: str, *, alone: bool = False) -> Iterator[Database]:
-        while True:
-            with self._session.writing(done, _ALONE if alone else _NOT_ALONE) as db:
-                if self._piece_tables.to_create_in is None:
+    def _writing(self, action: str, *, alone: bool = False) -> Iterator[Database]:
+        """Write everything or nothing. If `alone`, exclude all other writers. `action` is for error messages."""
+        while True:  # if the tables for pieces are missing, the first pass only creates them
+            with self._session.writing(action, _EXCLUSIVE_LOCK if alone else _SHARED_LOCK) as db:
+                if self._piece_tables.schema_to_create_in is None:
                     yield db
                     return
                 self._piece_tables.create(db)
-            with self._session.reading() as db:  # only now, because the copies in other threads go by it
-                self._piece_tables.look(db, self._where)
+            with self._session.reading() as db:  # after the commit, because other threads rely on the result
+                self._piece_tables.inspect(db, self._where)
 
     def _new_id(self, db: Database, given: int) -> int:
+        """Return `given`, or the next id if that is 0. Raises: StateError if `given` is not greater than the last."""
         if not given:
             return int(db.execute("SELECT nextval('streamweave_checkpoint_ids')").fetchone()[0])
         (last,) = db.execute(
             "SELECT CASE WHEN is_called THEN last_value ELSE 0 END FROM streamweave_checkpoint_ids"
         ).fetchone()
-        self._check_new(given, last)
+        self._check_id_grows(given, last)
         db.execute("SELECT setval('streamweave_checkpoint_ids', ?)", (given,))
         return given
 
@@ -140,44 +151,46 @@ def _prepare(db: Database, where: str) -> None:
         about = f"('format_version', '{FORMAT_VERSION}'), ('written_by', '')"
         fill = f"INSERT INTO streamweave_about VALUES {about} ON CONFLICT DO NOTHING"  # noqa: S608 - a constant
         create_tables(db, [*_SCHEMA, fill])
-    known = dict(db.execute("SELECT key, value FROM streamweave_about").fetchall())
-    if int(known["format_version"]) > FORMAT_VERSION:
-        raise StateError(newer_format_text(where, int(known["format_version"]), known["written_by"]))
+    about_rows = dict(db.execute("SELECT key, value FROM streamweave_about").fetchall())
+    if int(about_rows["format_version"]) > FORMAT_VERSION:
+        raise StateError(newer_format_text(where, int(about_rows["format_version"]), about_rows["written_by"]))
 
 
-_PIECE_TABLES = """SELECT ours.relnamespace::regnamespace::text, has_schema_privilege(ours.relnamespace, 'CREATE'),
+_INSPECT_TABLES = """SELECT ours.relnamespace::regnamespace::text, has_schema_privilege(ours.relnamespace, 'CREATE'),
         count(DISTINCT new.oid), coalesce(bool_and(has_table_privilege(new.oid, wanted)), true)
     FROM pg_class AS ours CROSS JOIN unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS wanted
     LEFT JOIN pg_class AS new ON new.relnamespace = ours.relnamespace AND new.relname = ANY(?::name[])
     WHERE ours.oid = to_regclass('streamweave_about') GROUP BY 1, 2"""
+"""One row: our schema, whether the user may create in it, how many tables exist, and whether they may be used."""
 
 
 class _PieceTables:
-    """What a store and its copies know of the tables for pieces, which a database of an earlier release lacks.
+    """Whether a store can use the tables for pieces, which a database of an earlier release lacks. Copies share this.
 
-    A writer creates them, and never a reader, whose user would own them. A user who may not stores whole states.
+    Only a writer creates them, because a reader's database user would own them then. If the user may neither create nor
+    use them, states are stored whole.
     """
 
     def __init__(self) -> None:
         self.are_allowed = True
-        self.to_create_in: str | None = None
+        self.schema_to_create_in: str | None = None
         """The schema of the other tables, if these are missing and this user may create them."""
 
     def __deepcopy__(self, _memo: object) -> _PieceTables:
-        return self  # the copy of a session greets this one
+        return self  # a copied session still calls `inspect` of this object
 
-    def look(self, db: Database, _where: str) -> None:
+    def inspect(self, db: Database, _where: str) -> None:
         """Find out whether the tables exist, and what this user may do."""
-        schema, may_create, count, may_use = db.execute(_PIECE_TABLES, ([*in_tables.TABLES],)).fetchone()
+        schema, may_create, count, may_use = db.execute(_INSPECT_TABLES, ([*in_tables.TABLES],)).fetchone()
         exist = count == len(in_tables.TABLES)
         self.are_allowed = may_use and (exist or may_create)
-        self.to_create_in = schema if self.are_allowed and not exist else None
+        self.schema_to_create_in = schema if self.are_allowed and not exist else None
 
     def create(self, db: Database) -> None:
         """Create the tables, unless another process or thread has been faster."""
         from streamweave_lab.state.stores.postgres.session import create_tables
 
-        if (schema := self.to_create_in) is not None:
+        if (schema := self.schema_to_create_in) is not None:
             tables = in_tables.TABLES.items()
             create_tables(db, [f"CREATE TABLE IF NOT EXISTS {schema}.{name} {columns}" for name, columns in tables])
 
