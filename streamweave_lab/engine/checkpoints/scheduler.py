@@ -268,7 +268,7 @@ class CheckpointScheduler:
     async def take(self, reason: Reason) -> Checkpointed:
         """Send a barrier through the graph, and commit the snapshots that the nodes take at it."""
         run = self._run
-        async with run.changing, run.ending_for("checkpoint"):
+        async with run.changing, run.barrier_pending_for("checkpoint"):
             began = run.core.clock.now()
             met = await run.send_barrier(snapshot=True)
             if met is None:

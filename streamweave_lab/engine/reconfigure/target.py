@@ -99,7 +99,9 @@ class BarrierTarget:
             hang = await take_turn(run, held, insists=proposal.is_way_back)
             if hang is not None:
                 return Refused((hang.sentence,))
-            await held.enter_async_context(run.ending_for("configuration"))  # so that the status names the barrier
+            await held.enter_async_context(
+                run.barrier_pending_for("configuration")
+            )  # so that the status names the barrier
             if reasons := tuple(why_not_now(run.config, run.lifecycle.state)):
                 return Refused(reasons)
             barrier = run.send_barrier(config=proposal.config)
