@@ -1,4 +1,9 @@
-"""Who asks for what a run does. This follows a request through threads, event loops and tasks."""
+"""Record who has requested an action of a run, such as a reload or a drain, for its events and its history.
+
+The author of a request is called its actor. A caller names it with `with acting("anna"):`, and the engine reads it
+with `actor()`. It is kept in a context variable, so that it follows the request into tasks, and into other threads
+and event loops that are given a copy of the context.
+"""
 
 from __future__ import annotations
 
@@ -10,17 +15,18 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Actor:
-    """Who asks, why, and with which request. Stored with configuration versions and events."""
+    """The author of a request, and their reason. It is stored with configuration versions and events."""
 
     who: str = "code"
     """Such as "button", "magic", "http", "signal SIGHUP", or a person's name; "code" if nothing else was said."""
     why: str = ""
+    """The reason that the author gave, as free text."""
     request_id: str | None = None
     """The id of the request in the logs of the program that made it."""
 
     @property
     def named(self) -> bool:
-        """Whether someone said who asks."""
+        """Whether the request names its author, as it does inside an `acting` block."""
         return self is not NOBODY
 
 
@@ -45,12 +51,16 @@ def acting(who: str, why: str = "", request_id: str | None = None) -> Iterator[A
 
 
 def actor() -> Actor:
-    """Return who asks for what is being done now."""
+    """Return the author of the request that is being handled now; NOBODY outside any `acting` block."""
     return ACTING.get()
 
 
 def clear_actor() -> None:
-    """Record that the run itself does what follows in this context, not the author of the request that woke it."""
+    """Attribute what follows in this context to the run itself.
+
+    A task inherits the actor of the request that has created it. A long-lived task calls this, so that its later
+    events do not name that author.
+    """
     ACTING.set(NOBODY)
 
 

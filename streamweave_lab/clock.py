@@ -1,4 +1,8 @@
-"""Clocks. This is the only file that imports `time`; everything else asks a clock, so that tests can move it."""
+"""The clocks by which the package reads the time. Other code asks a Clock, not `time`, so that tests can move it.
+
+SYSTEM_CLOCK is the real time. A VirtualClock serves runs that jump over their waits, as in `run_to_end()`.
+A HeldClock wraps either of them and can be frozen, so that a run's timers stand still while it is paused.
+"""
 
 from __future__ import annotations
 
@@ -19,43 +23,54 @@ class Clock(Protocol):
 
 
 class FineTime:
-    """Monotonic seconds where asyncio's clock moves in coarse ticks: 15.6 ms on Windows before Python 3.13.
+    """Precise monotonic seconds for systems whose `time.monotonic` is coarse: 15.6 ms on Windows before Python 3.13.
 
-    That is too coarse for a time slice, and asyncio calls a timer up to a tick early. So this measures with a fine
-    clock, and stays one to three ticks ahead of the coarse one: no timer then comes before the instant it was set for.
+    Such a tick is too long to measure the scheduler's time slices, so this class advances by a `fine` clock. But
+    asyncio sets its timers by the `coarse` clock, and fires them up to one `tick` early. So the result is kept one to
+    three ticks ahead of the coarse clock: when a timer fires, `now()` has then reached the instant it was set for.
     """
 
     def __init__(self, coarse: Callable[[], float], tick: float, fine: Callable[[], float]) -> None:
-        self._coarse, self._tick, self._fine = coarse, tick, fine
-        self._lock = RLock()  # a signal handler may ask too
-        self._now, self._asked_at = coarse() + tick, fine()
+        self._read_coarse = coarse
+        self._read_fine = fine
+        self._tick_seconds = tick
+        self._lock = RLock()  # reentrant, because a signal handler may read the time during a call of `now`
+        self._now = coarse() + tick
+        self._fine_at_last_call = fine()
 
     def now(self) -> float:
-        """Return the seconds. The two clocks may drift apart, so each call compares them."""
+        """Return the monotonic seconds. The two clocks may drift apart, so each call corrects by the coarse one."""
         with self._lock:
-            least = self._coarse() + self._tick
-            before, self._asked_at = self._asked_at, self._fine()
-            self._now = min(max(self._now + (self._asked_at - before), least), least + 2 * self._tick)
+            earliest = self._read_coarse() + self._tick_seconds
+            latest = earliest + 2 * self._tick_seconds
+            fine_before = self._fine_at_last_call
+            self._fine_at_last_call = self._read_fine()
+            advanced = self._now + (self._fine_at_last_call - fine_before)
+            self._now = min(max(advanced, earliest), latest)
             return self._now
 
 
-def _monotonic() -> Callable[[], float]:
+def _choose_monotonic_clock() -> Callable[[], float]:
+    """Return `time.monotonic` if it can tell microseconds apart, or else a precise substitute."""
     tick = time.get_clock_info("monotonic").resolution
-    return time.monotonic if tick <= 1e-6 else FineTime(time.monotonic, tick, time.perf_counter).now
+    if tick <= 1e-6:
+        return time.monotonic
+    return FineTime(time.monotonic, tick, time.perf_counter).now
 
 
 class SystemClock:
     """The machine's clock. Timers of asyncio can be set for instants of `now`."""
 
-    now = staticmethod(_monotonic())
+    now = staticmethod(_choose_monotonic_clock())
     wall = staticmethod(time.time)
     used = staticmethod(time.process_time)
     """Returns the processor time that this process has used in all its threads, in seconds."""
     used_by_thread = staticmethod(time.thread_time)
+    """Returns the processor time that the calling thread has used, in seconds."""
 
 
 class VirtualClock:
-    """A clock that only moves when it is told to. It starts at 0, which is also its wall time."""
+    """A clock that moves only by `move_to`. It starts at 0, which is also its wall time."""
 
     def __init__(self) -> None:
         self._now = 0.0
@@ -78,12 +93,14 @@ class HeldClock:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._behind = 0.0
-        self._held_at: float | None = None
+        self._seconds_behind = 0.0
+        """Seconds by which this clock is behind the other one. After `skip` it may be negative."""
+        self._frozen_at: float | None = None
+        """The time of the other clock at which this one was frozen; None while it runs."""
 
     def now(self) -> float:
         """Return the other clock's seconds, less those during which this clock was frozen."""
-        return (self._clock.now() if self._held_at is None else self._held_at) - self._behind
+        return (self._clock.now() if self._frozen_at is None else self._frozen_at) - self._seconds_behind
 
     def wall(self) -> float:
         """Return the other clock's wall time, which does not freeze."""
@@ -91,18 +108,18 @@ class HeldClock:
 
     def hold(self) -> None:
         """Freeze the clock. Safe to call twice."""
-        if self._held_at is None:
-            self._held_at = self._clock.now()
+        if self._frozen_at is None:
+            self._frozen_at = self._clock.now()
 
     def go_on(self) -> None:
         """Continue from where the clock was frozen."""
-        if self._held_at is not None:
-            self._behind += self._clock.now() - self._held_at
-            self._held_at = None
+        if self._frozen_at is not None:
+            self._seconds_behind += self._clock.now() - self._frozen_at
+            self._frozen_at = None
 
     def skip(self, seconds: float) -> None:
         """Jump ahead by `seconds`."""
-        self._behind -= seconds
+        self._seconds_behind -= seconds
 
 
 SYSTEM_CLOCK = SystemClock()

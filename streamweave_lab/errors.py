@@ -1,4 +1,11 @@
-"""Every exception that a user may catch. Each builds its message from facts, and keeps them as attributes."""
+"""The exceptions that a user may catch, as `sw.errors`. Many keep the facts of their message as attributes.
+
+The messages use these words. A *graph* is a description of connected *nodes*, and a *run* is one execution of it. A
+run works on copies of the nodes, so the node that the user has put into the graph is only a "drawing". An *item* is a
+value that flows from node to node. An item on which a node fails can leave by that node's port `error`.
+
+Errors that also inherit the marker `Advice` are shown with their whole text, instead of their `repr`.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +29,7 @@ def user_failure() -> tuple[type[BaseException], ...]:
     if error is None or issubclass(type(error), KeyboardInterrupt):
         return ()
     if not issubclass(type(error), Exception) and type(error).__module__.startswith(f"{__package__}."):
-        return ()
+        return ()  # a BaseException of this package, with which the engine interrupts a call
     return (type(error),)
 
 
@@ -31,17 +38,21 @@ class StreamweaveError(Exception):
 
 
 class GraphError(StreamweaveError):
-    """A graph cannot run as drawn: a port is not connected, a name is used twice, it has a cycle, types do not fit."""
+    """A graph is invalid: a port is not connected, a name is used twice, it has a cycle, or types do not fit."""
 
 
 class ConfigError(StreamweaveError):
-    """A configuration was refused. `problems` has one sentence for each thing that is wrong."""
+    """A configuration was refused. `source` says where it is from; `problems` has a sentence for each fault."""
 
     def __init__(self, source: str, problems: tuple[str, ...]) -> None:
         self.source = source
         self.problems = problems
-        said, name = "; ".join(problems), f"file {PurePath(source).name or source} "
-        super().__init__(f"{source} {said.removeprefix(name)}" if said.startswith(name) else f"{source}: {said}")
+        text = "; ".join(problems)
+        file_prefix = f"file {PurePath(source).name or source} "
+        if text.startswith(file_prefix):  # do not name the file twice
+            super().__init__(f"{source} {text.removeprefix(file_prefix)}")
+        else:
+            super().__init__(f"{source}: {text}")
 
 
 class IllegalMoveError(StreamweaveError):
@@ -49,8 +60,10 @@ class IllegalMoveError(StreamweaveError):
 
     def __init__(self, graph: str, verb: str, state: str) -> None:
         self.graph, self.verb, self.state = graph, verb, state
-        remedy = _REMEDIES.get(f"{state}, {verb}", _REMEDIES.get(state, ""))
-        super().__init__(f"run {graph!r} is {state}: it cannot {verb} now{remedy and '; ' + remedy}")
+        remedy_for_state = _REMEDIES.get(state, "")
+        remedy = _REMEDIES.get(f"{state}, {verb}", remedy_for_state)
+        ending = f"; {remedy}" if remedy else ""
+        super().__init__(f"run {graph!r} is {state}: it cannot {verb} now{ending}")
 
 
 _REMEDIES = {
@@ -63,11 +76,11 @@ _REMEDIES = {
     "stopped": "start the graph again",
     "failed": "start the graph again",
 }
-"""What to do instead, by state, or by state and verb."""
+"""The advice in an IllegalMoveError, by "state" or "state, verb". The verb is the refused method; "" is no advice."""
 
 
 class NotRunningError(StreamweaveError):
-    """A drawn node was asked for something that only the node of a run has."""
+    """A node of a graph was asked for the attribute `what`, which only its copy in a run has."""
 
     def __init__(self, node: str, what: str) -> None:
         self.node, self.what = node, what
@@ -78,9 +91,12 @@ class RunFailedError(StreamweaveError):
     """The run ended because `node` failed on `item` with `error`.
 
     `node` is "" if no node is to blame, as when state could not be saved. `item` is None if the failure was not about
-    one item. `why` says why supervision no longer continued, if it did so before. The message shows only as much of
-    item and error as the graph's `redact` allows; the attributes are the real objects. Pass `item_shown`, the text for
-    the item, if the item is itself None, so that the message names it.
+    one item. If the run had survived earlier failures by skipping items or restarting the node, `why` says why it gave
+    up now.
+
+    The attributes are the real objects, but the message has only `item_shown` and `error_shown` if these are given:
+    the texts from which the graph's `redact` has removed private data. Also pass `item_shown` if the item is itself
+    None, so that the message names it.
     """
 
     def __init__(
@@ -98,13 +114,14 @@ class RunFailedError(StreamweaveError):
         self.graph, self.node, self.item, self.error, self.why = graph, node, item, error, why
         if item_shown is None and item is not None:
             item_shown = show(item, 80)
-        on = "" if item_shown is None else f" on item {item_shown}"
+        on_item = "" if item_shown is None else f" on item {item_shown}"
+        # These errors are not the item's fault, so sending the item to the error port would not help.
         fails_always = isinstance(error, NotAwaitedError | NotImplementedError | NoEventTimeError | KeyboardInterrupt)
-        can_continue = on and has_error_port and not fails_always
+        can_continue = item_shown is not None and has_error_port and not fails_always
         hint = f"; connect {node}.error to a sink to keep such items and continue" if can_continue else ""
-        where = node and f" in node {node!r}"
+        in_node = f" in node {node!r}" if node else ""
         reasons = "; ".join(filter(None, (error_shown or show_error(error), why)))
-        super().__init__(f"run {graph!r} failed{where}{on}: {reasons}{hint}")
+        super().__init__(f"run {graph!r} failed{in_node}{on_item}: {reasons}{hint}")
 
 
 class AbandonedError(StreamweaveError):
@@ -116,7 +133,10 @@ class AbandonedError(StreamweaveError):
 
 
 class NotAwaitedError(StreamweaveError, TypeError):
-    """A function that is not declared `async` returned a coroutine to a node that does not await it."""
+    """A function that is not declared `async` returned a coroutine to a node that does not await it.
+
+    `kind` is the name of the node's class, and `coroutine` the name of the coroutine.
+    """
 
     def __init__(self, kind: str, coroutine: str) -> None:
         self.kind, self.coroutine = kind, coroutine
@@ -132,7 +152,7 @@ class NotAwaitedError(StreamweaveError, TypeError):
 
 
 class NoEventTimeError(StreamweaveError):
-    """An item without an event time came to a node that needs one."""
+    """A node needs to know when each item happened (its event time), but got an item without such a time."""
 
     def __init__(self, node: str, other_remedy: str = "") -> None:
         self.node = node
@@ -144,11 +164,11 @@ class NoEventTimeError(StreamweaveError):
 
 
 class NoSuchFieldError(StreamweaveError, LookupError):
-    """An item lacks a field that was given by name. The message has the nearest names."""
+    """An item lacks a field that was given by name. The message suggests similar names."""
 
 
 class HoldFullError(StreamweaveError):
-    """Another item came to a node that already holds `hold` items, which is its limit."""
+    """A node that buffers items until another input catches up got more of them than its limit `hold` allows."""
 
     def __init__(self, node: str, hold: int, what: str) -> None:
         self.node, self.hold = node, hold
@@ -163,9 +183,9 @@ class UnmatchedError(StreamweaveError, LookupError):
 
     def __init__(self, node: str, key: object, likely_cause: str = "") -> None:
         self.node, self.key = node, key
-        first = f"{likely_cause}; or else " if likely_cause else ""
+        cause = f"{likely_cause}; or else " if likely_cause else ""
         super().__init__(
-            f"{node!r} has no row for the key {show(key, 80)}; {first}give it otherwise=, a function for such items"
+            f"{node!r} has no row for the key {show(key, 80)}; {cause}give it otherwise=, a function for such items"
         )
 
 
@@ -180,7 +200,8 @@ class StoreHeldError(StateError):
 class AwayError(StreamweaveError, ConnectionError, Advice):
     """A server cannot be reached, or cannot serve now. The run waits, shows this sentence, and tries again.
 
-    It waits at least `retry_after` seconds. With `backoff`, the pauses grow to 30 s instead of a quarter of a second.
+    The run waits at least `retry_after` seconds. The pauses between attempts grow to a quarter of a second, or with
+    `backoff` to 30 s.
     """
 
     def __init__(self, message: str, *, retry_after: float = 0.0, backoff: bool = False) -> None:
@@ -189,7 +210,7 @@ class AwayError(StreamweaveError, ConnectionError, Advice):
 
 
 class ServerError(StreamweaveError, Advice):
-    """A server refuses what waiting does not cure, such as a wrong password, topic or certificate."""
+    """A server refuses for a reason that waiting does not cure, such as a wrong password, topic or certificate."""
 
 
 class GapError(StreamweaveError, Advice):
@@ -209,7 +230,7 @@ class CallTimeoutError(StreamweaveError, TimeoutError):
 
 
 class DrillRefusedError(StreamweaveError):
-    """A drill cannot begin, because the graph does not allow drills or the node is not suited to this one."""
+    """A drill (a fault caused on purpose) cannot begin: the graph allows none, or the node is not suited to it."""
 
 
 class DrilledError(StreamweaveError):
@@ -260,7 +281,7 @@ class NotAllowedError(RemoteError, PermissionError):
 
 
 class NotHereError(StreamweaveError, KeyError):
-    """A run in another process was asked for a node that has no table, and that only that process can use."""
+    """`run[node]` was used on a run in another process, which can send only nodes that collect a table of results."""
 
     def __init__(self, run: str, node: str) -> None:
         self.run, self.node = run, node

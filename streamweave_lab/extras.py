@@ -1,4 +1,10 @@
-"""Name the extra to install when a feature lacks a package."""
+"""Turn the ImportError of an optional dependency into an error that says what to install.
+
+An "extra" is a named group of optional dependencies in pyproject.toml. Code that needs one imports it like this:
+
+    with needing("watching configuration files", "ops"):
+        import watchfiles
+"""
 
 from __future__ import annotations
 
@@ -42,6 +48,7 @@ def needing(feature: str, extra: str) -> Iterator[None]:
     try:
         yield
     except ModuleNotFoundError as error:
+        # The missing module may be a parent of a listed one: "paho" for "paho.mqtt". The dots keep names whole.
         missing = f"{error.name}."
         if any(f"{module}.".startswith(missing) for module in MODULES[extra]):
             raise MissingExtraError(feature, extra) from error

@@ -1,6 +1,7 @@
-"""The version of this package, and the commands that install more into the environment in which it runs.
+"""The version, name and folder of this package, and the install commands that its error messages suggest.
 
-No command has the name of this package: in a package index, that name may be someone else's.
+A suggested command never installs this package by its name, because in a package index that name may belong to
+someone else. It lists the dependencies themselves, or names the source folder.
 """
 
 from __future__ import annotations
@@ -14,6 +15,10 @@ VERSION = "0.3.0"
 """The build reads the version from this line."""
 
 PACKAGE = "streamweave_lab"
+"""The name by which this package is imported."""
+
+PACKAGE_FOLDER = Path(__file__).parent
+"""The folder with the package's `__init__.py`."""
 
 
 def install_command(*arguments: str) -> str:
@@ -32,15 +37,17 @@ def install_command(*arguments: str) -> str:
 
 
 def extra_command(extra: str) -> str:
-    """Return a shell command that installs the packages of an extra."""
+    """Return a shell command that installs the packages of an extra, which is a group of optional dependencies."""
     from importlib import metadata
 
     try:
         declared = metadata.requires(PACKAGE) or []
     except metadata.PackageNotFoundError:  # it runs from its source folder
         declared = []
-    needed = dict.fromkeys(_requirements(declared, extra))
-    return install_command(*needed or [f"{Path(__file__).parents[1]}[{extra}]"])
+    requirements = dict.fromkeys(_requirements(declared, extra))  # in their order, without duplicates
+    if requirements:
+        return install_command(*requirements)
+    return install_command(f"{PACKAGE_FOLDER.parent}[{extra}]")
 
 
 def upgrade_advice(version: str = "") -> str:
@@ -50,19 +57,25 @@ def upgrade_advice(version: str = "") -> str:
 
 
 def _requirements(declared: list[str], extra: str) -> Iterator[str]:
-    """Yield the requirements of an extra. The build has replaced the extras that it includes by their requirements."""
+    """Yield the requirements of an extra, from lines of package metadata such as `redis>=5; extra == 'redis'`.
+
+    One extra may include another, but the build has already replaced that by its requirements.
+    """
     for line in declared:
-        requirement, found = re.subn(rf"""(?:;| and) extra == ['"]{re.escape(extra)}['"]$""", "", line)
-        if found:
+        requirement, markers_removed = re.subn(rf"""(?:;| and) extra == ['"]{re.escape(extra)}['"]$""", "", line)
+        if markers_removed:
             yield requirement
 
 
 def _quoted(word: str) -> str:
+    """Quote a word for a shell if necessary. Prefer double quotes, because they work in all shells."""
     from shlex import quote
 
-    if sys.platform == "win32" or re.fullmatch(r"""[^"$`\\!]*""", word):  # double quotes work in all shells
-        return word if re.fullmatch(r"[\w./\\:-]+", word) else f'"{word}"'
-    return quote(word)
+    fits_in_double_quotes = sys.platform == "win32" or re.fullmatch(r"""[^"$`\\!]*""", word)
+    if not fits_in_double_quotes:
+        return quote(word)
+    needs_no_quotes = re.fullmatch(r"[\w./\\:-]+", word)
+    return word if needs_no_quotes else f'"{word}"'
 
 
-__all__ = ["PACKAGE", "VERSION", "extra_command", "install_command", "upgrade_advice"]
+__all__ = ["PACKAGE", "PACKAGE_FOLDER", "VERSION", "extra_command", "install_command", "upgrade_advice"]

@@ -1,7 +1,12 @@
 """Show values, errors, numbers and times as short text that is safe to print.
 
 A user's value may have a `__repr__` that raises, or that returns 300 MB. Neither may harm a run, so every message that
-names a user's value is built with these functions.
+names a user's value is built with these functions. They follow three rules:
+
+- Text is produced lazily, in fragments, and production stops at the length limit.
+- Built-in types are read through the base class, as in `list.__iter__(value)`, and tested with
+  `issubclass(type(value), …)`. So no method that a subclass overrides is run, not even `__class__`.
+- A value's own `repr` or `str` is called only if the value is small. Of a huge value, the fields are listed instead.
 """
 
 from __future__ import annotations
@@ -26,47 +31,53 @@ LONGEST = 200
 LONGEST_ERROR = 2000
 """How many characters of an error are shown."""
 
-_DEEPEST = 6
+_MAX_DEPTH = 6
 """How many levels of nested values are shown."""
-_MOST_ELEMENTS = 20
+_MAX_ELEMENTS = 20
 """How many elements of each collection are shown."""
-_HEAVY = 100_000
+_HUGE_SIZE = 100_000
 """The `__repr__` of a value with more characters and elements than this is not called."""
-_MOST_VISITS = 5_000
-"""How many parts of a value are looked at to find out whether it is heavy."""
+_MAX_VISITS = 5_000
+"""How many members of a value are inspected in all, to find out whether it is huge."""
+_INSPECTED_DEPTH = 3
+"""How many levels of nested values are inspected for that."""
+_INSPECTED_MEMBERS = 1000
+"""How many members of each nested value are inspected for that."""
 
-_BRACKETS: dict[Any, tuple[Any, str, str]] = {
+_BRACKETS_BY_REPR: dict[Any, tuple[Any, str, str]] = {
     list.__repr__: (list, "[", "]"),
     tuple.__repr__: (tuple, "(", ")"),
     set.__repr__: (set, "{", "}"),
     frozenset.__repr__: (frozenset, "frozenset({", "})"),
     deque.__repr__: (deque, "deque([", "])"),
 }
-_COLLECTIONS = (list, tuple, set, frozenset, deque)
-_TEXTS = (str, bytes, bytearray)
+"""(base type, opening, closing) of built-in collections. The key also finds subclasses that keep the `__repr__`."""
+_COLLECTION_TYPES = (list, tuple, set, frozenset, deque)
+_STRING_TYPES = (str, bytes, bytearray)
 
 
 def show(value: object, limit: int = LONGEST) -> str:
     """Return at most `limit` characters of the value's `repr`."""
-    return _cut(_written(value, limit, _DEEPEST), limit)
+    return _join_up_to(_repr_fragments(value, limit, _MAX_DEPTH), limit)
 
 
 def show_briefly(value: object, limit: int = LONGEST) -> str:
     """Return the same as `show`, but times as in 2024-03-01 00:05:00+00:00, also within Python's own collections."""
-    return _cut(_written(value, limit, _DEEPEST, brief=True), limit)
+    return _join_up_to(_repr_fragments(value, limit, _MAX_DEPTH, brief=True), limit)
 
 
 def show_text(value: object, limit: int = LONGEST) -> str:
     """Return at most `limit` characters of `str(value)`; a string is returned whole."""
     if type(value) is str:
         return _encodable(value)
-    return _cut(_called(str, value, limit, _DEEPEST), limit)
+    return _join_up_to(_own_text_fragments(str, value, limit, _MAX_DEPTH), limit)
 
 
 class Advice:
-    """Marks an error whose text is a sentence of this package that ends in a remedy, so that it is shown whole.
+    """A marker base class for errors whose text this package has written for people, ending in a remedy.
 
-    What it quotes of a server's answer stands in parentheses, because that may have an item.
+    `show_error` shows that text instead of the `repr`. If the text quotes a server's answer, the quote must stand in
+    parentheses, so that it can be removed: it may contain the user's data.
     """
 
 
@@ -74,18 +85,19 @@ def show_error(error: BaseException, limit: int = LONGEST_ERROR) -> str:
     """Return the error's `repr`; for an OSError its type and `str` instead, which names the file."""
     if issubclass(type(error), Advice):
         return f"{type(error).__name__}: {show_text(error, limit)}"
-    if issubclass(type(error), OSError) and type(error).__str__ is OSError.__str__ and len(error.args) > 1:
-        return _cut(iter((f"{type(error).__name__}: ", show_text(error, limit))), limit)
+    is_plain_os_error = issubclass(type(error), OSError) and type(error).__str__ is OSError.__str__
+    if is_plain_os_error and len(error.args) > 1:  # it has an error number and a text
+        return _join_up_to(iter((f"{type(error).__name__}: ", show_text(error, limit))), limit)
     return show(error, limit)
 
 
 def show_traceback(error: BaseException) -> str:
     """Return the traceback of an error and of its causes, as Python prints it."""
     chain = list(error_chain(error))
-    if not any(_is_heavy(each) for each in chain):
+    if not any(_is_huge(each) for each in chain):
         try:
             return _encodable("".join(format_exception(error)))
-        except Exception:  # noqa: S110 - it is written more simply below
+        except Exception:  # noqa: S110 - the last line returns a simpler form
             pass
     return "\n".join(show_frames(each) + f"{show_error(each)}\n" for each in reversed(chain))
 
@@ -103,21 +115,22 @@ def how_many(count: int, what: str) -> str:
 def error_chain(error: BaseException) -> Iterator[BaseException]:
     """Yield the error and those that caused it, newest first."""
     seen: set[int] = set()
-    following: BaseException | None = error
-    while following is not None and id(following) not in seen:
-        seen.add(id(following))
-        yield following
-        following = following.__cause__ or (None if following.__suppress_context__ else following.__context__)
+    current: BaseException | None = error
+    while current is not None and id(current) not in seen:
+        seen.add(id(current))
+        yield current
+        context = None if current.__suppress_context__ else current.__context__
+        current = current.__cause__ or context
 
 
-def _cut(pieces: Iterator[str], limit: int) -> str:
-    """Join pieces up to `limit` characters. Later pieces are never made."""
+def _join_up_to(fragments: Iterator[str], limit: int) -> str:
+    """Join fragments up to `limit` characters. Later fragments are never made."""
     parts: list[str] = []
     length = 0
     try:
-        for piece in pieces:
-            parts.append(piece)
-            length += len(piece)
+        for fragment in fragments:
+            parts.append(fragment)
+            length += len(fragment)
             if length > limit:
                 break
     except Exception as error:  # such as a metaclass that raises, or a dict that another thread changes
@@ -131,51 +144,65 @@ def _encodable(text: str) -> str:
     return text if text.isascii() else text.encode("utf-8", "backslashreplace").decode()
 
 
-def _written(value: Any, limit: int, depth: int, *, brief: bool = False) -> Iterator[str]:
-    """Yield the text of a value piece by piece. Python's own collections and strings are read only as far as shown."""
+def _repr_fragments(value: Any, limit: int, depth: int, *, brief: bool = False) -> Iterator[str]:
+    """Yield the `repr` of a value in fragments. Built-in collections and strings are read only as far as shown.
+
+    `depth` is how many more levels may be shown. With `brief`, dates and times are shown by `str`.
+    """
     kind: Any = type(value)
-    own: Any = kind.__repr__
-    inner = partial(_written, limit=limit, depth=depth - 1, brief=brief)
-    if own in (str.__repr__, bytes.__repr__, bytearray.__repr__):
-        text = next(base for base in _TEXTS if issubclass(kind, base))
-        yield own(text.__getitem__(value, slice(limit))) if text.__len__(value) > limit else own(value)
-    elif own is int.__repr__ and int.bit_length(value) > 4 * limit:
+    repr_method: Any = kind.__repr__
+    nested = partial(_repr_fragments, limit=limit, depth=depth - 1, brief=brief)
+    if repr_method in (str.__repr__, bytes.__repr__, bytearray.__repr__):
+        string_type = next(base for base in _STRING_TYPES if issubclass(kind, base))
+        if string_type.__len__(value) > limit:
+            value = string_type.__getitem__(value, slice(limit))
+        yield repr_method(value)
+    elif repr_method is int.__repr__ and int.bit_length(value) > 4 * limit:  # a digit holds less than 4 bits
         yield f"<an int of {int.bit_length(value):,} bits>"
-    elif own is dict.__repr__:
-        pairs = ((*inner(key), ": ", *inner(dict.__getitem__(value, key))) for key in dict.__iter__(value))
-        yield from _within("{", pairs, "}", depth)
-    elif own in _BRACKETS and _BRACKETS[own][0].__len__(value):
-        base, opening, closing = _BRACKETS[own]
+    elif repr_method is dict.__repr__:
+        pairs = ((*nested(key), ": ", *nested(dict.__getitem__(value, key))) for key in dict.__iter__(value))
+        yield from _bracketed("{", pairs, "}", depth)
+    elif _is_filled_collection(value, repr_method):
+        base, opening, closing = _BRACKETS_BY_REPR[repr_method]
         if base is tuple and tuple.__len__(value) == 1:
             closing = ",)"
-        yield from _within(opening, map(inner, base.__iter__(value)), closing, depth)
-    elif own is BaseException.__repr__:
-        yield from _within(f"{kind.__name__}(", map(inner, value.args), ")", depth)
+        yield from _bracketed(opening, map(nested, base.__iter__(value)), closing, depth)
+    elif repr_method is BaseException.__repr__:
+        yield from _bracketed(f"{kind.__name__}(", map(nested, value.args), ")", depth)
     elif brief and issubclass(kind, (date, time, timedelta)):
-        yield from _called(str, value, limit, depth)
+        yield from _own_text_fragments(str, value, limit, depth)
     else:
-        yield from _called(repr, value, limit, depth)
+        yield from _own_text_fragments(repr, value, limit, depth)
 
 
-def _within(opening: str, elements: Iterator[Iterable[str]], closing: str, depth: int) -> Iterator[str]:
+def _is_filled_collection(value: Any, repr_method: Any) -> bool:
+    """Return whether the value is a built-in collection with elements. An empty one may look different: `set()`."""
+    if repr_method not in _BRACKETS_BY_REPR:
+        return False
+    base, _, _ = _BRACKETS_BY_REPR[repr_method]
+    return bool(base.__len__(value))
+
+
+def _bracketed(opening: str, elements: Iterator[Iterable[str]], closing: str, depth: int) -> Iterator[str]:
+    """Yield the fragments of the first elements, with commas between them and brackets around them."""
     yield opening
     if depth <= 0:
         yield "…"
     else:
-        for place, element in enumerate(elements):
-            if place:
+        for index, element in enumerate(elements):
+            if index > 0:
                 yield ", "
-            if place == _MOST_ELEMENTS:
+            if index == _MAX_ELEMENTS:
                 yield "..."
                 break
             yield from element
     yield closing
 
 
-def _called(write: Callable[[Any], str], value: Any, limit: int, depth: int) -> Iterator[str]:
-    """Yield `write(value)`, where `write` is `repr` or `str`; the fields of a heavy value instead."""
+def _own_text_fragments(write: Callable[[Any], str], value: Any, limit: int, depth: int) -> Iterator[str]:
+    """Yield `write(value)`, where `write` is `repr` or `str`. If the value is huge, yield its members instead."""
     try:
-        text = None if _is_heavy(value) else "".join((write(value),))  # join() turns a subclass of str into a str
+        text = None if _is_huge(value) else "".join((write(value),))  # join() turns a subclass of str into a str
     except KeyboardInterrupt:
         raise
     except BaseException as error:  # also SystemExit: a message must not end a process
@@ -183,47 +210,53 @@ def _called(write: Callable[[Any], str], value: Any, limit: int, depth: int) -> 
     if text is not None:
         yield text
         return
-    fields = (
-        (f"{name}=", *_written(each, limit, depth - 1)) if name else _written(each, limit, depth - 1)
-        for name, each in _parts(value)
-    )
-    yield from _within(f"{type(value).__name__}(", fields, ")", depth)
+    fields = (_member_fragments(name, member, limit, depth - 1) for name, member in _members(value))
+    yield from _bracketed(f"{type(value).__name__}(", fields, ")", depth)
 
 
-def _is_heavy(value: Any) -> bool:
-    """Return whether writing the whole value could take long. Looks at some of its parts, without running its code."""
-    weight, todo = 0, [(value, 3)]
-    for _ in range(_MOST_VISITS):
-        if not todo or weight > _HEAVY:
+def _member_fragments(name: str, member: Any, limit: int, depth: int) -> Iterable[str]:
+    """Return the fragments of `name=member`, or only those of the member if it has no name."""
+    fragments = _repr_fragments(member, limit, depth)
+    return (f"{name}=", *fragments) if name else fragments
+
+
+def _is_huge(value: Any) -> bool:
+    """Return whether the value's `repr` could take long. This adds up the lengths of some of its members."""
+    size = 0
+    to_visit = [(value, _INSPECTED_DEPTH)]
+    for _ in range(_MAX_VISITS):
+        if not to_visit or size > _HUGE_SIZE:
             break
-        each, depth = todo.pop()
-        kind = type(each)
-        base = next((base for base in (*_TEXTS, *_COLLECTIONS, dict) if issubclass(kind, base)), None)
+        current, levels_left = to_visit.pop()
+        kind = type(current)
+        base = next((base for base in (*_STRING_TYPES, *_COLLECTION_TYPES, dict) if issubclass(kind, base)), None)
         if base is not None:
-            weight += base.__len__(each)
-        if depth and base not in _TEXTS:
-            todo += [(part, depth - 1) for _, part in islice(_parts(each), 1000)]
-    return weight > _HEAVY
+            size += base.__len__(current)
+        if levels_left and base not in _STRING_TYPES:
+            to_visit += [(member, levels_left - 1) for _, member in islice(_members(current), _INSPECTED_MEMBERS)]
+    return size > _HUGE_SIZE
 
 
-def _parts(value: Any) -> Iterator[tuple[str, Any]]:
-    """Yield the elements and fields of a value, with the names of fields, without running code of its class."""
+def _members(value: Any) -> Iterator[tuple[str, Any]]:
+    """Yield (name, value) for each field, and ("", value) for each element, without running code of the class."""
     kind = type(value)
     if issubclass(kind, dict):
         yield from (("", each) for pair in dict.items(value) for each in pair)
-    for text in _TEXTS:
-        if issubclass(kind, text):
-            yield "", text.__getitem__(value, slice(LONGEST_ERROR + 1))
-    for base in _COLLECTIONS:
+    for base in _STRING_TYPES:
+        if issubclass(kind, base):
+            yield "", base.__getitem__(value, slice(LONGEST_ERROR + 1))
+    for base in _COLLECTION_TYPES:
         if issubclass(kind, base):
             yield from (("", each) for each in base.__iter__(value))
     if issubclass(kind, BaseException):
         yield from (("", each) for each in value.args)
+    # A `__repr__` that is written in Python probably shows the fields, and so does that of a msgspec Struct.
     if type(kind.__repr__) is FunctionType or hasattr(kind, "__struct_fields__"):
         yield from _fields(value)
 
 
 def _fields(value: Any) -> Iterator[tuple[str, Any]]:
+    """Yield the attributes in the value's `__dict__` and in its slots, by name."""
     with suppress(AttributeError):  # classes with __slots__ have no __dict__
         yield from tuple(object.__getattribute__(value, "__dict__").items())
     for base in type(value).__mro__:
@@ -237,7 +270,7 @@ def _fields(value: Any) -> Iterator[tuple[str, Any]]:
 
 # --- Text from elsewhere, such as an error's message or an item ---
 
-_UNSAFE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
+_UNSAFE_CHARACTERS = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 """Control characters except tab and line feed, line and paragraph separators, characters that change the direction
 of the text around them, and halves of surrogate pairs, which cannot be encoded."""
 
@@ -249,40 +282,41 @@ def printable(text: str) -> str:
 
     Line ends, tabs, emoji and the letters of all languages stay.
     """
-    return _UNSAFE.sub(_escaped, text)
+    return _UNSAFE_CHARACTERS.sub(_escaped, text)
 
 
 def printable_line(text: str) -> str:
     """Return `text` in one line, with a space for each line end, tab and character that controls a terminal."""
-    return _UNSAFE.sub(" ", _BREAKS.sub(" ", text))
+    return _UNSAFE_CHARACTERS.sub(" ", _BREAKS.sub(" ", text))
 
 
 def printable_json(text: str) -> str:
     """Return the JSON document `text` with the same characters escaped as in JSON, so that it means the same."""
-    return _UNSAFE.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
+    return _UNSAFE_CHARACTERS.sub(lambda match: f"\\u{ord(match[0]):04x}", text)
 
 
-def _escaped(found: re.Match[str]) -> str:
-    code = ord(found[0])
+def _escaped(match: re.Match[str]) -> str:
+    code = ord(match[0])
     return f"\\x{code:02x}" if code < 0x100 else f"\\u{code:04x}"
 
 
 # --- Times ---
 
 DATES_BEGIN = 1e8
-"""Event times above this (1973) are shown as dates. Smaller ones are taken as seconds since some other beginning."""
+"""Times above this (1973) are shown as dates. Smaller ones probably do not count from 1970, and stay seconds."""
 
 DATES_END = 253_402_300_800.0
 """The year 10000, which a datetime cannot show."""
 
 
 def instant(seconds: float) -> str:
-    """Return an event time as "2013-01-01 05:15:00 UTC" or "3,600.5 s", or "the end" after the last one."""
+    """Return a time as "2013-01-01 05:15:00 UTC" or "3,600.5 s"; the infinities as "the beginning" and "the end"."""
     if not isfinite(seconds):
         return "the end" if seconds > 0 else "the beginning"
     if DATES_BEGIN < seconds < DATES_END:
         return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%d %H:%M:%S} UTC"
-    return f"{f'{seconds:,.3f}'.rstrip('0').rstrip('.')} s"
+    number = f"{seconds:,.3f}".rstrip("0").rstrip(".")
+    return f"{number} s"
 
 
 def duration(seconds: float) -> str:
@@ -297,6 +331,25 @@ def duration(seconds: float) -> str:
         return f"{minute}:{second:02}"
     days, hour = divmod(hours, 24)
     return f"{days} d {hour}:{minute:02}" if days else f"{hour}:{minute:02}:{second:02}"
+
+
+# --- Sizes and places ---
+
+
+def byte_size(number: int) -> str:
+    """Return a number of bytes as "1.5 MB"."""
+    for unit, size in (("GB", 1e9), ("MB", 1e6), ("kB", 1e3)):
+        if number >= size:
+            return f"{number / size:.1f} {unit}"
+    return f"{number} B"
+
+
+def raised_where(place: str) -> str:
+    """Return the words that say where an error was raised, such as " at flights.py:12"; "" if `place` is empty."""
+    if not place:
+        return place
+    # A Jupyter kernel names the file of a cell by a long number.
+    return re.sub(r"^ at \d{6,10}\.py:", " in a cell, line ", f" at {place}")
 
 
 __all__ = [
@@ -317,17 +370,3 @@ __all__ = [
     "show_text",
     "show_traceback",
 ]
-
-
-def byte_size(number: int) -> str:
-    """Return a number of bytes as "1.5 MB"."""
-    for unit, each in (("GB", 1e9), ("MB", 1e6), ("kB", 1e3)):
-        if number >= each:
-            return f"{number / each:.1f} {unit}"
-    return f"{number} B"
-
-
-def raised_where(place: str) -> str:
-    """Return the words that follow an error, such as " at flights.py:12"; "" without a place."""
-    # A kernel names the file of a cell by a long number.
-    return place and re.sub(r"^ at \d{6,10}\.py:", " in a cell, line ", f" at {place}")

@@ -42,23 +42,20 @@ def as_written(annotation: Any) -> str:
         return annotation
     if isinstance(annotation, ForwardRef):
         return annotation.__forward_arg__
-    return annotation.__qualname__ if isinstance(annotation, type) and not get_args(annotation) else repr(annotation)
+    is_plain_class = isinstance(annotation, type) and not get_args(annotation)
+    return annotation.__qualname__ if is_plain_class else repr(annotation)
 
 
 def evaluated(annotation: Any, names: Mapping[str, Any]) -> Any:
-    """Return the type that an annotation stands for, given the `names` it may use; `Any` if another name is in it."""
+    """Return the type that an annotation stands for. Its names are looked up in `names`; if that fails, return Any."""
     if annotation is inspect.Parameter.empty:
         return Any
     try:
         if isinstance(annotation, str | ForwardRef):
             annotation = eval(_compiled(as_written(annotation)), dict(names))  # noqa: S307 - the user's own program
-        return (
-            _evaluate_parts(annotation, names)
-            if _has_text(annotation)
-            else type(None)
-            if annotation is None
-            else annotation
-        )
+        if _contains_strings(annotation):
+            return _evaluate_parts(annotation, names)
+        return type(None) if annotation is None else annotation
     except Exception:  # an annotation may raise anything
         return Any
 
@@ -71,10 +68,11 @@ def _compiled(text: str) -> CodeType:
 def _evaluate_parts(annotation: Any, names: Mapping[str, Any]) -> Any:
     """Evaluate the strings inside an annotation, such as in `list["Later"]`. Raises: NameError."""
 
-    def reader() -> None: ...
+    def carrier() -> None:
+        """Carry the annotation, because `get_type_hints` evaluates only those of a function, class or module."""
 
-    reader.__annotations__ = {"return": annotation}
-    return typing.get_type_hints(reader, dict(names), include_extras=True)["return"]
+    carrier.__annotations__ = {"return": annotation}
+    return typing.get_type_hints(carrier, dict(names), include_extras=True)["return"]
 
 
 def hints_of(function: Callable[..., Any]) -> dict[str, Any]:
@@ -83,13 +81,13 @@ def hints_of(function: Callable[..., Any]) -> dict[str, Any]:
     return {argument: evaluated(annotation, names) for argument, annotation in annotations_of(function).items()}
 
 
-def _has_text(annotation: Any) -> bool:
+def _contains_strings(annotation: Any) -> bool:
     """Return whether a part of the annotation is still a string."""
-    if isinstance(annotation, list):
-        return any(map(_has_text, annotation))
-    if get_origin(annotation) is Literal:
+    if isinstance(annotation, list):  # the parameters of a Callable
+        return any(map(_contains_strings, annotation))
+    if get_origin(annotation) is Literal:  # its strings are values, not names of types
         return False
-    return isinstance(annotation, str | ForwardRef) or any(map(_has_text, get_args(annotation)))
+    return isinstance(annotation, str | ForwardRef) or any(map(_contains_strings, get_args(annotation)))
 
 
 __all__ = ["annotations_of", "as_written", "evaluated", "hints_of", "signature_of"]

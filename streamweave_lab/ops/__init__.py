@@ -1,1 +1,4 @@
-"""Operating a run from outside: probes, metrics, logs."""
+"""Operate a run as a service: checks before the start, logs, metrics, alert rules, and files for deployment.
+
+Read `preflight.py` first. The folders `config/`, `deploy/`, `logs/` and `metrics/` are independent topics.
+"""

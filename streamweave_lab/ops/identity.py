@@ -1,4 +1,8 @@
-"""The service and instance that logs and metrics name as their sender, so that a backend can join them."""
+"""Name the sender of logs and metrics: the service, and this instance of it.
+
+Both use the same names, so that a monitoring system can match the logs of a process with its metrics. The names come
+from OpenTelemetry's standard environment variables, in which the sender is called the "resource".
+"""
 
 from __future__ import annotations
 
@@ -26,8 +30,8 @@ def resource() -> dict[str, str]:
 
 
 @cache
-def _random_id(_process: int) -> str:
-    """Return a new id for each process, also for a forked one."""
+def _random_id(_process_id: int) -> str:
+    """Return a random id. The argument is only the key of the cache, so that a forked process gets an id of its own."""
     return str(uuid4())
 
 

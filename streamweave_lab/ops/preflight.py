@@ -1,4 +1,11 @@
-"""Check a graph, its configuration and its environment before a run is started."""
+"""Find what would keep a graph from running, before a run is started: `validate` returns all problems at once.
+
+The commands `validate` and `run` call it. It checks the configuration, then whether the graph's nodes accept that, and
+then the environment: files, folders, the port, and the store, which is the file, folder or database with checkpoints.
+
+A problem is a sentence. Subclasses of `str` classify some of them: an ExternalProblem is about something outside the
+configuration, such as the file of a secret, and a TransientProblem may go away by itself, such as a port in use.
+"""
 
 from __future__ import annotations
 
@@ -38,12 +45,14 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.node import Node
     from streamweave_lab.state.store import Store
 
-OK, TRY_AGAIN, BAD_CONFIG = 0, 75, 78
-"""Exit codes; 75 and 78 are EX_TEMPFAIL and EX_CONFIG of sysexits.h."""
+# Exit codes, as in sysexits.h.
+OK = 0
+TRY_AGAIN = 75  # EX_TEMPFAIL
+BAD_CONFIG = 78  # EX_CONFIG
 
 
 class BusyStoreProblem(TransientProblem):
-    """A store that is locked or away. A run need not be refused for that, because it waits."""
+    """The store is locked or unreachable. A run may start all the same, because it waits for its store."""
 
     __slots__ = ()
 
@@ -56,7 +65,7 @@ class Validation:
     """
 
     correct: tuple[str, ...] = ()
-    """The configuration cannot be parsed, or has unknown keys, or values of a wrong type or out of bounds."""
+    """The problems of correctness: the configuration cannot be parsed, or has unknown keys or invalid values."""
     topology: tuple[str, ...] = ()
     """Graph and configuration do not fit: a node refuses the configuration, or needs another class."""
     environment: tuple[str, ...] = ()
@@ -81,18 +90,24 @@ class Validation:
     @property
     def exit_code(self) -> int:
         """Return 0; 75 if all problems are temporary, such as a port that is in use now; else 78."""
-        return OK if self.ok else TRY_AGAIN if all_transient(self.problems) else BAD_CONFIG
+        if self.ok:
+            return OK
+        return TRY_AGAIN if all_transient(self.problems) else BAD_CONFIG
 
     def __str__(self) -> str:
         layers = {"correct": self.correct, "topology": self.topology, "environment": self.environment}
-        lines = [line for name, found in layers.items() for line in self._layer(name, found)]
+        lines = [line for name, problems in layers.items() for line in self._layer_lines(name, problems)]
         return "\n".join([*lines, *(f"note: {note}" for note in self.notes)])
 
-    def _layer(self, name: str, problems: tuple[str, ...]) -> Iterator[str]:
-        sound = "not checked" if name in self.unchecked else "ok"
-        busy = sum(isinstance(problem, TransientProblem) for problem in problems)
-        counts = {"wrong": len(problems) - busy, "may pass": busy}
-        yield f"{name}: {', '.join(f'{count} {what}' for what, count in counts.items() if count) or sound}"
+    def _layer_lines(self, name: str, problems: tuple[str, ...]) -> Iterator[str]:
+        """Yield a heading such as "environment: 1 wrong, 2 may pass", and then the layer's problems."""
+        if problems:
+            transient = sum(isinstance(problem, TransientProblem) for problem in problems)
+            counts = {"wrong": len(problems) - transient, "may pass": transient}
+            verdict = ", ".join(f"{count} {label}" for label, count in counts.items() if count)
+        else:
+            verdict = "not checked" if name in self.unchecked else "ok"
+        yield f"{name}: {verdict}"
         yield from (f"  {problem}" for problem in problems)
 
 
@@ -110,30 +125,47 @@ def validate(
 
     `config` is a configuration, or its class, to be read from the file `path` and the environment (`environ`, by
     default that of the process). Without it, the class is the one that the graph's nodes ask for. `store` is the store
-    of the run, `resume` is as in `start`, and `listen` is the host and port that the run would be served at.
+    of the run, and `listen` is the host and port that the run would be served at. `resume` says where the run would
+    begin: False at the beginning, True at the newest checkpoint, an int at that checkpoint, a str at that savepoint
+    (a checkpoint with a name).
 
     A node of your own can define `check_outside()`, which returns a sentence for everything that the node would miss
     outside the graph. It must not open or change anything.
     """
     store = given_store(store)
-    found: list[str] = []
-    read = None
+    load_problems: tuple[str, ...] = ()
+    loaded = None
     try:
-        read = _read(graph, config, path, environ)
+        loaded = _load_config(graph, config, path, environ)
     except ConfigError as error:
-        found += error.problems
-    misfits, notes = _topology(graph, read) if read is not None else ([], [])
-    notes += [*only_in_files(type(read)), *overridden_in(read)] if read is not None else []
-    outside: list[str] = [problem for problem in found if isinstance(problem, ExternalProblem)]
-    with impatiently():
-        anew, of_store = begins_anew(graph.name, store, resume), [*store_problems(store, graph.name)]
-        if not any(isinstance(problem, BusyStoreProblem) for problem in of_store):
-            of_store += checkpoint_problems(graph.name, store, resume)
-    outside += [*graph_problems(graph, anew=anew), *of_store]
-    outside += port_problems(*listen) if listen else ()
-    correct = tuple(problem for problem in found if not isinstance(problem, ExternalProblem))
-    unchecked = ("topology",) if found else ()
-    return Validation(correct, tuple(misfits), tuple(outside), tuple(notes), unchecked, read)
+        load_problems = tuple(error.problems)
+
+    topology: list[str] = []
+    notes: list[str] = []
+    if loaded is not None:
+        topology, notes = _check_topology(graph, loaded)
+        notes += only_in_files(type(loaded))  # settings that no environment variable can set
+        notes += overridden_in(loaded)  # values that have no effect
+
+    with impatiently():  # wait only a second for a locked store
+        anew = begins_anew(graph.name, store, resume)
+        stored_state_problems = list(store_problems(store, graph.name))
+        if not any(isinstance(problem, BusyStoreProblem) for problem in stored_state_problems):
+            stored_state_problems += checkpoint_problems(graph.name, store, resume)
+
+    environment: list[str] = [problem for problem in load_problems if isinstance(problem, ExternalProblem)]
+    environment += graph_problems(graph, anew=anew)
+    environment += stored_state_problems
+    if listen:
+        environment += port_problems(*listen)
+    return Validation(
+        correct=tuple(problem for problem in load_problems if not isinstance(problem, ExternalProblem)),
+        topology=tuple(topology),
+        environment=tuple(environment),
+        notes=tuple(notes),
+        unchecked=("topology",) if load_problems else (),
+        config=loaded,
+    )
 
 
 def config_class(graph: Graph) -> type[Config] | None:
@@ -141,47 +173,51 @@ def config_class(graph: Graph) -> type[Config] | None:
 
     Raises: ConfigError if they ask for several classes and none of these is derived from all others.
     """
-    wanted = {name: asked for name, node in graph.nodes.items() if (asked := getattr(node, "config_type", None))}
-    for asked in wanted.values():
-        if all(issubclass(asked, other) for other in wanted.values()):
-            found: type[Config] = asked
-            return found
-    if not wanted:
+    class_by_node: dict[str, type[Config]] = {}
+    for name, node in graph.nodes.items():
+        if config_type := getattr(node, "config_type", None):
+            class_by_node[name] = config_type
+    if not class_by_node:
         return None
-    takers = ", ".join(f"{name} takes a {asked.__name__}" for name, asked in wanted.items())
+    for candidate in class_by_node.values():
+        if all(issubclass(candidate, other) for other in class_by_node.values()):
+            return candidate
+    takers = ", ".join(f"{name} takes a {config_type.__name__}" for name, config_type in class_by_node.items())
     raise ConfigError(f"graph {graph.name!r}", (f"its nodes need different classes of configuration: {takers}",))
 
 
-def _read(
+def _load_config(
     graph: Graph,
     config: Config | type[Config] | None,
     path: str | PathLike[str] | None,
     environ: Mapping[str, str] | None,
 ) -> Config | None:
+    """Return the given configuration, or else load it; None if the graph takes none. Raises: ConfigError."""
     if isinstance(config, Config):
         return config
-    known = config or config_class(graph)
-    if known is None and path is not None:
+    config_type = config or config_class(graph)
+    if config_type is None and path is not None:
         problem = f"no node of graph {graph.name!r} takes a configuration; give the class to read the file with"
         raise ConfigError(str(path), (problem,))
-    if known is None:
+    if config_type is None:
         return None
-    return known.load(path) if environ is None else known.load(path, environ=environ)
+    return config_type.load(path) if environ is None else config_type.load(path, environ=environ)
 
 
-def _topology(graph: Graph, config: Config) -> tuple[list[str], list[str]]:
+def _check_topology(graph: Graph, config: Config) -> tuple[list[str], list[str]]:
+    """Offer the configuration to every node. Return the problems, and notes on what could not be checked."""
     problems: list[str] = []
     notes: list[str] = []
     for node in graph:
-        found, unchecked = _try_to_configure(node, config)
-        problems += found
-        notes += unchecked
+        node_problems, node_notes = _try_to_configure(node, config)
+        problems += node_problems
+        notes += node_notes
     return problems, notes
 
 
-def _try_to_configure(drawn: Node, config: Config) -> tuple[Iterable[str], Iterable[str]]:
+def _try_to_configure(original: Node, config: Config) -> tuple[Iterable[str], Iterable[str]]:
     """Give the configuration to a copy of the node, without opening it. Return the problems and the notes."""
-    node = copy.copy(drawn)
+    node = copy.copy(original)
     node.clock = VirtualClock()
     try:
         node.configure(config)
@@ -202,7 +238,10 @@ def _try_to_configure(drawn: Node, config: Config) -> tuple[Iterable[str], Itera
 
 
 def graph_problems(graph: Graph, *, anew: bool = False) -> Iterator[str]:
-    """Yield what the sources and sinks of `graph` miss outside, and what is in their way if the run begins `anew`."""
+    """Yield the problems of nodes with their files and servers.
+
+    `anew` says that the run begins without a checkpoint. Then the output of an earlier run may be a problem too.
+    """
     for node in graph:
         yield from (f"{node.name}: {problem}" for problem in _node_problems(node, anew=anew))
 
@@ -214,31 +253,32 @@ def store_problems(store: Store | None, graph: str) -> Iterator[str]:
     if isinstance(store, SqliteStore):
         yield from (f"store: {problem}" for problem in writable(store.path, made=True))
     elif isinstance(store, FolderStore) and "://" not in store.base:
-        yield from (f"store: {problem}" for problem in _writable_folder(Path(store.base), made=True))
+        yield from (f"store: {problem}" for problem in _folder_write_problems(Path(store.base), will_be_created=True))
     try:
-        held = store.held(graph)
+        lock_problem = store.held(graph)  # a sentence if another run uses the store
     except StateError as error:
-        yield (BusyStoreProblem if is_locked_or_away(error) else TransientProblem)(f"store: {error}")
+        problem_type = BusyStoreProblem if is_locked_or_away(error) else TransientProblem
+        yield problem_type(f"store: {error}")
         return
     except OSError:
         return  # already reported above, or only noticed when the run writes
-    if held is not None:
-        yield TransientProblem(f"store: {held}")
+    if lock_problem is not None:
+        yield TransientProblem(f"store: {lock_problem}")
 
 
 def checkpoint_problems(graph: str, store: Store | None, resume: bool | int | str) -> Iterator[str]:
     """Yield what is wrong with the checkpoint or savepoint that `resume` names, if it names one."""
     if store is None or isinstance(resume, bool):
         return
-    if not _exists(store):
+    if not _may_exist(store):
         what = f"savepoint {resume!r}" if isinstance(resume, str) else f"checkpoint {resume}"
         yield f"store: there is no store yet, so there is no {what} of graph {graph!r}"
         return
     try:
         if isinstance(resume, int):
             yield from (f"store: {problem}" for problem in store.verify(graph, resume))
-        elif not has_gone_back(store, graph, resume):
-            read_savepoint(store, graph, resume)
+        elif not has_gone_back(store, graph, resume):  # a start goes back to a savepoint only once
+            read_savepoint(store, graph, resume)  # only to see whether it raises
     except StateError as error:
         yield f"store: {error}"
 
@@ -249,21 +289,25 @@ def begins_anew(graph: str, store: Store | None, resume: bool | int | str) -> bo
         return True
     if resume is not True:
         return False
-    if not _exists(store):
+    if not _may_exist(store):
         return True
     try:
         if isinstance(store, TransactionalStore | FolderStore):
             stored = store.graphs()  # listing checkpoints would verify each one
+            # A run on workers stores each of its parts (shards) under a name of its own.
             return not any(name == graph or name.startswith(f"{graph}.shard-") for name in stored)
         return not store.list(graph)
     except StateError:
         return False  # the run itself reports the damage
 
 
-def _exists(store: Store) -> bool:
+def _may_exist(store: Store) -> bool:
+    """Return False if the store is a local file or folder that is missing. Remote stores are assumed to exist."""
     if isinstance(store, SqliteStore):
         return store.path.is_file()
-    return not isinstance(store, FolderStore) or "://" in store.base or Path(store.base).is_dir()
+    if isinstance(store, FolderStore) and "://" not in store.base:
+        return Path(store.base).is_dir()
+    return True
 
 
 def port_problems(host: str, port: int) -> Iterator[str]:
@@ -276,7 +320,7 @@ def port_problems(host: str, port: int) -> Iterator[str]:
                 trial.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             trial.bind(address)
     except (OSError, OverflowError, UnicodeError) as error:
-        problem = f"port {port} of {host} cannot be used: {_why(error)}"
+        problem = f"port {port} of {host} cannot be used: {_reason(error)}"
         if getattr(error, "errno", None) == errno.EADDRINUSE:
             problem += "; end the program that uses it, or take a free port"
         is_lasting = isinstance(error, PermissionError) or not isinstance(error, OSError)
@@ -286,19 +330,21 @@ def port_problems(host: str, port: int) -> Iterator[str]:
 def _node_problems(node: Node, *, anew: bool) -> Iterator[str]:
     if isinstance(node, FileSource | RecordSource):
         for file in node.files:
-            yield from _readable(file)
+            yield from _read_problems(file)
     elif isinstance(node, FileSink | SQLiteTable):
         unusable = tuple(writable(node.path))
         yield from unusable
-        if anew and not unusable and (problem := node.in_the_way()):
-            yield problem
+        if anew and not unusable:
+            existing_output_problem = node.in_the_way()
+            if existing_output_problem:
+                yield existing_output_problem
     try:
         yield from map(str, node.check_outside())
     except user_failure() as error:
         yield f"check_outside() failed: {show_error(error)}"
 
 
-def _readable(path: Path) -> Iterator[str]:
+def _read_problems(path: Path) -> Iterator[str]:
     if not path.exists():
         yield f"there is no file {path.absolute()}"
     elif not path.is_file():
@@ -315,12 +361,12 @@ def writable(path: Path, *, made: bool = False) -> Iterator[str]:
         if not os.access(path, os.W_OK):
             yield f"{path.absolute()} is not writable for this user"
     else:
-        yield from _writable_folder(path.parent, made=made)
+        yield from _folder_write_problems(path.parent, will_be_created=made)
 
 
-def _writable_folder(folder: Path, *, made: bool = False) -> Iterator[str]:
+def _folder_write_problems(folder: Path, *, will_be_created: bool = False) -> Iterator[str]:
     nearest = folder.absolute()
-    while made and not nearest.exists() and nearest != nearest.parent:
+    while will_be_created and not nearest.exists() and nearest != nearest.parent:
         nearest = nearest.parent
     if not nearest.exists():
         yield f"there is no folder {nearest}"
@@ -333,10 +379,10 @@ def _writable_folder(folder: Path, *, made: bool = False) -> Iterator[str]:
             # access() says that root may write anywhere, even in places such as /proc that take no files.
             TemporaryFile(dir=nearest).close()
         except OSError as error:
-            yield f"no file can be created in the folder {nearest}: {_why(error)}"
+            yield f"no file can be created in the folder {nearest}: {_reason(error)}"
 
 
-def _why(error: Exception) -> str:
+def _reason(error: Exception) -> str:
     return getattr(error, "strerror", None) or str(error)
 
 

@@ -1,4 +1,11 @@
-"""Report to systemd that a run is starting, ready, reloading, draining and alive."""
+"""Notify systemd that a run is starting, ready, reloading, ending or still alive, by the protocol of sd_notify(3).
+
+Each message is a datagram of assignments such as "READY=1", sent to the socket that NOTIFY_SOCKET names. The command
+`run` uses `starting()` while it loads the graph, and `notifying(run)` while the run lives. A Notifier then follows
+the run's events and polls its Status, the document that describes the whole run.
+
+A run can end by a *drain*, which finishes all items in flight, or a *suspend*, which saves them. Either may take long.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +26,22 @@ from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.showing import how_many, instant, printable_line
 from streamweave_lab.status.document import EventStatus, Status
-from streamweave_lab.status.losses import (
-    losses_text,
-)
+from streamweave_lab.status.losses import losses_text
 
-SOCKET, WATCHDOG_USEC, WATCHDOG_PID = "NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"
+# The environment variables that systemd sets.
+SOCKET = "NOTIFY_SOCKET"
+WATCHDOG_USEC = "WATCHDOG_USEC"
+WATCHDOG_PID = "WATCHDOG_PID"
 
 # --- While a run starts ---
 
-FIRST, EVERY = 1.0, 5.0
-"""Seconds until the first message, and between two messages."""
+FIRST_EXTEND_SECONDS = 1.0
+"""Seconds until the first request for more time."""
+EXTEND_EVERY_SECONDS = 5.0
+"""Seconds between two such requests."""
 START_USEC = 60_000_000
 """How long systemd then waits for the next message. This is long, because code outside Python may block the thread."""
-LONGEST = 3600.0
+MAX_START_SECONDS = 3600.0
 """Seconds after which no more time is asked for: something hangs, and TimeoutStartSec= applies."""
 
 
@@ -48,40 +58,42 @@ def starting(environ: Mapping[str, str] = os.environ) -> Iterator[None]:
     if not address:
         yield
         return
-    over = threading.Event()
-    out = NotifySocket(address)
-    threading.Thread(target=_extend, args=(out, over), name="long start", daemon=True).start()
+    has_started = threading.Event()
+    notify_socket = NotifySocket(address)
+    threading.Thread(
+        target=_keep_extending_start, args=(notify_socket, has_started), name="long start", daemon=True
+    ).start()
     try:
         yield
     finally:
-        over.set()
+        has_started.set()
 
 
-def _extend(out: NotifySocket, over: threading.Event) -> None:
+def _keep_extending_start(notify_socket: NotifySocket, has_started: threading.Event) -> None:
     began = SYSTEM_CLOCK.now()
-    wait = FIRST
-    while not over.wait(wait) and SYSTEM_CLOCK.now() - began < LONGEST:
+    wait = FIRST_EXTEND_SECONDS
+    while not has_started.wait(wait) and SYSTEM_CLOCK.now() - began < MAX_START_SECONDS:
         seconds = SYSTEM_CLOCK.now() - began
-        out.send(f"EXTEND_TIMEOUT_USEC={START_USEC}", f"STATUS=starting for {seconds:.0f} s")
-        wait = EVERY
-    out.close()
+        notify_socket.send(f"EXTEND_TIMEOUT_USEC={START_USEC}", f"STATUS=starting for {seconds:.0f} s")
+        wait = EXTEND_EVERY_SECONDS
+    notify_socket.close()
 
 
 # --- While a run lives ---
 
 CHECK_SECONDS = 5.0
-"""Seconds between two looks at the run, for STATUS= and, while a drain takes long, EXTEND_TIMEOUT_USEC=."""
+"""Seconds between two polls of the run's Status, for STATUS= and, while a drain takes long, EXTEND_TIMEOUT_USEC=."""
 EXTEND_USEC = 15_000_000
 """How long systemd waits for the next message: three times CHECK_SECONDS. This never shortens the unit's timeouts."""
-_UNDER_WAY = frozenset({"starting", "draining", "suspending"})
-_ENDING = frozenset({"run.draining", "run.suspending"})
-_RELOADED = frozenset({"config.applied", "config.unchanged", "config.rolled_back"})
-_REFUSED = frozenset({"config.rejected", "config.not_applied"})
+_TRANSITION_STATES = frozenset({"starting", "draining", "suspending"})
+_ENDING_EVENTS = frozenset({"run.draining", "run.suspending"})
+_RELOADED_EVENTS = frozenset({"config.applied", "config.unchanged", "config.rolled_back"})
+_REFUSED_EVENTS = frozenset({"config.rejected", "config.not_applied"})
 
 
 @contextmanager
 def notifying(run: OwnRun, environ: Mapping[str, str] = os.environ) -> Iterator[None]:
-    """Report `run`, which lives on the running loop, to systemd; for Type=notify-reload or notify.
+    """Report `run` to systemd from the running loop; for Type=notify-reload or notify.
 
     - READY=1 when the run is ready.
     - RELOADING=1 and READY=1 around each reload. If it was refused, STATUS= says why.
@@ -98,8 +110,9 @@ def notifying(run: OwnRun, environ: Mapping[str, str] = os.environ) -> Iterator[
         return
     watchdog = watchdog_seconds(environ)
     with ExitStack() as start:
-        start.enter_context(starting(environ))  # the first turns of the loop may restore a large state
-        notifier = _NOTIFIERS[run] = Notifier(run, NotifySocket(address), watchdog, start.close)
+        start.enter_context(starting(environ))  # the run's first callbacks may restore a large state
+        notifier = Notifier(run, NotifySocket(address), watchdog, on_ready=start.close)
+        _NOTIFIERS[run] = notifier
         try:
             yield
         finally:
@@ -111,42 +124,54 @@ class Notifier:
     """Reports one run to systemd. `notifying` makes it, on the run's loop."""
 
     def __init__(
-        self, run: OwnRun, out: NotifySocket, watchdog: float | None, on_ready: Callable[[], None] = lambda: None
+        self,
+        run: OwnRun,
+        notify_socket: NotifySocket,
+        watchdog: float | None,
+        on_ready: Callable[[], None] = lambda: None,
     ) -> None:
-        self._run, self._out = run, out
+        """Begin to report. `watchdog` is systemd's limit in seconds, or None. `on_ready` is called once."""
+        self._run = run
+        self._socket = notify_socket
         self._on_ready = on_ready
-        self._ready = False
-        self._reloading = 0
-        self._refused = ""
-        """Why the last reload was refused."""
+        self._has_sent_ready = False
+        """Whether the first READY=1 was sent."""
+        self._reloads_under_way = 0
+        """How many reloads are between `reload_begins` and `reload_ended`."""
+        self._refusal = ""
+        """Why the last reload was refused; "" if it was not."""
         self._refused_by_pause = False
+        """Whether the reason was that the run is paused. Then it no longer holds once the run resumes."""
         self._timers: dict[Callable[[], None], asyncio.TimerHandle] = {}
+        """The next timer of each repeated method."""
         loop = asyncio.get_running_loop()
 
         def hand_over(event: EventStatus) -> None:
             with contextlib.suppress(RuntimeError):  # this loop has closed meanwhile
-                loop.call_soon_threadsafe(self._take, event)
+                loop.call_soon_threadsafe(self._on_event, event)
 
-        def take_later(event: EventStatus) -> None:
-            # The events of a run on workers come in another thread, whose turn must end before the Status shows them.
+        def on_event_in_other_thread(event: EventStatus) -> None:
+            # This is called on the run's loop, before the Status shows the event. So let that loop finish its
+            # present callback first, and only then pass the event to our loop.
             if run.loop is not None:
                 run.loop.call_soon_threadsafe(hand_over, event)
 
-        self._stop_observing = run.observe(self._take if run.loop is loop else take_later)
+        # A run on workers has its own loop, in another thread.
+        self._stop_observing = run.observe(self._on_event if run.loop is loop else on_event_in_other_thread)
         if watchdog is not None:
-            self._repeat(watchdog / 2, self._beat)
+            self._repeat(watchdog / 2, self._send_watchdog)
         # Not at once: after READY=1 a signal may come, and the caller may install its handlers only now.
-        self._timers[self._report] = asyncio.get_running_loop().call_later(0, self._repeat, CHECK_SECONDS, self._report)
+        self._timers[self._report] = loop.call_later(0, self._repeat, CHECK_SECONDS, self._report)
 
     def reload_begins(self) -> None:
         """Report that the configuration is about to be read again."""
-        self._reloading += 1
+        self._reloads_under_way += 1
         self._send_reloading()
 
     def reload_ended(self, refused: str = "") -> None:
         """Report that the reload has ended; `refused` says why it was refused, if it was."""
-        self._reloading -= 1
-        self._refused = refused
+        self._reloads_under_way -= 1
+        self._refusal = refused
         self._send_ready_again()
 
     def close(self) -> None:
@@ -154,41 +179,44 @@ class Notifier:
         self._stop_observing()
         for timer in self._timers.values():
             timer.cancel()
-        if not self._ready and self._run.status().state != "failed":
-            self._out.send("READY=1")  # the run was too quick for `_report`; without it, systemd sees a failed start
-        self._out.send("STOPPING=1", f"EXTEND_TIMEOUT_USEC={EXTEND_USEC}", self._status())
-        self._out.close()
+        if not self._has_sent_ready and self._run.status().state != "failed":
+            self._socket.send("READY=1")  # the run was too quick for `_report`; without it, systemd sees a failed start
+        self._socket.send("STOPPING=1", f"EXTEND_TIMEOUT_USEC={EXTEND_USEC}", self._status_line())
+        self._socket.close()
 
-    def _repeat(self, seconds: float, act: Callable[[], None]) -> None:
-        act()
-        self._timers[act] = asyncio.get_running_loop().call_later(seconds, self._repeat, seconds, act)
+    def _repeat(self, seconds: float, action: Callable[[], None]) -> None:
+        """Call `action` now, and then every `seconds` until `close`."""
+        action()
+        self._timers[action] = asyncio.get_running_loop().call_later(seconds, self._repeat, seconds, action)
 
-    def _beat(self) -> None:
-        self._out.send("WATCHDOG=1")
+    def _send_watchdog(self) -> None:
+        self._socket.send("WATCHDOG=1")
 
     def _report(self) -> None:
+        """Send the run's status line. Add READY=1 when it has become ready, and ask for time while it needs some."""
         status = self._run.status()
-        assignments = [status_line(summary(status, self._refused))]
-        if status.ready and not self._ready:
-            self._ready = True
+        assignments = [status_line(summary(status, self._refusal))]
+        if status.ready and not self._has_sent_ready:
+            self._has_sent_ready = True
             self._on_ready()
             assignments.insert(0, "READY=1")
-        if status.state in _UNDER_WAY or self._reloading:  # a reload that is verified takes long
+        if status.state in _TRANSITION_STATES or self._reloads_under_way:  # a reload may wait to verify its effect
             assignments.append(f"EXTEND_TIMEOUT_USEC={EXTEND_USEC}")
-        self._out.send(*assignments)
+        self._socket.send(*assignments)
 
-    def _take(self, event: EventStatus) -> None:
-        """Take an event of the run, on its loop."""
-        if event.event in _RELOADED or event.event in _REFUSED:
-            self._refused = event.message if event.event in _REFUSED else ""
+    def _on_event(self, event: EventStatus) -> None:
+        """React to an event of the run. This is called on the notifier's loop."""
+        if event.event in _RELOADED_EVENTS or event.event in _REFUSED_EVENTS:
+            self._refusal = event.message if event.event in _REFUSED_EVENTS else ""
             self._refused_by_pause = event.event == "config.not_applied"
-            if not self._reloading:  # not asked for by a signal, but by a watched file, a button or a request
+            if not self._reloads_under_way:  # a watched file, a button or a request caused it, not a signal
                 self._send_reloading()
                 self._send_ready_again()
         elif event.event == "run.resumed" and self._refused_by_pause:
-            self._refused, self._refused_by_pause = "", False
-            self._out.send(self._status())
-        elif event.event in _ENDING or not self._ready:
+            self._refusal = ""
+            self._refused_by_pause = False
+            self._socket.send(self._status_line())
+        elif event.event in _ENDING_EVENTS or not self._has_sent_ready:  # do not wait for the next poll
             asyncio.get_running_loop().call_soon(self._report_if_open)
 
     def _report_if_open(self) -> None:
@@ -196,15 +224,15 @@ class Notifier:
             self._report()
 
     def _send_reloading(self) -> None:
-        if self._ready:  # before that, the READY=1 that follows would be wrong
-            self._out.send("RELOADING=1", f"MONOTONIC_USEC={int(SYSTEM_CLOCK.now() * 1e6)}", "STATUS=reloading")
+        if self._has_sent_ready:  # before that, the READY=1 that follows would be wrong
+            self._socket.send("RELOADING=1", f"MONOTONIC_USEC={int(SYSTEM_CLOCK.now() * 1e6)}", "STATUS=reloading")
 
     def _send_ready_again(self) -> None:
-        if self._ready:
-            self._out.send("READY=1", self._status())
+        if self._has_sent_ready:
+            self._socket.send("READY=1", self._status_line())
 
-    def _status(self) -> str:
-        return status_line(summary(self._run.status(), self._refused))
+    def _status_line(self) -> str:
+        return status_line(summary(self._run.status(), self._refusal))
 
 
 _NOTIFIERS: WeakKeyDictionary[OwnRun, Notifier] = WeakKeyDictionary()
@@ -219,8 +247,8 @@ def notifier_of(run: OwnRun) -> Notifier | None:
 
 
 def summary(status: Status, refused: str = "") -> str:
-    """Return the state of a run as one sentence, without any item. `refused` says why the last reload was refused."""
-    parts = [_state(status), *_facts(status)]
+    """Return the state of a run as one sentence, without its data. `refused` says why the last reload was refused."""
+    parts = [_describe_state(status), *_describe_progress(status)]
     if status.state == "running" and not status.ready:
         parts.append(f"not ready: {'; '.join(status.reasons)}")
     if refused:
@@ -228,7 +256,7 @@ def summary(status: Status, refused: str = "") -> str:
     return "; ".join(parts)
 
 
-def _state(status: Status) -> str:
+def _describe_state(status: Status) -> str:
     drain = status.drain
     if status.state == "failed":
         # Without the error, whose text may quote an item.
@@ -241,32 +269,35 @@ def _state(status: Status) -> str:
     return status.state
 
 
-def _facts(status: Status) -> Iterable[str]:
+def _describe_progress(status: Status) -> Iterable[str]:
+    """Yield how many items the sources have read, how many are in flight, and how far the run has come."""
     received = sum(node.position or 0 for node in status.nodes if node.role == "source")
     yield f"{how_many(received, 'item')} in"
     waiting = sum(edge.queued for edge in status.edges) + sum(node.held for node in status.nodes)
     if waiting and status.state not in ("stopped", "failed"):
         yield f"{waiting:,} waiting or held"
-    if status.frontier is not None and not isinf(status.frontier):
+    if status.frontier is not None and not isinf(status.frontier):  # the time up to which input is complete
         yield f"event time up to {instant(status.frontier)}"
     if status.config is not None:
         yield f"configuration version {status.config.version}"
 
 
-_LONGEST_STATUS = 500
+_MAX_STATUS_BYTES = 500
 """Bytes. systemd ignores a message of more than 4096 bytes completely."""
 
 
 def status_line(sentence: str) -> str:
     """Return the assignment STATUS= for a sentence, on one line and short enough for systemd."""
     line = " ".join(printable_line(sentence).split()).encode()
-    short = line if len(line) <= _LONGEST_STATUS else line[: _LONGEST_STATUS - 3] + "…".encode()
-    return "STATUS=" + short.decode("utf-8", "ignore")
+    if len(line) > _MAX_STATUS_BYTES:
+        ellipsis = "…".encode()
+        line = line[: _MAX_STATUS_BYTES - len(ellipsis)] + ellipsis
+    return "STATUS=" + line.decode("utf-8", "ignore")  # the cut may have split a character
 
 
 # --- The protocol of sd_notify(3) ---
 
-_LAST_WAIT = 1.0
+_CLOSE_SECONDS = 1.0
 """Seconds to send what is left at the end."""
 
 
@@ -279,6 +310,7 @@ class NotifySocket:
         if address[:1] not in ("/", "@") or len(address) < 2:
             remedy = "systemd sets an absolute path, or @ and the name of an abstract socket; unset it"
             raise ConfigError(f"environment {SOCKET}", (f"{address!r} is not a socket: {remedy}",))
+        # The name of an abstract socket of Linux begins with a zero byte, which systemd writes as @.
         self._address = "\0" + address[1:] if address[0] == "@" else address
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self._socket.setblocking(False)
@@ -288,20 +320,20 @@ class NotifySocket:
     def send(self, *assignments: str) -> None:
         """Send assignments in one message. If the manager has no room now, keep it for later, except WATCHDOG=1."""
         message = "\n".join(assignments).encode("utf-8", "replace")
-        is_beat = message == b"WATCHDOG=1"
-        if not is_beat:
+        is_watchdog = message == b"WATCHDOG=1"
+        if not is_watchdog:
             self._unsent.append(message)
-        self._send_kept()
-        if is_beat and not self._unsent:
+        self._send_unsent()
+        if is_watchdog and not self._unsent:
             self._try_to_send(message)
 
     def close(self) -> None:
         """Send what is left, within a second."""
         with self._socket:
-            self._socket.settimeout(_LAST_WAIT)
-            self._send_kept()
+            self._socket.settimeout(_CLOSE_SECONDS)
+            self._send_unsent()
 
-    def _send_kept(self) -> None:
+    def _send_unsent(self) -> None:
         with self._sending:
             while self._unsent and self._try_to_send(self._unsent[0]):
                 self._unsent.popleft()
@@ -324,11 +356,14 @@ def watchdog_seconds(environ: Mapping[str, str]) -> float | None:
     """
     if environ.get(WATCHDOG_PID, str(os.getpid())) != str(os.getpid()):
         return None
-    given = environ.get(WATCHDOG_USEC)
+    text = environ.get(WATCHDOG_USEC)
+    if text is None:
+        return None
     with contextlib.suppress(ValueError):
-        if given is None or int(given) > 0:
-            return None if given is None else int(given) / 1e6
-    problem = f"{given!r} is not a number of microseconds above 0; unset it"
+        microseconds = int(text)
+        if microseconds > 0:
+            return microseconds / 1e6
+    problem = f"{text!r} is not a number of microseconds above 0; unset it"
     raise ConfigError(f"environment {WATCHDOG_USEC}", (problem,))
 
 

@@ -1,4 +1,11 @@
-"""Tell the frames of the user's program from those of this package, and a mistake of theirs from a bug of ours."""
+"""Remove this package's frames from tracebacks, so that users see the lines of their own program.
+
+The frames are removed only from an error that is *understandable* without them: the package has raised it on purpose,
+or the user's code has. Any other error may be a bug in the package, and keeps its whole traceback for a bug report.
+
+An *entry* is one link of a traceback, with one frame. Lists of entries begin at the outermost call, and end where the
+error was raised.
+"""
 
 from __future__ import annotations
 
@@ -10,125 +17,141 @@ from types import TracebackType
 from typing import TypeVar
 
 from streamweave_lab.errors import RunFailedError, StreamweaveError
+from streamweave_lab.installation import PACKAGE
 
 E = TypeVar("E", bound=BaseException)
 
-_PACKAGE = __name__.partition(".")[0]
-_PROGRAMS = (f"{_PACKAGE}.examples", f"{_PACKAGE}.runbooks")
+_USER_LIKE_MODULES = (f"{PACKAGE}.examples", f"{PACKAGE}.runbooks")
 """These use the package as a user's program does."""
-_CHECKS = f"{_PACKAGE}.testing"
-"""These assert something about the user's nodes. Any other assertion that fails is a bug."""
-_JUDGES_OF_VALUES = (f"{_PACKAGE}.graph.fields", "pydantic")
-"""These calculate a `sw.col` with the user's values, and check the values of a Config."""
+_TESTING_MODULE = f"{PACKAGE}.testing"
+"""Its assertions test the user's code. Any other assertion of the package that fails is a bug."""
+_VALUE_CHECKING_MODULES = (f"{PACKAGE}.graph.fields", "pydantic")
+"""These evaluate expressions and check settings with the user's values, so a ValueError in them is no bug."""
 _TYPICAL_OF_BUGS = (AssertionError, AttributeError, LookupError, NameError, TypeError)
 
 
 class _Owner(Enum):
+    """Whose code a frame runs."""
+
     PACKAGE = auto()
-    PYTHON = auto()
-    LIBRARY = auto()
+    STANDARD_LIBRARY = auto()
+    THIRD_PARTY = auto()
     USER = auto()
 
 
 def without_own_frames(error: E) -> E:
     """Remove this package's frames from an error and its causes. An error that may be a bug of ours keeps them."""
     seen: set[int] = set()
-    todo: list[tuple[BaseException, BaseException | None]] = [(error, None)]
-    while todo:
-        each, reported_as = todo.pop()
-        if id(each) in seen:
+    # Each error comes with the understandable error that it has caused, if there is one.
+    to_visit: list[tuple[BaseException, BaseException | None]] = [(error, None)]
+    while to_visit:
+        current, effect = to_visit.pop()
+        if id(current) in seen:
             continue
-        seen.add(id(each))
-        entries = _entries(each)
-        is_explained = _explains_itself(each, entries)
-        if reported_as is not None and not is_explained:
-            is_explained = _is_explained_by(reported_as, each, entries)
-        if is_explained and len(theirs := _of_others(entries)) < len(entries):
-            each.__traceback__ = _linked(theirs)
-        members = each.exceptions if isinstance(each, BaseExceptionGroup) else ()
-        behind = [other for other in (each.__context__, each.__cause__, *members) if other is not None]
-        todo += [(other, each if is_explained else None) for other in behind]
+        seen.add(id(current))
+        entries = _entries(current)
+        can_shorten = _is_understandable(current, entries)
+        if effect is not None and not can_shorten:
+            can_shorten = _is_understandable_cause(effect, current, entries)
+        if can_shorten:
+            kept = _without_package_entries(entries)
+            if len(kept) < len(entries):
+                current.__traceback__ = _as_traceback(kept)
+        members = current.exceptions if isinstance(current, BaseExceptionGroup) else ()
+        causes = [cause for cause in (current.__context__, current.__cause__, *members) if cause is not None]
+        to_visit += [(cause, current if can_shorten else None) for cause in causes]
     return error
 
 
 def failing_call(error: BaseException) -> TracebackType | None:
-    """Return the frames of an error from the function that this package has called to the last line of the user's.
+    """Return the traceback from the function that this package has called down to the last line of the user's code.
 
-    A function of a library, such as `json.loads` in a Map, has no such line, and keeps all its frames. Return None if
-    only this package was at work, or functions that are not written in Python.
+    If the package has called a library's function directly, such as `json.loads`, return all frames of that function.
+    Return None if only this package was at work, or functions that are not written in Python.
     """
     entries = _entries(error)
-    theirs = [place for place, entry in enumerate(entries) if _owner(entry) is _Owner.USER]
-    if theirs:
-        return _linked(_of_others(entries[: theirs[-1] + 1]))
-    called = [entry for entry in entries if _owner(entry) is not _Owner.PACKAGE]
-    return _linked(called) if len(entries) - len(called) <= 1 else None
+    user_indexes = [index for index, entry in enumerate(entries) if _owner(entry) is _Owner.USER]
+    if user_indexes:
+        return _as_traceback(_without_package_entries(entries[: user_indexes[-1] + 1]))
+    library_entries = [entry for entry in entries if _owner(entry) is not _Owner.PACKAGE]
+    package_entry_count = len(entries) - len(library_entries)
+    is_direct_call = package_entry_count <= 1  # only the frame that made the call and caught the error
+    return _as_traceback(library_entries) if is_direct_call else None
 
 
-def _explains_itself(error: BaseException, entries: Sequence[TracebackType]) -> bool:
+def _is_understandable(error: BaseException, entries: Sequence[TracebackType]) -> bool:
     """Return whether this package has raised the error on purpose, or the system or an interrupt has caused it."""
     if isinstance(error, StreamweaveError | OSError) or not isinstance(error, Exception):
         return True
-    if not entries or _owner(last := entries[-1]) is not _Owner.PACKAGE:
+    if not entries or _owner(entries[-1]) is not _Owner.PACKAGE:
         return False
+    last = entries[-1]
     if isinstance(error, AssertionError):
-        return _module(last).startswith(_CHECKS)
-    if isinstance(error, ArithmeticError | ValueError) and _module(last).startswith(_JUDGES_OF_VALUES):
+        return _module_name(last).startswith(_TESTING_MODULE)
+    if isinstance(error, ArithmeticError | ValueError) and _module_name(last).startswith(_VALUE_CHECKING_MODULES):
         return True
+    # A `raise` statement is on purpose. Any other instruction, such as a failed look-up, has raised by accident.
     return last.tb_frame.f_code.co_code[last.tb_lasti] == opmap["RAISE_VARARGS"]
 
 
-def _is_explained_by(report: BaseException, cause: BaseException, entries: Sequence[TracebackType]) -> bool:
-    """Return whether the cause of an error of this package is clear without the package's frames."""
+def _is_understandable_cause(effect: BaseException, cause: BaseException, entries: Sequence[TracebackType]) -> bool:
+    """Return whether `cause`, with its `entries`, needs no frames of the package. It has led to the error `effect`."""
     owners = [_owner(entry) for entry in entries]
-    if owners.count(_Owner.PACKAGE) <= 1:  # it was expected: the frame that made the call has caught it
+    if owners.count(_Owner.PACKAGE) <= 1:  # the package expected it, and caught it right at the call
         return True
     if _Owner.USER in owners:
-        return owners[::-1].index(_Owner.USER) < owners[::-1].index(_Owner.PACKAGE)
-    return not isinstance(report, RunFailedError) and not isinstance(cause, _TYPICAL_OF_BUGS)
+        innermost_first = owners[::-1]
+        return innermost_first.index(_Owner.USER) < innermost_first.index(_Owner.PACKAGE)  # the user's code raised it
+    # No code of the user's took part. If such an error has failed a whole run, it may well be a bug.
+    return not isinstance(effect, RunFailedError) and not isinstance(cause, _TYPICAL_OF_BUGS)
 
 
-def _of_others(entries: Sequence[TracebackType]) -> list[TracebackType]:
+def _without_package_entries(entries: Sequence[TracebackType]) -> list[TracebackType]:
     """Leave out the frames of this package, and those of Python's own modules that it has called."""
-    kept, is_inside = [], False
+    kept = []
+    is_package_work = False
     for entry in entries:
         owner = _owner(entry)
-        is_inside = owner is _Owner.PACKAGE or (is_inside and owner is _Owner.PYTHON)
-        if not is_inside:
+        is_package_work = owner is _Owner.PACKAGE or (is_package_work and owner is _Owner.STANDARD_LIBRARY)
+        if not is_package_work:
             kept.append(entry)
     return kept
 
 
 def _owner(entry: TracebackType) -> _Owner:
-    file, module = entry.tb_frame.f_code.co_filename, _module(entry)
+    file = entry.tb_frame.f_code.co_filename
+    module = _module_name(entry)
     package = module.partition(".")[0]
-    if module.startswith(_PROGRAMS):
+    if module.startswith(_USER_LIKE_MODULES):
         return _Owner.USER
-    if package == _PACKAGE or (package == "pydantic" and _is_method_of_config(entry)):
+    if package == PACKAGE or (package == "pydantic" and _is_method_of_config(entry)):
         return _Owner.PACKAGE
     if package in sys.stdlib_module_names:
-        return _Owner.PYTHON
-    return _Owner.LIBRARY if "site-packages" in file or "dist-packages" in file else _Owner.USER
+        return _Owner.STANDARD_LIBRARY
+    return _Owner.THIRD_PARTY if "site-packages" in file or "dist-packages" in file else _Owner.USER
 
 
-def _module(entry: TracebackType) -> str:
+def _module_name(entry: TracebackType) -> str:
     return str(entry.tb_frame.f_globals.get("__name__"))
 
 
 def _is_method_of_config(entry: TracebackType) -> bool:
+    """Return whether the frame runs a method of the package's Config class, which inherits some from pydantic."""
     kinds = type(entry.tb_frame.f_locals.get("self")).__mro__
-    return any(kind.__module__.startswith(f"{_PACKAGE}.config") for kind in kinds)
+    return any(kind.__module__.startswith(f"{PACKAGE}.config") for kind in kinds)
 
 
 def _entries(error: BaseException) -> list[TracebackType]:
-    entries, entry = [], error.__traceback__
+    entries = []
+    entry = error.__traceback__
     while entry is not None:
         entries.append(entry)
         entry = entry.tb_next
     return entries
 
 
-def _linked(entries: Sequence[TracebackType]) -> TracebackType | None:
+def _as_traceback(entries: Sequence[TracebackType]) -> TracebackType | None:
+    """Link the entries to a new traceback; None if there are none."""
     first = None
     for entry in reversed(entries):
         first = TracebackType(first, entry.tb_frame, entry.tb_lasti, entry.tb_lineno)

@@ -1,7 +1,10 @@
-"""Shorten tracebacks where Python and IPython show them, whichever method of this package has raised the error.
+"""Install the hooks that leave this package's frames out of tracebacks, in plain Python and in IPython.
 
-IPython's own means do not suffice: `__tracebackhide__` never hides the frame that raised and would hide bugs too, and a
-plain ValueError has no `_render_traceback_`.
+The package's `__init__` calls `shorten_tracebacks` once. Each hook wraps the function that was there before. Full
+tracebacks remain in Python's development mode (`-X dev`) and with IPython's `%xmode Verbose`.
+
+IPython's methods must be replaced, because its own means do not suffice: `__tracebackhide__` never hides the frame that
+raised and would hide bugs too, and a plain ValueError has no `_render_traceback_`.
 """
 
 from __future__ import annotations
@@ -19,54 +22,59 @@ from streamweave_lab.tracebacks.frames import without_own_frames
 
 @cache  # `%reload_ext` runs the package's __init__ again
 def shorten_tracebacks() -> None:
-    """Leave this package's frames out when an uncaught error is shown. What showed errors before still shows them."""
+    """Leave this package's frames out when an uncaught error is shown."""
     if (shell := running_shell()) is None:
         _hook_python()
     else:
-        _hook_traceback(shell)
-        _hook_debugger(shell)
+        _hook_ipython_traceback(shell)
+        _hook_ipython_debugger(shell)
 
 
 def _hook_python() -> None:
-    show = sys.excepthook
+    original = sys.excepthook
 
     def excepthook(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
-        show(kind, error, trace if sys.flags.dev_mode else _shortened(error, trace))
+        original(kind, error, trace if sys.flags.dev_mode else _shortened(error, trace))
 
     sys.excepthook = excepthook
 
 
-def _hook_traceback(shell: Any) -> None:
-    show = shell.showtraceback
+def _hook_ipython_traceback(shell: Any) -> None:
+    original = shell.showtraceback
 
-    @wraps(show)
+    @wraps(original)
     def showtraceback(exc_tuple: Any = None, *args: Any, **options: Any) -> Any:
         kind, error, trace = exc_tuple or sys.exc_info()
         if error is not None and shell.InteractiveTB.mode != "Verbose":
             exc_tuple = kind, error, _shortened(error, trace)
-        return show(exc_tuple, *args, **options)
+        return original(exc_tuple, *args, **options)
 
     shell.showtraceback = showtraceback
 
 
-def _hook_debugger(shell: Any) -> None:
+def _hook_ipython_debugger(shell: Any) -> None:
     """Let `%debug` and `%pdb` stop in the failing call of a run, not at the line that waited for the run."""
-    as_before = shell.debugger
+    original = shell.debugger
 
-    @wraps(as_before)
+    @wraps(original)
     def debugger(force: bool = False) -> None:
-        error = getattr(sys, "last_value", None)
-        if (force or shell.call_pdb) and isinstance(error, RunFailedError) and can_debug(error):
+        error = getattr(sys, "last_value", None)  # the last uncaught error
+        is_wanted = force or shell.call_pdb  # `%debug` forces it; `%pdb` sets call_pdb
+        if is_wanted and isinstance(error, RunFailedError) and can_debug(error):
             debug(error.graph, error)
         else:
-            as_before(force)
+            original(force)
 
     shell.debugger = debugger
 
 
 def _shortened(error: BaseException, trace: TracebackType | None) -> TracebackType | None:
+    """Shorten the tracebacks of `error` and its causes in place, and return the traceback to show.
+
+    If the caller wants to show another `trace` than the error's own, that one is returned unchanged.
+    """
     with suppress(Exception):  # any error of the program comes here, also one whose attributes cannot be set
-        is_its_own = trace is error.__traceback__
+        is_errors_own_trace = trace is error.__traceback__
         without_own_frames(error)
-        return error.__traceback__ if is_its_own else trace
+        return error.__traceback__ if is_errors_own_trace else trace
     return trace

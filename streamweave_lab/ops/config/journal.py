@@ -1,7 +1,10 @@
-"""The journal: a file with all configuration versions of a run, one line of JSON for each step of each version.
+"""The journal: an append-only file that keeps the history of a run's configuration across restarts.
 
-The checksum of each line also covers the line before, so a changed, cut or missing line is noticed. A damaged journal
-is reported, renamed and never continued. Secrets are masked before they get here.
+Each change of the configuration is a Version. It gets one line when it is proposed, and another when its outcome is
+known, such as applied or rejected. A line is `<sha256 in hex> <JSON>`. Secrets are masked before they get here.
+
+The checksum of each line also covers the line before, so a changed, cut or missing line is noticed. An incomplete last
+line is dropped. A journal with any other damage is renamed, and a new one begins.
 """
 
 from __future__ import annotations
@@ -36,8 +39,10 @@ if TYPE_CHECKING:
 
 
 FORMAT = 1
-_KNOWN = {each.name for each in fields(Version)}
-_JOURNAL = re.compile(rb"^[0-9a-f]{64} \{|\A[0-9a-f]{0,64}\0*\Z", re.MULTILINE)
+"""The version of the JSON in a line."""
+_CHECKSUM_LENGTH = 64
+_VERSION_FIELDS = {each.name for each in fields(Version)}
+_LOOKS_LIKE_JOURNAL = re.compile(rb"^[0-9a-f]{64} \{|\A[0-9a-f]{0,64}\0*\Z", re.MULTILINE)
 """Matches only a journal: one of its lines, or what a power failure has left of the first one."""
 
 
@@ -45,6 +50,7 @@ class DamagedError(StateError):
     """A line of a journal was cut off, changed or removed. `mend` repairs what can be repaired."""
 
     def __init__(self, path: Path, number: int, how: str, *, torn: bool = False) -> None:
+        """`number` is the line's number. `torn` says that it is the last line, and was written only in part."""
         self.number, self.how, self.torn = number, how, torn
         then = "drops that line" if torn else "renames it and begins a new one"
         super().__init__(f"{path}: line {number} is damaged, {how}; the next run with it as --history {then}")
@@ -52,20 +58,21 @@ class DamagedError(StateError):
 
 @dataclass(frozen=True)
 class _Position:
-    """How far this process has read a journal. `start` and `end` are the place of the last line, in bytes."""
+    """How far this process has read a journal. `start` and `end` are the byte offsets of the last line read."""
 
     inode: int
     start: int = 0
     end: int = 0
     lines: int = 0
-    check: str = ""
+    checksum: str = ""
     """The checksum at the start of the last line."""
 
     def is_in(self, file: FileIO) -> bool:
         """Return whether that line is still there; if not, the file was replaced or rewritten."""
         stat = os.fstat(file.fileno())
         file.seek(self.start)
-        return (stat.st_ino, self.check.encode()) == (self.inode, file.read(64)) and stat.st_size >= self.end
+        has_same_checksum = file.read(_CHECKSUM_LENGTH) == self.checksum.encode()
+        return has_same_checksum and stat.st_ino == self.inode and stat.st_size >= self.end
 
 
 class Journal:
@@ -75,8 +82,10 @@ class Journal:
     """
 
     def __init__(self, path: str | os.PathLike[str], graph: str | None) -> None:
-        self.path, self.graph = Path(path), graph
+        self.path = Path(path)
+        self.graph = graph
         self._position: _Position | None = None
+        """The last line that this object has written; None before the first."""
 
     def __repr__(self) -> str:
         return f"Journal({str(self.path)!r}, {self.graph!r})"
@@ -86,16 +95,17 @@ class Journal:
 
         Raises: StateError if a line is damaged, or if the file is not a journal or belongs to another graph.
         """
-        content = self._content()
-        if damage := self._damage(content):
+        content = self._read_all()
+        if damage := self._find_damage(content):
             raise damage
         # Not by id alone: two processes that overlap, as in a rolling upgrade, give the same ids.
-        found = {(version.id, version.at): version for _, version in self._lines(content)}
-        return tuple(found[place] for place in sorted(found, reverse=True))
+        # A later line of the same version replaces the earlier one.
+        latest = {(version.id, version.at): version for _, version in self._parse_lines(content)}
+        return tuple(latest[key] for key in sorted(latest, reverse=True))
 
     def check(self) -> None:
         """Check that the journal can be continued, if necessary after `mend`. Changes nothing. Raises: as `mend`."""
-        self._damage(self._content())
+        self._find_damage(self._read_all())
 
     def mend(self) -> str:
         """Repair the journal, so that it can be continued. Return what was wrong and what was done; "" if nothing.
@@ -108,18 +118,18 @@ class Journal:
             return ""
         with self._locked() as file:
             content = file.read()
-            damage = self._damage(content)
+            damage = self._find_damage(content)
             if damage is None:
                 return ""
             if damage.torn:
                 file.truncate(content.rfind(b"\n") + 1)
                 os.fsync(file.fileno())
                 return f"{self.path}: line {damage.number}, the last one, was incomplete and has been dropped"
-            aside = _unused_name(self.path)
-            move_own_file(partial(self.path.rename, aside), file.close)
+            new_path = _unused_name(self.path)
+            move_own_file(partial(self.path.rename, new_path), file.close)  # Windows must close it first
             sync_folder(self.path.parent)
             what = f"line {damage.number} is damaged, {damage.how}"
-            return f"{self.path}: {what}; it was renamed to {aside.name}, and a new one begins"
+            return f"{self.path}: {what}; it was renamed to {new_path.name}, and a new one begins"
 
     def write(self, version: Version) -> None:
         """Add a line, and wait until it is on the disk. Two processes may write to one journal, as in an upgrade.
@@ -132,8 +142,8 @@ class Journal:
             last = self._read_new_lines(file)
             body = {"format": FORMAT, "graph": self.graph, **version.public()}
             text = json.dumps(body, ensure_ascii=False, separators=(",", ":"), default=show)
-            check = _checksum(last.check, text)
-            line = f"{check} {text}\n".encode("utf-8", "backslashreplace")
+            checksum = _checksum(last.checksum, text)
+            line = f"{checksum} {text}\n".encode("utf-8", "backslashreplace")
             try:
                 if file.write(line) < len(line):
                     raise OSError(errno.ENOSPC, "there was not enough room")
@@ -141,7 +151,9 @@ class Journal:
             except OSError:
                 file.truncate(last.end)  # a full disk must not leave half a line
                 raise
-            self._position = _Position(last.inode, last.end, last.end + len(line), last.lines + 1, check)
+            self._position = _Position(
+                last.inode, start=last.end, end=last.end + len(line), lines=last.lines + 1, checksum=checksum
+            )
 
     def _read_new_lines(self, file: FileIO) -> _Position:
         """Check the lines that this process has not read yet, and return how far it is now. Raises: StateError."""
@@ -150,13 +162,19 @@ class Journal:
             known = _Position(os.fstat(file.fileno()).st_ino)
         file.seek(known.end)
         content = file.read()
-        checks = [check for check, _ in self._lines(content, known.check, known.lines)]
-        if not checks:
+        checksums = [checksum for checksum, _ in self._parse_lines(content, known.checksum, known.lines)]
+        if not checksums:
             return known
-        start = known.end + content.rfind(b"\n", 0, -1) + 1
-        return _Position(known.inode, start, known.end + len(content), known.lines + len(checks), checks[-1])
+        last_line_offset = content.rfind(b"\n", 0, -1) + 1  # after the last line break but one
+        return _Position(
+            known.inode,
+            start=known.end + last_line_offset,
+            end=known.end + len(content),
+            lines=known.lines + len(checksums),
+            checksum=checksums[-1],
+        )
 
-    def _content(self) -> bytes:
+    def _read_all(self) -> bytes:
         try:
             with self.path.open("rb") as file:
                 lock(file.fileno(), shared=True, wait=True)  # waits until no process is writing a line
@@ -166,31 +184,33 @@ class Journal:
         except OSError as error:
             raise StateError(f"{self.path} cannot be read: {reason_of(error)}") from None
 
-    def _damage(self, content: bytes) -> DamagedError | None:
+    def _find_damage(self, content: bytes) -> DamagedError | None:
         """Return the damage that `mend` can repair, if any. Raises: StateError for anything else that is wrong."""
         try:
-            for _ in self._lines(content):
+            for _ in self._parse_lines(content):
                 pass
         except DamagedError as damage:
-            if not _JOURNAL.search(content):
+            if not _LOOKS_LIKE_JOURNAL.search(content):
                 raise StateError(f"{self.path} is not a journal of configurations; name another file") from None
             return damage
         return None
 
-    def _lines(self, content: bytes, before: str = "", read: int = 0) -> Iterator[tuple[str, Version]]:
-        """Yield checksum and version of each line. `read` lines came before these, the last with checksum `before`."""
-        *lines, rest = content.split(b"\n")
-        for number, line in enumerate(lines, read + 1):
-            check, _, text = line.decode("utf-8", "replace").partition(" ")
-            if _checksum(before, text) != check:
+    def _parse_lines(
+        self, content: bytes, previous_checksum: str = "", lines_before: int = 0
+    ) -> Iterator[tuple[str, Version]]:
+        """Verify each line, and yield its checksum and version. `content` may begin after `lines_before` lines."""
+        *lines, incomplete_line = content.split(b"\n")
+        for number, line in enumerate(lines, lines_before + 1):
+            checksum, _, text = line.decode("utf-8", "replace").partition(" ")
+            if _checksum(previous_checksum, text) != checksum:
                 how = "its checksum is wrong: it was changed, or a line before it was removed"
                 raise DamagedError(self.path, number, how)
-            yield check, self._version(json.loads(text), number)
-            before = check
-        if rest:
-            raise DamagedError(self.path, read + len(lines) + 1, "it is incomplete", torn=True)
+            yield checksum, self._parse_version(json.loads(text), number)
+            previous_checksum = checksum
+        if incomplete_line:
+            raise DamagedError(self.path, lines_before + len(lines) + 1, "it is incomplete", torn=True)
 
-    def _version(self, body: dict[str, Any], number: int) -> Version:
+    def _parse_version(self, body: dict[str, Any], number: int) -> Version:
         if body.get("format") != FORMAT:
             raise StateError(
                 f"{self.path}: line {number} was written by a version of streamweave_lab after {VERSION}; "
@@ -198,30 +218,31 @@ class Journal:
             )
         if self.graph is not None and body["graph"] != self.graph:
             raise StateError(f"{self.path} is the journal of graph {body['graph']!r}, not {self.graph!r}; name another")
-        known = {name: value for name, value in body.items() if name in _KNOWN}
-        known["changes"] = tuple(Change(**change) for change in known["changes"])
-        known["notes"] = tuple(known["notes"])
-        if known["outcome"] not in OUTCOMES:
-            raise DamagedError(self.path, number, f"{known['outcome']!r} is not an outcome")
-        return Version(**known)
+        values = {name: value for name, value in body.items() if name in _VERSION_FIELDS}
+        values["changes"] = tuple(Change(**change) for change in values["changes"])
+        values["notes"] = tuple(values["notes"])
+        if values["outcome"] not in OUTCOMES:
+            raise DamagedError(self.path, number, f"{values['outcome']!r} is not an outcome")
+        return Version(**values)
 
     @contextmanager
     def _locked(self) -> Iterator[FileIO]:
         """Open the file, or create it, while no other process writes or renames it."""
         self.path.parent.mkdir(parents=True, exist_ok=True)
         while True:
-            new = not self.path.exists()
-            with self.path.open("a+b", buffering=0) as file:  # a failed write must not be tried again later
+            is_new = not self.path.exists()
+            with self.path.open("a+b", buffering=0) as file:  # a buffer would repeat a failed write at the close
                 lock(file.fileno(), wait=True)
                 if not self._is_current(file):
                     continue  # it was renamed while we waited
-                if new:
+                if is_new:
                     sync_folder(self.path.parent)
                 file.seek(0)
                 yield file
                 return
 
     def _is_current(self, file: FileIO) -> bool:
+        """Return whether the path still leads to the open file."""
         try:
             return os.path.samestat(os.fstat(file.fileno()), self.path.stat())
         except FileNotFoundError:
@@ -229,7 +250,12 @@ class Journal:
 
 
 def keep_history(run: OwnRun, path: str | os.PathLike[str], reloads: Reloads, emit: Callable[..., object]) -> None:
-    """See `LocalRun.keep_history`."""
+    """Continue the history in the journal at `path`, and have the run write its later versions there.
+
+    This implements `run.keep_history`. `reloads` holds the run's present version number, and `emit` adds an event.
+
+    Raises: ConfigError if the run has no configuration; StateError if the journal cannot be used, or it is too late.
+    """
     if run.config is None:
         raise ConfigError(f"run {run.name!r}", ("it was started without a configuration; pass config= to start",))
     history = run.history
@@ -240,22 +266,35 @@ def keep_history(run: OwnRun, path: str | os.PathLike[str], reloads: Reloads, em
         mended = journal.mend()
     except OSError as error:
         raise _unwritable(journal, error) from error
-    earlier, first = journal.versions(), history.versions[0]
-    last = next((version for version in earlier if version.was_in_force), None)
-    number = max((version.version or 0 for version in earlier), default=0) + 1
-    if last is not None and last.version is not None and last.fingerprint == first.fingerprint:
-        number = last.version
-    restores = last.restores if last is not None and last.version == number else None
-    started = replace(first, id=earlier[0].id + 1 if earlier else 1, version=number, restores=restores)
+    earlier = journal.versions()
+    started, number = _number_after(earlier, history.versions[0])
     try:
         journal.write(started)
     except OSError as error:
         raise _unwritable(journal, error) from error
-    history.goes_on(earlier, started)
-    history.keeper, history.place = journal.write, str(journal.path)
+    history.goes_on(earlier, started)  # puts the earlier versions before this process's own
+    history.keeper = journal.write  # the history calls this for each later change
+    history.place = str(journal.path)
     reloads.version = number
     if mended:
         emit("config.journal_mended", mended, level="warning")
+
+
+def _number_after(earlier: tuple[Version, ...], first: Version) -> tuple[Version, int]:
+    """Return the run's `first` version, renumbered to follow the `earlier` ones (newest first), and its number.
+
+    The `id` counts all entries of the history, but the version number counts only changes that took effect. So a
+    restart with an unchanged configuration gets a new id, and keeps the number.
+    """
+    in_force = next((version for version in earlier if version.was_in_force), None)
+    if in_force is not None and in_force.version is not None and in_force.fingerprint == first.fingerprint:
+        number = in_force.version
+        restores = in_force.restores  # the version to which it was a rollback, if it was one
+    else:
+        number = max((version.version or 0 for version in earlier), default=0) + 1
+        restores = None
+    next_id = earlier[0].id + 1 if earlier else 1
+    return replace(first, id=next_id, version=number, restores=restores), number
 
 
 def _unwritable(journal: Journal, error: OSError) -> StateError:
@@ -268,8 +307,8 @@ def _unused_name(path: Path) -> Path:
     return next(name for name in names if not name.exists())
 
 
-def _checksum(before: str, text: str) -> str:
-    return sha256(f"{before} {text}".encode("utf-8", "backslashreplace")).hexdigest()
+def _checksum(previous_checksum: str, text: str) -> str:
+    return sha256(f"{previous_checksum} {text}".encode("utf-8", "backslashreplace")).hexdigest()
 
 
 __all__ = ["DamagedError", "Journal", "keep_history"]

@@ -1,8 +1,10 @@
-"""Wait until changed configuration files are complete.
+"""Wait until changed configuration files are complete, so that a run does not reload half a file.
 
-Editors truncate a file and write it again, and scp writes it piece by piece. Nothing says when a file is finished, so
-it must have stayed the same for a while: longer if it looks incomplete, because it is empty, cannot be parsed, lacks
-settings that it had, or does not end its last line.
+Editors truncate a file and write it again, and scp writes it in chunks. Nothing says when a file is finished, so it
+must have stayed the same for a while. That wait is longer if the file looks incomplete: it is empty, cannot be parsed,
+lacks settings that it had, or no longer ends with a line break.
+
+In each list of `files`, the first is the configuration file, and the others hold one secret each.
 """
 
 from __future__ import annotations
@@ -16,27 +18,26 @@ from pathlib import Path
 from streamweave_lab.clock import Clock
 from streamweave_lab.config.sources import names_set_in
 
-QUIET = 1.0
+SETTLE_SECONDS = 1.0
 """Seconds for which a file must not have changed before it is read."""
-DOUBTFUL = 5.0
+INCOMPLETE_SETTLE_SECONDS = 5.0
 """The same for a file that looks incomplete."""
-WRITING = 10.0
+OPEN_FILE_SETTLE_SECONDS = 10.0
 """The same for a file that another program has open for writing, or seems to: on network disks, every file does."""
-STEP = 0.2
+POLL_SECONDS = 0.2
 """Seconds between two checks meanwhile."""
 
 
 @dataclass(frozen=True)
 class Content:
-    """What one file holds now. The text itself is not kept, because it may be a secret."""
+    """A summary of one file at one moment. The text itself is not kept, because it may be a secret."""
 
     digest: bytes | None = None
     """None if the file cannot be read."""
-    written: tuple[int, ...] = ()
-    """Changes with each write, even of the same text."""
+    write_stamp: tuple[int, ...] = ()
+    """Inode, modification time and size. This changes with each write, even of the same text."""
     empty: bool = True
-    ended: bool = False
-    """Whether the last line ends with a line break."""
+    ends_with_line_break: bool = False
     names: frozenset[str] | None = None
     """The settings in the file, by dotted name; None for a secret, and for a file that cannot be parsed."""
 
@@ -45,13 +46,14 @@ Contents = tuple[Content, ...]
 
 
 def read_contents(files: Sequence[Path], known: Contents | None = None) -> Contents:
-    """Return what the files hold. The first file is the configuration, the others are secrets.
+    """Return a summary of each file.
 
     Unchanged files are not parsed again if their contents are `known`.
     """
-    known = known if known is not None and len(known) == len(files) else (Content(),) * len(files)
+    if known is None or len(known) != len(files):
+        known = (Content(),) * len(files)
     return tuple(
-        _content(path, before, is_secret=number > 0)
+        _read_content(path, before, is_secret=number > 0)
         for number, (path, before) in enumerate(zip(files, known, strict=True))
     )
 
@@ -64,45 +66,63 @@ def same_texts(one: Contents | None, other: Contents) -> bool:
 def wait_until_complete(
     files: tuple[Path, ...], before: Contents | None, clock: Clock, wait: Callable[[float], bool]
 ) -> Contents | None:
-    """Wait until the files are complete, and return what they hold. Return at once if they have not changed.
+    """Wait until the files are complete, and return their summaries. Return at once if they are as `before`.
 
     `wait(seconds)` sleeps, and returns True to give up; then the result is None.
     """
-    now, since = read_contents(files, before), clock.now()
-    while not same_texts(before, now) and clock.now() - since < _patience(files, before, now):
-        if wait(STEP):
+    contents = read_contents(files, before)
+    unchanged_since = clock.now()
+    while not same_texts(before, contents):
+        if clock.now() - unchanged_since >= _seconds_to_settle(files, before, contents):
+            break
+        if wait(POLL_SECONDS):
             return None
-        later = read_contents(files, now)
-        if later != now:
-            now, since = later, clock.now()
-    return now
+        later = read_contents(files, contents)
+        if later != contents:
+            contents = later
+            unchanged_since = clock.now()
+    return contents
 
 
-def _patience(files: tuple[Path, ...], before: Contents | None, now: Contents) -> float:
+def _seconds_to_settle(files: tuple[Path, ...], before: Contents | None, now: Contents) -> float:
     """Return for how many seconds the files must stay the same."""
     if any(map(_is_being_written, files)):
-        return WRITING
+        return OPEN_FILE_SETTLE_SECONDS
     if before is None or len(before) != len(now):
-        return DOUBTFUL  # there is nothing to compare them with
-    return DOUBTFUL if any(map(_looks_incomplete, before, now, [True] + [False] * len(now))) else QUIET
+        return INCOMPLETE_SETTLE_SECONDS  # there is nothing to compare them with
+    for index, (old, new) in enumerate(zip(before, now, strict=True)):
+        if _looks_incomplete(old, new, is_configuration=index == 0):
+            return INCOMPLETE_SETTLE_SECONDS
+    return SETTLE_SECONDS
 
 
-def _looks_incomplete(before: Content, now: Content, is_configuration: bool) -> bool:
-    if now.empty or (before.ended and not now.ended):
+def _looks_incomplete(before: Content, now: Content, *, is_configuration: bool) -> bool:
+    if now.empty or (before.ends_with_line_break and not now.ends_with_line_break):
         return True
-    return is_configuration and (now.names is None or not (before.names or frozenset()) <= now.names)
+    if not is_configuration:
+        return False
+    if now.names is None:  # it cannot be parsed
+        return True
+    lost_settings = (before.names or frozenset()) - now.names
+    return bool(lost_settings)
 
 
-def _content(path: Path, before: Content, *, is_secret: bool) -> Content:
+def _read_content(path: Path, before: Content, *, is_secret: bool) -> Content:
     try:
         stat, text = path.stat(), path.read_bytes()
     except OSError:
         return Content()
-    digest, written = sha256(text).digest(), (stat.st_ino, stat.st_mtime_ns, stat.st_size)
+    digest = sha256(text).digest()
+    write_stamp = (stat.st_ino, stat.st_mtime_ns, stat.st_size)
     if digest == before.digest:
-        return replace(before, written=written)
-    names = None if is_secret else names_set_in(path, text)
-    return Content(digest, written, not text.strip(), text.endswith((b"\n", b"\r", b"\n\0")), names)
+        return replace(before, write_stamp=write_stamp)
+    return Content(
+        digest,
+        write_stamp,
+        empty=not text.strip(),
+        ends_with_line_break=text.endswith((b"\n", b"\r", b"\n\0")),  # the last is a line break in UTF-16
+        names=None if is_secret else names_set_in(path, text),
+    )
 
 
 def _is_being_written(path: Path) -> bool:
@@ -126,4 +146,4 @@ def _is_being_written(path: Path) -> bool:
     return False
 
 
-__all__ = ["QUIET", "Content", "Contents", "read_contents", "same_texts", "wait_until_complete"]
+__all__ = ["SETTLE_SECONDS", "Content", "Contents", "read_contents", "same_texts", "wait_until_complete"]

@@ -1,4 +1,11 @@
-"""Reload a configuration when its files have changed and are complete."""
+"""Reload the configuration of a run when its file, or the file of one of its secrets, changes.
+
+A Watch has a thread of its own. After each notification from the file system, and at least once a second, it compares
+the files with what the run last read. If they differ, it waits until they are completely written, and asks the run to
+reload. A configuration that the run refuses is not offered again, unless it changes or becomes valid.
+
+The thread calls the run with `run.ask(method_name)`, which runs the method on the run's loop and returns a Future.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +22,13 @@ from streamweave_lab.config.model import files_of
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import ConfigError, IllegalMoveError
 from streamweave_lab.extras import needing
-from streamweave_lab.ops.config.settled_files import QUIET, Contents, read_contents, same_texts, wait_until_complete
+from streamweave_lab.ops.config.settled_files import (
+    SETTLE_SECONDS,
+    Contents,
+    read_contents,
+    same_texts,
+    wait_until_complete,
+)
 
 if TYPE_CHECKING:
     from streamweave_lab.config.diff import Plan
@@ -24,7 +37,12 @@ if TYPE_CHECKING:
 
 
 def watch_config(run: OwnRun, *, verify: Duration = 5.0) -> Watch:
-    """See `LocalRun.watch_config`."""
+    """Start to watch the files of the run's configuration. This implements `run.watch_config`.
+
+    After each reload the run is observed for `verify` seconds, and a change that harms it is rolled back.
+
+    Raises: ConfigError if the configuration is not from a file; IllegalMoveError; MissingExtraError.
+    """
     verify = seconds_if_duration("watch_config", "verify", verify)
     with needing("watching configuration files", "ops"):
         import watchfiles  # noqa: F401 - to report at once that it is missing
@@ -32,14 +50,14 @@ def watch_config(run: OwnRun, *, verify: Duration = 5.0) -> Watch:
     if not files:
         problem = "there is no file to watch; start it with a configuration from Config.load(path)"
         raise ConfigError(f"run {run.name!r}", (problem,))
-    if run.loop is None:
+    if run.loop is None:  # a run in virtual time has no loop
         raise IllegalMoveError(run.name, "watch its configuration", "virtual")
     return Watch(run, files, verify)
 
 
 _CHECK_SECONDS = 1.0
 """Seconds between two checks without a notification: network drives and new folders send none."""
-_BURST = 0.1
+_DEBOUNCE_SECONDS = 0.1
 """Seconds without further notifications after which the files are read."""
 
 
@@ -47,14 +65,16 @@ class Watch:
     """Reloads a run when a file of its configuration changes, until it is closed or the run ends."""
 
     def __init__(self, run: OwnRun, files: tuple[Path, ...], verify: float) -> None:
-        self._run, self._verify = run, verify
+        self._run = run
+        self._verify_seconds = verify
         self.files = tuple(path.absolute() for path in files)
         """The watched files: the configuration, and its secrets."""
-        self._seen: Contents | None = None
-        """What the files held when the run last read them."""
+        self._last_read: Contents | None = None
+        """Summaries of the files as the run last read them; None if these are not known yet."""
         self._was_refused = False
-        self._over = threading.Event()
-        run.on_end(self._over.set)
+        """Whether the run has refused the last reload."""
+        self._stopped = threading.Event()
+        run.on_end(self._stopped.set)
         threading.Thread(target=self._watch, name=f"watch {files[0].name}", daemon=True).start()
 
     def __repr__(self) -> str:
@@ -63,11 +83,11 @@ class Watch:
     @property
     def closed(self) -> bool:
         """Whether watching has ended."""
-        return self._over.is_set()
+        return self._stopped.is_set()
 
     def close(self) -> None:
         """Stop watching at once. A reload that has begun is completed."""
-        self._over.set()
+        self._stopped.set()
 
     def __enter__(self) -> Watch:
         return self
@@ -78,21 +98,21 @@ class Watch:
     # --- In the thread ---
 
     def _watch(self) -> None:
-        self._check()  # remember what the files hold before they change
-        while not self._over.is_set():
+        self._reload_if_changed()  # remember what the files hold before they change
+        while not self._stopped.is_set():
             folders = [folder for folder in dict.fromkeys(path.parent for path in self.files) if folder.is_dir()]
             if not folders:
-                self._over.wait(_BURST)
-                self._check()
+                self._stopped.wait(_DEBOUNCE_SECONDS)
+                self._reload_if_changed()
                 continue
             try:
                 for _ in self._notifications(folders):
-                    self._check()
+                    self._reload_if_changed()
                     if not all(folder.is_dir() for folder in folders):
                         break
             except (OSError, RuntimeError):  # a folder was removed, or the system has no more watches
-                self._over.wait(_CHECK_SECONDS)
-                self._check()
+                self._stopped.wait(_CHECK_SECONDS)
+                self._reload_if_changed()
 
     def _notifications(self, folders: list[Path]) -> Iterator[object]:
         """Yield whenever the system reports a change, and regularly without one.
@@ -106,66 +126,84 @@ class Watch:
             *folders,
             watch_filter=None,
             recursive=False,
-            stop_event=self._over,
+            stop_event=self._stopped,
             raise_interrupt=False,
-            step=int(_BURST * 1000),
+            step=int(_DEBOUNCE_SECONDS * 1000),
             rust_timeout=int(_CHECK_SECONDS * 1000),
             yield_on_timeout=True,
             ignore_permission_denied=True,
         )
 
-    def _check(self) -> None:
+    def _reload_if_changed(self) -> None:
         with (
             acting(f"file {self.files[0].name}"),
             suppress(IllegalMoveError, CancelledError, RuntimeError),  # the run has ended
         ):
-            if not self._is_due():
+            if not self._has_change():
                 return
-            content = wait_until_complete(self.files, self._seen, SYSTEM_CLOCK, self._over.wait)
-            if content is None or not self._takes_configuration():
+            content = wait_until_complete(self.files, self._last_read, SYSTEM_CLOCK, self._stopped.wait)
+            if content is None or not self._can_reload():
                 return
-            if not same_texts(self._seen, content) or (self._was_refused and self._would_change(if_refused=False)):
-                self._seen = content
+            if not same_texts(self._last_read, content) or self._has_become_valid():
+                self._last_read = content
                 self._reload()
 
-    def _is_due(self) -> bool:
+    def _has_change(self) -> bool:
         """Return whether there is a change to apply or to refuse."""
-        if not self._takes_configuration():
+        if not self._can_reload():
             return False
-        content = read_contents(self.files, self._seen)
-        if self._seen is None and not self._would_change(if_refused=True):
-            self._seen = content
+        content = read_contents(self.files, self._last_read)
+        if self._last_read is None and self._run_matches_files():
+            self._last_read = content
             return False
-        if not same_texts(self._seen, content):
+        if not same_texts(self._last_read, content):
             return True
-        # A refused configuration can become valid without a change, when a secret file that it names has appeared.
-        return self._was_refused and self._would_change(if_refused=False) and not self._over.wait(QUIET)
+        if not self._has_become_valid():
+            return False
+        was_stopped = self._stopped.wait(SETTLE_SECONDS)  # a file that has just appeared may not be complete yet
+        return not was_stopped
 
-    def _takes_configuration(self) -> bool:
+    def _can_reload(self) -> bool:
         """Return whether the run can change its configuration now. A paused run cannot until it is resumed."""
-        return not self._over.is_set() and self._run.status().state == "running"
+        return not self._stopped.is_set() and self._run.status().state == "running"
 
-    def _would_change(self, *, if_refused: bool) -> bool:
-        """Return whether a reload would change something. Return `if_refused` if it would be refused."""
+    def _run_matches_files(self) -> bool:
+        """Return whether the files are valid, and hold the configuration that the run already has."""
         try:
-            plan: Plan | None = self._answer(self._run.ask("plan"))
+            plan = self._plan_reload()
         except ConfigError:
-            return if_refused
-        return plan is not None and bool(plan.changes) and (if_refused or not plan.refused)
+            return False
+        return plan is None or not plan.changes
+
+    def _has_become_valid(self) -> bool:
+        """Return whether a refused configuration would be applied now, as when a missing secret file has appeared."""
+        if not self._was_refused:
+            return False
+        try:
+            plan = self._plan_reload()
+        except ConfigError:
+            return False
+        return plan is not None and bool(plan.changes) and not plan.refused
+
+    def _plan_reload(self) -> Plan | None:
+        """Return what a reload would change; None if watching ends first. Raises: ConfigError for invalid files."""
+        plan: Plan | None = self._wait_for_answer(self._run.ask("plan"))
+        return plan
 
     def _reload(self) -> None:
-        report: Reloaded | None = self._answer(self._run.ask("reload", verify=self._verify))
+        report: Reloaded | None = self._wait_for_answer(self._run.ask("reload", verify=self._verify_seconds))
         self._was_refused = report is not None and not report.applied and not report.rolled_back
         config = self._run.config
         files = tuple(path.absolute() for path in files_of(config)) if config is not None else ()
         if files and files != self.files:
-            self.files, self._seen = files, None
+            self.files = files  # the new configuration names other files for its secrets
+            self._last_read = None
 
-    def _answer(self, asked: Future[Any]) -> Any:
+    def _wait_for_answer(self, future: Future[Any]) -> Any:
         """Return the answer of the run; None if watching ends first, because a closed loop never answers."""
-        while not self._over.is_set():
+        while not self._stopped.is_set():
             with suppress(TimeoutError):
-                return asked.result(_CHECK_SECONDS)
+                return future.result(_CHECK_SECONDS)
         return None
 
 

@@ -1,4 +1,8 @@
-"""Find files that a service cannot read: it has its own user, and home directories are often closed to other users."""
+"""Find the files that a systemd service needs but may not read, so that the command `deploy systemd` can warn of them.
+
+The service runs as a user of its own, and home directories are often closed to other users. `needed_files` lists what
+the service must reach, and `access_problems` checks the permissions for "others" along each of these paths.
+"""
 
 from __future__ import annotations
 
@@ -9,23 +13,27 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from shlex import quote
 
-_MOST_LINKS = 40
+_MAX_LINKS = 40
 """Links that Linux follows in one path."""
-_SHEBANG = 4096
+_SHEBANG_BYTES = 4096
 """Bytes at the beginning of a script that are searched for its interpreter."""
 
 
 def needed_files(program: str, folder: str | None, target: str) -> tuple[Path, ...]:
-    """Return the files and folders that a run needs, and all that links among them lead to on this machine.
+    """Return the files and folders that the service needs, with the targets of all symbolic links among them.
 
-    These are the program, its interpreter, the working directory, and the file or module of the graph.
+    These are the script `program`, its interpreter, the working directory `folder`, and the code that the service runs.
+    `target` names that code, as `module:graph` or `file.py:graph`.
     """
-    place = target.rpartition(":")[0] or target
-    paths = [Path(program), _interpreter(Path(program)), *([Path(folder)] if folder else [])]
-    if place.endswith((".py", ".ipynb")):
-        paths.append(Path(folder or "/") / place)
-    elif folder is None and Path(program).parent == Path(sys.executable).parent:  # it finds the same modules as we do
-        modules = (sys.modules.get(place), sys.modules[__name__])
+    file_or_module = target.rpartition(":")[0] or target
+    paths = [Path(program), _interpreter(Path(program))]
+    if folder:
+        paths.append(Path(folder))
+    if file_or_module.endswith((".py", ".ipynb")):
+        paths.append(Path(folder or "/") / file_or_module)
+    elif folder is None and Path(program).parent == Path(sys.executable).parent:
+        # The program is in our own environment, so it imports the user's module and this package from where we do.
+        modules = (sys.modules.get(file_or_module), sys.modules[__name__])
         paths += [Path(file) for module in modules if (file := getattr(module, "__file__", None))]
     return tuple(dict.fromkeys(step for path in paths for step in _follow_links(path)))
 
@@ -35,23 +43,25 @@ def access_problems(paths: Iterable[Path]) -> Iterator[str]:
 
     Paths that do not exist are skipped, because the unit may be for another machine.
     """
-    closed: dict[Path, Path] = {}
+    blocked_path_by_obstacle: dict[Path, Path] = {}
     for path in paths:
-        barrier = next((step for step in (*reversed(path.parents), path) if not _is_open(step)), None)
-        if barrier is not None:
-            closed.setdefault(barrier, path)
-    for barrier, path in closed.items():
-        mode = stat.S_IMODE(barrier.stat().st_mode)
-        permission = "o+rX" if barrier == path else "o+x"
-        chmod = "" if barrier == Path("/root") else f", or run: chmod {permission} {quote(str(barrier))}"
+        steps_from_root = (*reversed(path.parents), path)
+        obstacle = next((step for step in steps_from_root if not _is_open_to_others(step)), None)
+        if obstacle is not None:
+            blocked_path_by_obstacle.setdefault(obstacle, path)
+    for obstacle, path in blocked_path_by_obstacle.items():
+        mode = stat.S_IMODE(obstacle.stat().st_mode)
+        permission = "o+rX" if obstacle == path else "o+x"
+        # Never advise opening the home directory of root.
+        chmod = "" if obstacle == Path("/root") else f", or run: chmod {permission} {quote(str(obstacle))}"
         yield (
-            f"{barrier} is closed to other users (mode {mode:04o}), so the service, which has its own user, cannot "
-            f"reach {'it' if barrier == path else path}; install streamweave-lab and the graph elsewhere, such as in "
+            f"{obstacle} is closed to other users (mode {mode:04o}), so the service, which has its own user, cannot "
+            f"reach {'it' if obstacle == path else path}; install streamweave-lab and the graph elsewhere, such as in "
             f"/opt{chmod}"
         )
 
 
-def _is_open(path: Path) -> bool:
+def _is_open_to_others(path: Path) -> bool:
     """Return whether other users may enter a folder or read a file; True if it does not exist."""
     try:
         mode = path.stat().st_mode
@@ -64,22 +74,23 @@ def _interpreter(program: Path) -> Path:
     """Return the Python that the first line of a script names, or else the one next to the script."""
     try:
         with program.open("rb") as file:
-            first = file.read(_SHEBANG).partition(b"\n")[0]
+            first_line = file.read(_SHEBANG_BYTES).partition(b"\n")[0]
     except OSError:
         return program
-    named = os.fsdecode(first[2:].strip()) if first.startswith(b"#!") else ""
-    if named.startswith("/") and named != "/bin/sh" and Path(named).exists():
-        return Path(named)
+    interpreter = os.fsdecode(first_line[2:].strip()) if first_line.startswith(b"#!") else ""
+    # Installers write /bin/sh there if the path of Python is too long or has spaces.
+    if interpreter.startswith("/") and interpreter != "/bin/sh" and Path(interpreter).exists():
+        return Path(interpreter)
     return program.with_name("python")
 
 
 def _follow_links(path: Path) -> Iterator[Path]:
     """Yield `path`, each link on the way, and the file at its end."""
-    for _ in range(_MOST_LINKS):
+    for _ in range(_MAX_LINKS):
         yield path
         try:
             path = Path(os.path.normpath(path.parent / path.readlink()))
-        except OSError:
+        except OSError:  # it is not a link
             break
     yield path.resolve()
 

@@ -1,4 +1,8 @@
-"""Write the configuration of Prometheus: where to scrape, and the package's alert rules."""
+"""Write the files of the command `deploy prometheus`: a scrape configuration, and the package's alert rules.
+
+The rules are shipped as ops/alerts/streamweave.rules.yml. They are copied with two changes: the name of the user's
+scrape job is filled in, and each alert can get a link to its procedure (runbook) in the manual.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +14,11 @@ from typing import Any
 from streamweave_lab.ops.deploy.deployment import Deployment, raise_problems
 from streamweave_lab.ops.deploy.yaml_text import to_yaml
 
-_RULES = "streamweave.rules.yml"
-_JOB = "streamweave"
-"""The one job that the file names."""
+_RULES_FILE = "streamweave.rules.yml"
+_PLACEHOLDER_JOB = "streamweave"
+"""The name of the scrape job in the shipped rules, which is replaced by that of the deployment."""
 
-_TARGET = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):(\d{1,5})")
+_HOST_AND_PORT = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):(\d{1,5})")
 
 PROCEDURES = {
     "StreamweaveUnreachable": "the-process-was-killed",
@@ -49,13 +53,13 @@ PROCEDURES = {
 """For each alert, the heading of its procedure in docs/failures.md."""
 
 
-def rules(runbooks: str | None = None, job: str = _JOB) -> str:
+def rules(runbooks: str | None = None, job: str = _PLACEHOLDER_JOB) -> str:
     """Return the alert rules. Each links to its procedure if `runbooks` is the URL of docs/failures.md.
 
-    The targets of `job` must answer even if they never have.
+    `job` is the scrape job whose targets raise an alert when they are unreachable, even if they have never answered.
     """
-    text = (resources.files("streamweave_lab.ops") / "alerts" / _RULES).read_text(encoding="utf-8")
-    text = text.replace(f'job=~"{_JOB}"', f'job=~"{job}"')
+    text = (resources.files("streamweave_lab.ops") / "alerts" / _RULES_FILE).read_text(encoding="utf-8")
+    text = text.replace(f'job=~"{_PLACEHOLDER_JOB}"', f'job=~"{job}"')
     return text if runbooks is None else "".join(_add_links(text.splitlines(keepends=True), runbooks))
 
 
@@ -64,8 +68,8 @@ def _add_links(lines: list[str], runbooks: str) -> Iterator[str]:
     alert = ""
     for line in lines:
         yield line
-        if found := re.match(r"\s*- alert: (\w+)", line):
-            alert = found[1]
+        if match := re.match(r"\s*- alert: (\w+)", line):
+            alert = match[1]
         elif alert in PROCEDURES and line.strip() == "annotations:":
             indent = line[: len(line) - len(line.lstrip())]
             yield f'{indent}  runbook_url: "{runbooks}#{PROCEDURES[alert]}"\n'
@@ -80,37 +84,35 @@ def scrape_files(
 
     Raises: ConfigError if a target, the interval or the URL of the runbooks is wrong.
     """
-    raise_problems(
-        deployment.name,
-        [
-            *map(_target_problem, targets),
-            None if interval > 0 else f"interval {interval}: must be 1 second or more",
-            None if runbooks is None else _url_problem(runbooks),
-        ],
-    )
-    config = to_yaml(_config(deployment, targets, interval), _COMMENT)
-    return {_RULES: rules(runbooks, deployment.name), "prometheus.yml": config}
+    problems = [_target_problem(target) for target in targets]
+    if interval <= 0:
+        problems.append(f"interval {interval}: must be 1 second or more")
+    if runbooks is not None:
+        problems.append(_url_problem(runbooks))
+    raise_problems(deployment.name, problems)
+    config = to_yaml(_scrape_config(deployment, targets, interval), _CONFIG_COMMENT)
+    return {_RULES_FILE: rules(runbooks, deployment.name), "prometheus.yml": config}
 
 
-_COMMENT = [
+_CONFIG_COMMENT = [
     "Start a new Prometheus with `--config.file=prometheus.yml`. For an existing one, copy the entry of scrape_configs",
     "and the file with the rules. On Kubernetes, Prometheus finds pods by their annotations or a PodMonitor.",
 ]
 
 
-def _config(deployment: Deployment, targets: Sequence[str], interval: int) -> dict[str, Any]:
+def _scrape_config(deployment: Deployment, targets: Sequence[str], interval: int) -> dict[str, Any]:
     job = {
         "job_name": deployment.name,
         "metrics_path": "/metrics",
         "static_configs": [{"targets": list(targets) or [f"localhost:{deployment.port}"]}],
     }
     times = {"scrape_interval": f"{interval}s", "evaluation_interval": f"{interval}s"}
-    return {"global": times, "rule_files": [_RULES], "scrape_configs": [job]}
+    return {"global": times, "rule_files": [_RULES_FILE], "scrape_configs": [job]}
 
 
 def _target_problem(target: str) -> str | None:
-    found = _TARGET.fullmatch(target)
-    if found and 0 < int(found[2]) < 65536:
+    match = _HOST_AND_PORT.fullmatch(target)
+    if match and 0 < int(match[2]) < 65536:  # the port
         return None
     return f"target {target!r}: must be a host and a port, such as flights.example:9464"
 

@@ -1,4 +1,9 @@
-"""Check the configuration file that is deployed. It must be valid and must not contain secrets."""
+"""Read the configuration file that the command `deploy` copies, and check that it is valid and has no secrets.
+
+The copy can be read by others, so a deployment passes each secret in a file of its own. `config_class` is the user's
+subclass of Config, a pydantic model. Its nested fields go by dotted names, such as "kafka.password", and a Leaf
+describes one such field.
+"""
 
 from __future__ import annotations
 
@@ -22,46 +27,56 @@ class ConfigFile:
     text: str
 
 
-def read_config_file(path: Path, kind: type[Config] | None) -> ConfigFile:
+def read_config_file(path: Path, config_class: type[Config] | None) -> ConfigFile:
     """Return the configuration file if a run could start with it.
 
     Raises: ConfigError if it is wrong or contains a secret.
     """
-    if kind is None:
+    if config_class is None:
         problem = "the graph takes no configuration; leave out the file, or name the class with --config-class"
         raise ConfigError(str(path), (problem,))
-    given = flatten(kind, parse_file(path))
-    known = {leaf.name: leaf for leaf in leaves(kind)}
-    secrets = [name for name, leaf in known.items() if leaf.secret]
-    if problems := tuple(filter(None, (_secret_problem(name, given, known) for name in secrets))):
+    values_in_file = flatten(config_class, parse_file(path))
+    field_by_name = {leaf.name: leaf for leaf in leaves(config_class)}
+    secrets = [name for name, leaf in field_by_name.items() if leaf.secret]
+    problems = tuple(filter(None, (_secret_problem(name, values_in_file, field_by_name) for name in secrets)))
+    if problems:
         raise ConfigError(str(path), problems)
-    loaded = flatten(kind, dict(iter(kind.load(path, environ=placeholder_secrets(kind)))))
-    if inside := [name for name in secrets if _is_login(known[name]) and loaded.get(name)]:
+
+    # Loading validates the file. It also moves a password from an address (redis://me:pw@host) to its own field.
+    config = config_class.load(path, environ=placeholder_secrets(config_class))
+    loaded_values = flatten(config_class, dict(iter(config)))  # a model iterates over its (name, value) pairs
+    in_addresses = [name for name in secrets if _is_server_password(field_by_name[name]) and loaded_values.get(name)]
+    if in_addresses:
         remedy = "remove it there, and pass it with --secret"
         raise ConfigError(
-            str(path), tuple(f"{name}: is a secret, and this file has it in an address; {remedy}" for name in inside)
+            str(path),
+            tuple(f"{name}: is a secret, and this file has it in an address; {remedy}" for name in in_addresses),
         )
     return ConfigFile(path.name, read_text(path))
 
 
-def placeholder_secrets(kind: type[Config]) -> dict[str, str]:
-    """Return a variable with a placeholder for each required secret, because its value is not on this machine."""
-    return {variable_of(leaf.name): "not here" for leaf in leaves(kind) if leaf.secret and leaf.info.is_required()}
+def placeholder_secrets(config_class: type[Config]) -> dict[str, str]:
+    """Return environment variables with a placeholder for each required secret, whose value is not on this machine."""
+    return {
+        variable_of(leaf.name): "not here" for leaf in leaves(config_class) if leaf.secret and leaf.info.is_required()
+    }
 
 
-def _is_login(leaf: Leaf) -> bool:
+def _is_server_password(leaf: Leaf) -> bool:
     """Return whether a field is the password of a server, which may come from its address."""
     return leaf.name.rpartition(".")[2] == "password" and leaf.info.default is None
 
 
-def _secret_problem(secret: str, given: Mapping[str, Any], known: Container[str]) -> str | None:
+def _secret_problem(secret: str, values_in_file: Mapping[str, Any], field_names: Container[str]) -> str | None:
     """Return what is wrong if the file contains this secret, or the path of its file."""
     remedy = "remove it, because the deployment passes each secret in its own file"
-    if secret in given:
+    if secret in values_in_file:
         return f"{secret}: is a secret, and other users can read this file; {remedy}"
-    pointer = f"{secret}_file"
-    if pointer in given and pointer not in known:  # otherwise it is an ordinary setting with that name
-        return f"{pointer}: names a file of this machine for the secret {secret}; {remedy}"
+    file_setting = f"{secret}_file"
+    if (
+        file_setting in values_in_file and file_setting not in field_names
+    ):  # otherwise it is an ordinary setting with that name
+        return f"{file_setting}: names a file of this machine for the secret {secret}; {remedy}"
     return None
 
 

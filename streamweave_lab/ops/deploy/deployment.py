@@ -1,4 +1,11 @@
-"""Describe what to deploy: one process that runs one graph."""
+"""Describe a service that runs one graph, independently of whether systemd or Kubernetes will start it.
+
+`deployment_of` inspects the graph and its configuration class, and returns a Deployment. The writers of units and
+manifests take the service's command line, secrets and time limits from it.
+
+SIGTERM ends a run in one of two ways. A *drain* finishes all items and closes the time windows, even unfinished ones.
+A *suspend* saves open windows in a checkpoint, so that the next start continues them.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +51,7 @@ class Deployment:
     secrets: tuple[str, ...] = ()
     """The secret fields of the configuration that are passed in files, by dotted name."""
     left_out: tuple[str, ...] = ()
-    """The secrets of servers that were not asked for."""
+    """The optional secrets of those servers for which none is passed. They are only mentioned in a note."""
     cut_by_drain: tuple[str, ...] = ()
     """The nodes that send unfinished results at a drain."""
     workers: int = 0
@@ -53,12 +60,12 @@ class Deployment:
     on_term: str = "drain"
     """What SIGTERM does: "drain", or "suspend", which keeps windows open."""
     has_log_section: bool = False
-    """Whether the configuration has a log section."""
+    """Whether the configuration has a LogSettings section, which then decides about the log."""
     sink_files: Mapping[str, Path] = field(default_factory=dict)
     """The files that sinks write, by the sink's name."""
 
     def notes(self, *, to_end: bool = False) -> Iterator[str]:
-        """Yield a sentence for each default that may be wrong for this graph."""
+        """Yield a sentence for each default that may be wrong for this graph. `to_end` is as in `arguments`."""
         if self.left_out:
             yield f"if a server needs a login, add --secret with one of these names: {', '.join(self.left_out)}"
         if self.cut_by_drain and self.on_term == "drain" and not to_end:
@@ -92,24 +99,29 @@ class Deployment:
     ) -> list[str]:
         """Return the arguments of `streamweave-lab`.
 
-        `state` is the folder that outlives the process, and `store` a name in it; None if the run keeps its state
-        elsewhere. With `watch`, a change of the configuration file reloads it. With `to_end`, it is a failure if the
-        process ends before the graph has finished, and SIGTERM suspends the run.
+        `state` is the folder that outlives the process, or None if the run keeps its state elsewhere. `store` is the
+        name of the checkpoint store in that folder. `config` is the path of the configuration file, and with `watch`,
+        a change of that file reloads it. With `to_end`, it is a failure if the process ends before the graph has
+        finished, and SIGTERM suspends the run.
         """
         address = f"[{host}]:{self.port}" if ":" in host else f"{host}:{self.port}"
         arguments = ["run", self.target, "--serve", address]
-        arguments += ["--checkpoint", f"{state}/{store}"] if state else []
+        if state:
+            arguments += ["--checkpoint", f"{state}/{store}"]
         arguments += ["--drain-timeout", f"{self.shutdown.drain:g}"]
         if to_end:
             arguments += ["--to-end", "--on-term", "suspend"]
-        elif self.on_term != "drain" or self.cut_by_drain:  # `run` warns of a drain that nobody has chosen
+        elif self.on_term != "drain" or self.cut_by_drain:
+            # Draining is the default, but `run` warns if it cuts results short and was not chosen explicitly.
             arguments += ["--on-term", self.on_term]
         if self.class_name is not None:
             arguments += ["--config-class", self.class_name]
         if config is not None:
             arguments += ["--config", config]
-            arguments += ["--history", f"{state}/history.jsonl"] if state else []
-            arguments += ["--watch-config"] if watch else []
+            if state:
+                arguments += ["--history", f"{state}/history.jsonl"]
+            if watch:
+                arguments += ["--watch-config"]
         return arguments
 
 
@@ -130,33 +142,38 @@ def deployment_of(
 
     By default SIGTERM suspends the run, unless all its sources are known to end.
 
-    Most servers need only one of their secrets, or none. So those are passed only if `logins` names them.
+    The configuration may have sections for servers, such as Kafka, with several optional secrets. Most users need one
+    or none of them, so they are passed only if `logins` (the option --secret) names them. All other secrets are passed.
 
     Raises: ConfigError if a secret cannot be passed in a file.
     """
-    known = {} if config_class is None else {leaf.name: leaf for leaf in leaves(config_class)}
-    offered = [] if config_class is None else [*_secrets_of_servers(config_class)]
-    secrets = tuple(name for name, leaf in known.items() if leaf.secret and (name in logins or name not in offered))
-    served = {name.rpartition(".")[0] for name in secrets}
+    field_by_name: dict[str, Leaf] = {}  # all fields, also nested ones, by dotted name
+    server_secrets: list[str] = []
+    if config_class is not None:
+        field_by_name = {leaf.name: leaf for leaf in leaves(config_class)}
+        server_secrets = list(_secrets_of_servers(config_class))
+    all_secrets = [field_name for field_name, leaf in field_by_name.items() if leaf.secret]
+    secrets = tuple(secret for secret in all_secrets if secret in logins or secret not in server_secrets)
+    servers_with_secret = {_section_name(secret) for secret in secrets}
     if on_term is None:
         on_term = "drain" if is_known_to_end(graph) else "suspend"
     raise_problems(
         graph.name,
         [
-            *(_no_secret(name, known) for name in logins if name not in secrets),
-            *(_ambiguous_file(secret) for secret in secrets if f"{secret}_file" in known),
-            *(_not_ascii(secret) for secret in secrets if not secret.isascii()),
+            *(_unknown_secret_problem(login, field_by_name) for login in logins if login not in secrets),
+            *(_ambiguous_file_problem(secret) for secret in secrets if f"{secret}_file" in field_by_name),
+            *(_not_ascii_problem(secret) for secret in secrets if not secret.isascii()),
         ],
     )
     return Deployment(
-        graph.name,
-        graph.name if name is None else name,
-        target,
-        shutdown or ShutdownTimes(),
-        config,
-        class_name,
-        secrets,
-        left_out=tuple(name for name in offered if name.rpartition(".")[0] not in served),
+        graph=graph.name,
+        name=graph.name if name is None else name,
+        target=target,
+        shutdown=shutdown or ShutdownTimes(),
+        config=config,
+        class_name=class_name,
+        secrets=secrets,
+        left_out=tuple(secret for secret in server_secrets if _section_name(secret) not in servers_with_secret),
         cut_by_drain=cut_short_by_drain(graph),
         workers=sum(getattr(node, "workers", None) or 0 for node in graph),
         port=port,
@@ -172,27 +189,33 @@ def raise_problems(name: str, problems: Sequence[str | None]) -> None:
         raise ConfigError(f"the deployment of {name!r}", found)
 
 
+def _section_name(dotted_name: str) -> str:
+    """Return "kafka" for "kafka.password"."""
+    return dotted_name.rpartition(".")[0]
+
+
 def _secrets_of_servers(model: type[BaseModel], prefix: str = "") -> Iterator[str]:
     """Yield the dotted names of the optional secrets of all servers in a configuration."""
     if issubclass(model, Server):
         yield from (leaf.name for leaf in leaves(model, prefix) if leaf.secret and not leaf.info.is_required())
         return
     for name, info in fields_of(model).items():
-        if (inner := section(info)) is not None:
+        inner = section(info)  # the class of a nested model; None for a plain field
+        if inner is not None:
             yield from _secrets_of_servers(inner, f"{prefix}{name}.")
 
 
-def _no_secret(name: str, known: Mapping[str, Leaf]) -> str:
-    secrets = ", ".join(each for each, leaf in known.items() if leaf.secret) or "none"
+def _unknown_secret_problem(name: str, field_by_name: Mapping[str, Leaf]) -> str:
+    secrets = ", ".join(each for each, leaf in field_by_name.items() if leaf.secret) or "none"
     return f"--secret {name}: the configuration has no such secret; it has {secrets}"
 
 
-def _ambiguous_file(secret: str) -> str:
+def _ambiguous_file_problem(secret: str) -> str:
     variable = f"{variable_of(secret)}_FILE"
     return f"{secret}: {variable} must name the file of this secret, but it sets {secret}_file; rename one of the two"
 
 
-def _not_ascii(secret: str) -> str:
+def _not_ascii_problem(secret: str) -> str:
     return f"{secret}: is a secret, and its file and variable need a name in ASCII letters; rename the field"
 
 

@@ -1,4 +1,4 @@
-"""Write the generated files into a folder."""
+"""Write the files that the command `deploy` has generated into a folder. `files` has the text of each, by its name."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def write_files(folder: Path, files: Mapping[str, str]) -> list[Path]:
 
 
 def other_files(folder: Path, files: Mapping[str, str]) -> list[Path]:
-    """Return files in the folder that have the same endings as `files` but are not among them."""
+    """Return the files in the folder that may be left from an earlier call: same suffixes, but not in `files`."""
     endings = {Path(name).suffix for name in files}
     return sorted(path for path in folder.iterdir() if path.suffix in endings and path.name not in files)
 

@@ -1,11 +1,15 @@
-"""Check names and images as Kubernetes and systemd accept them. Each `…_problem` returns None if nothing is wrong."""
+"""Check that Kubernetes or systemd will accept the names that a user gives to the command `deploy`.
+
+Each `…_problem` function returns a sentence with the problem and its remedy, or None if nothing is wrong. The limits
+on lengths are those of Kubernetes and systemd.
+"""
 
 from __future__ import annotations
 
 import re
 
 _LONGEST_NAME = 52
-"""Characters. Kubernetes adds a dash and a hash of ten to the name, and uses it as a label, which can have 63."""
+"""Characters. Kubernetes appends a dash and a hash of 10 characters, and the result must fit into a label of 63."""
 
 _NAME = re.compile(r"[a-z]([a-z0-9-]*[a-z0-9])?")
 _NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?")
@@ -24,10 +28,12 @@ def name_problem(name: str) -> str | None:
     """Check the name of a StatefulSet and its Service (RFC 1035, which is stricter than DNS-1123)."""
     if _NAME.fullmatch(name) and len(name) <= _LONGEST_NAME:
         return None
-    close = re.sub(r"[^a-z0-9]+", "-", name.lower()).strip("-0123456789")[:_LONGEST_NAME].strip("-")
+    dashed = re.sub(r"[^a-z0-9]+", "-", name.lower())
+    suggestion = dashed.strip("-0123456789")[:_LONGEST_NAME].strip("-")
+    option = f"--name {suggestion}" if suggestion else "--name"
     return (
         f"name {name!r}: must be lowercase letters, digits and dashes, begin with a letter, end with a letter or "
-        f"digit, and have at most {_LONGEST_NAME} characters (DNS-1123); give one with --name{close and f' {close}'}"
+        f"digit, and have at most {_LONGEST_NAME} characters (DNS-1123); give one with {option}"
     )
 
 
@@ -51,7 +57,7 @@ def image_problem(image: str) -> str | None:
 
 
 def can_change(image: str) -> bool:
-    """Return whether the image may be another one tomorrow, so that you could not go back to this one."""
+    """Return whether the name lacks both a digest and a fixed tag, so that it may mean another image tomorrow."""
     tag = image.rpartition("/")[2].partition(":")[2]
     return "@" not in image and tag in ("", "latest")
 

@@ -1,4 +1,8 @@
-"""Compute how long a process may take to end before it is killed."""
+"""Compute the grace period: how long systemd or Kubernetes must wait for a service to end before they kill it.
+
+After SIGTERM a run drains (it finishes the items in flight), saves its state in a last checkpoint, and exits. The
+grace period must be longer than the time limits of these steps together.
+"""
 
 from __future__ import annotations
 
@@ -25,17 +29,17 @@ class ShutdownTimes:
     """For the process itself to exit."""
 
     def __post_init__(self) -> None:
-        wrong = tuple(
+        problems = tuple(
             f"{name} = {seconds}: must be a number of seconds, 0 or more"
             for name, seconds in self.parts.items()
             if not (isfinite(seconds) and seconds >= 0)
         )
-        if wrong:
-            raise ConfigError("the grace period", wrong)
+        if problems:
+            raise ConfigError("the grace period", problems)
 
     @property
     def parts(self) -> dict[str, float]:
-        """Each time by the name that users know."""
+        """The seconds of each part, by its name in messages and generated comments."""
         return {
             "preStop": self.pre_stop,
             "drain timeout": self.drain,
@@ -54,13 +58,16 @@ class ShutdownTimes:
         Raises: ConfigError if `wanted` is not more than the total, because the process could be killed while it drains.
         """
         least = floor(self.total) + 1
-        if wanted is None or wanted >= least:
-            return least if wanted is None else wanted
-        sums = " + ".join(f"{name} {seconds:g} s" for name, seconds in self.parts.items())
-        longest_drain = wanted - 1 - (self.total - self.drain)
-        shorter = f", or a drain timeout of at most {longest_drain:g} s" if longest_drain > 0 else ""
-        problem = f"a grace period of {wanted} s is too short for {sums} = {self.total:g} s"
-        raise ConfigError("the grace period", (f"{problem}; give at least {least} s{shorter}",))
+        if wanted is None:
+            return least
+        if wanted >= least:
+            return wanted
+        terms = " + ".join(f"{name} {seconds:g} s" for name, seconds in self.parts.items())
+        other_parts = self.total - self.drain
+        longest_drain = wanted - 1 - other_parts  # one second less, so that the total stays below `wanted`
+        alternative = f", or a drain timeout of at most {longest_drain:g} s" if longest_drain > 0 else ""
+        problem = f"a grace period of {wanted} s is too short for {terms} = {self.total:g} s"
+        raise ConfigError("the grace period", (f"{problem}; give at least {least} s{alternative}",))
 
 
 __all__ = ["ShutdownTimes"]

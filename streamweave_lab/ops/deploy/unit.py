@@ -1,4 +1,9 @@
-"""Write a systemd unit that reports when it is ready, reloads, has a watchdog, and has time to end."""
+"""Write the systemd unit that runs a graph as a service, for the command `deploy systemd`.
+
+A Deployment says what to run, and `Systemd` adds the options of this command. `unit` assembles the text, from one
+function for each group of settings. The service reports when it is ready, reloads on SIGHUP, has a watchdog, and gets
+enough time to save its state at the end. Strings that begin with "#" become comments in the unit.
+"""
 
 from __future__ import annotations
 
@@ -21,10 +26,10 @@ from streamweave_lab.ops.deploy.unit_syntax import (
 from streamweave_lab.ops.service_store import FOLDER_STORE, SQLITE_STORE
 
 NOTIFY_RELOAD = 253
-"""The first systemd that knows Type=notify-reload. Older ones treat it as Type=simple."""
-_CREDENTIALS = 250
+"""The first version of systemd that knows Type=notify-reload. Older ones treat it as Type=simple."""
+_FIRST_WITH_CREDENTIALS = 250
 """The first that knows %d, the folder of credentials."""
-_GROWING_PAUSES = 254
+_FIRST_WITH_RESTART_STEPS = 254
 """The first that can wait longer before each restart."""
 
 _CONFIG_FOLDER = "/etc/streamweave"
@@ -63,7 +68,7 @@ SystemCallFilter=~@privileged @resources
 
 @dataclass(frozen=True)
 class Systemd:
-    """What a unit needs in addition to the deployment.
+    """The options of a unit, in addition to the deployment.
 
     Raises: ConfigError if a unit cannot have this name or path, or if the grace period is too short.
     """
@@ -78,40 +83,41 @@ class Systemd:
     startup: int = 300
     """Seconds for restoring the last checkpoint and starting. The run asks for more if it needs more."""
     watchdog: int = 60
-    """Seconds for which the run's loop may be silent before the process is killed and restarted; 0 for any time."""
+    """Seconds for which the run's loop may be blocked before the process is killed and restarted; 0 for no limit."""
     working_directory: str | None = None
     """The folder with the module or file of the graph."""
     host: str = "127.0.0.1"
     workers: int | None = None
-    """On how many worker processes the graph runs; None for one loop."""
+    """On how many worker processes the graph runs; None to run it in the service's own process."""
     shards: int | None = None
-    """Among how many shards the graph is divided on workers; None for the default."""
+    """Into how many shards (copies, each for a part of the keys) workers divide the graph; None for the default."""
     sqlite: bool = False
     """Keep the state in a SQLite file even without workers."""
 
     def __post_init__(self) -> None:
-        deployment, config, folder = self.deployment, self.deployment.config, self.working_directory
-        raise_problems(
-            deployment.name,
-            [
-                unit_problem(deployment.name),
-                path_problem("executable", self.executable),
-                None if folder is None else path_problem("working directory", folder),
-                path_problem("configuration file", f"{_CONFIG_FOLDER}/{config.name}") if config else None,
-                _relative_problem(deployment.target, folder),
-                _temporary_problem("executable", self.executable),
-                _temporary_problem("working directory", folder or "/"),
-                _temporary_problem("graph", deployment.target),
-                None
-                if self.version >= _CREDENTIALS
-                else f"systemd {self.version}: must be {_CREDENTIALS} or newer, for credentials",
-                None if self.watchdog >= 0 else f"watchdog {self.watchdog}: must be 0 seconds or more",
-                "--shards: needs --workers; add it, or leave this option out"
-                if self.shards and not self.workers
-                else None,
-            ],
-        )
-        deployment.shutdown.grace_period(self.grace)
+        raise_problems(self.deployment.name, list(self._problems()))
+        self.deployment.shutdown.grace_period(self.grace)  # raises if it is too short
+
+    def _problems(self) -> Iterator[str | None]:
+        """Yield the result of each check: a sentence, or None if nothing is wrong."""
+        deployment = self.deployment
+        folder = self.working_directory
+        yield unit_problem(deployment.name)
+        yield path_problem("executable", self.executable)
+        if folder is not None:
+            yield path_problem("working directory", folder)
+        if deployment.config:
+            yield path_problem("configuration file", f"{_CONFIG_FOLDER}/{deployment.config.name}")
+        yield _relative_path_problem(deployment.target, folder)
+        yield _temporary_folder_problem("executable", self.executable)
+        yield _temporary_folder_problem("working directory", folder or "/")
+        yield _temporary_folder_problem("graph", deployment.target)
+        if self.version < _FIRST_WITH_CREDENTIALS:
+            yield f"systemd {self.version}: must be {_FIRST_WITH_CREDENTIALS} or newer, for credentials"
+        if self.watchdog < 0:
+            yield f"watchdog {self.watchdog}: must be 0 seconds or more"
+        if self.shards and not self.workers:
+            yield "--shards: needs --workers; add it, or leave this option out"
 
     @property
     def needed_files(self) -> tuple[Path, ...]:
@@ -125,8 +131,12 @@ class Systemd:
 
 def units(options: Systemd) -> dict[str, str]:
     """Return the unit and its configuration file as text, by file name."""
-    name, config = options.deployment.name, options.deployment.config
-    return {f"{name}.service": unit(options)} | ({config.name: config.text} if config else {})
+    name = options.deployment.name
+    config = options.deployment.config
+    files = {f"{name}.service": unit(options)}
+    if config:
+        files[config.name] = config.text
+    return files
 
 
 def unit(options: Systemd) -> str:
@@ -140,94 +150,101 @@ def unit(options: Systemd) -> str:
             "# Never give up restarting: what the run waits for may take hours to return.",
             "StartLimitIntervalSec=0",
         ],
-        ["[Service]", *_command(options), *_times(options), *_restarts(options), *_folders(options)],
-        ["# The run can only read its files, keep its state, and use the network.", *_hardening(options)],
+        [
+            "[Service]",
+            *_command_lines(options),
+            *_timeout_lines(options),
+            *_restart_lines(options),
+            *_environment_lines(options),
+        ],
+        ["# The run can only read its files, keep its state, and use the network.", *_hardening_lines(options)],
         ["[Install]", "WantedBy=multi-user.target"],
     ]
     return "\n\n".join("\n".join(lines) for lines in sections) + "\n"
 
 
-def _command(options: Systemd) -> list[str]:
+def _command_lines(options: Systemd) -> list[str]:
     deployment = options.deployment
     config = f"{_CONFIG_FOLDER}/{deployment.name}/{deployment.config.name}" if deployment.config else None
-    state = f"{STATE_FOLDER}/streamweave/{deployment.name}"  # StateDirectory= creates it
+    state = f"{STATE_FOLDER}/streamweave/{deployment.name}"  # in /var/lib; StateDirectory= creates it
     store = SQLITE_STORE if options.sqlite or options.workers else FOLDER_STORE
     arguments = deployment.arguments(host=options.host, state=state, config=config, store=store)
-    arguments += ["--workers", str(options.workers)] if options.workers else []
-    arguments += ["--shards", str(options.shards)] if options.shards else []
+    if options.workers:
+        arguments += ["--workers", str(options.workers)]
+    if options.shards:
+        arguments += ["--shards", str(options.shards)]
     if options.version >= NOTIFY_RELOAD:
         why = f"Systemd before {NOTIFY_RELOAD} treats it as Type=simple; --systemd-version writes a unit for that one."
-        kind, reload = "notify-reload", []
+        service_type = "notify-reload"
+        reload_lines = []
     else:
         why = f"With --systemd-version {NOTIFY_RELOAD} or newer, `systemctl reload` waits for the result."
-        kind, reload = "notify", ["ExecReload=/bin/kill -HUP $MAINPID"]
+        service_type = "notify"
+        reload_lines = ["ExecReload=/bin/kill -HUP $MAINPID"]
     return [
         f"# {why}",
-        f"Type={kind}",
+        f"Type={service_type}",
         "NotifyAccess=main",
         f"ExecStart={command(options.executable, arguments)}",
-        *reload,
+        *reload_lines,
         "KillSignal=SIGTERM",
         "KillMode=mixed",
     ]
 
 
-def _times(options: Systemd) -> list[str]:
+def _timeout_lines(options: Systemd) -> list[str]:
     times = options.deployment.shutdown
-    sums = " + ".join(f"{name} {seconds:g}" for name, seconds in times.parts.items() if name != "preStop")
-    return [
-        f"# Seconds, more than {sums}.",
+    # Only Kubernetes has a preStop.
+    terms = " + ".join(f"{name} {seconds:g}" for name, seconds in times.parts.items() if name != "preStop")
+    lines = [
+        f"# Seconds, more than {terms}.",
         "# A run that drains for longer extends it (EXTEND_TIMEOUT_USEC=).",
         f"TimeoutStopSec={times.grace_period(options.grace)}",
         f"TimeoutStartSec={options.startup}",
-        *([f"WatchdogSec={options.watchdog}"] if options.watchdog else []),
     ]
+    if options.watchdog:
+        lines.append(f"WatchdogSec={options.watchdog}")
+    return lines
 
 
-def _restarts(options: Systemd) -> list[str]:
-    return [
+def _restart_lines(options: Systemd) -> list[str]:
+    lines = [
         "# No restart after a wrong option (2) or configuration (78), or if a user stopped the run and items were",
         "# dropped (3). 75: the next start may succeed.",
         "Restart=on-failure",
         "RestartSec=5",
-        *(["RestartSteps=6", "RestartMaxDelaySec=120"] if options.version >= _GROWING_PAUSES else []),
-        "RestartPreventExitStatus=2 3 78",
-        "RestartForceExitStatus=75",
     ]
+    if options.version >= _FIRST_WITH_RESTART_STEPS:
+        lines += ["RestartSteps=6", "RestartMaxDelaySec=120"]
+    return [*lines, "RestartPreventExitStatus=2 3 78", "RestartForceExitStatus=75"]
 
 
-def _folders(options: Systemd) -> list[str]:
+def _environment_lines(options: Systemd) -> list[str]:
     """Return the settings for state, secrets, variables and the working directory."""
-    deployment, folder = options.deployment, options.working_directory
-    return [
-        f"StateDirectory=streamweave/{deployment.name}",
-        "StateDirectoryMode=0700",
-        *(
-            f"LoadCredential={name}:{_CONFIG_FOLDER}/{deployment.name}/{name}"
-            for name in ("token", *deployment.secrets)
-        ),
-        "Environment=STREAMWEAVE_TOKEN_FILE=%d/token PYTHONUNBUFFERED=1",
-        *(f"Environment={variable(name, value)}" for name, value in deployment.log_variable.items()),
-        *(f"Environment={variable_of(name)}_FILE=%d/{name}" for name in deployment.secrets),
-        *(
-            [f"WorkingDirectory={escape_specifiers(folder)}", f"Environment={variable('PYTHONPATH', folder)}"]
-            if folder
-            else []
-        ),
-    ]
+    deployment = options.deployment
+    credentials = ("token", *deployment.secrets)  # the token authorizes requests that control the run
+    lines = [f"StateDirectory=streamweave/{deployment.name}", "StateDirectoryMode=0700"]
+    lines += [f"LoadCredential={name}:{_CONFIG_FOLDER}/{deployment.name}/{name}" for name in credentials]
+    lines.append("Environment=STREAMWEAVE_TOKEN_FILE=%d/token PYTHONUNBUFFERED=1")
+    lines += [f"Environment={variable(name, value)}" for name, value in deployment.log_variable.items()]
+    lines += [f"Environment={variable_of(name)}_FILE=%d/{name}" for name in deployment.secrets]
+    if folder := options.working_directory:
+        lines.append(f"WorkingDirectory={escape_specifiers(folder)}")
+        lines.append(f"Environment={variable('PYTHONPATH', folder)}")
+    return lines
 
 
-def _hardening(options: Systemd) -> list[str]:
+def _hardening_lines(options: Systemd) -> list[str]:
     """Return the settings that restrict the run. Home directories are hidden unless the run needs a file in one."""
     in_home = any(path.parts[:2] in (("/", "home"), ("/", "root")) for path in options.needed_files)
     lines = _HARDENING.format(home="read-only" if in_home else "yes").splitlines()
     # Worker processes use semaphores, which RemoveIPC= could remove.
-    has_workers = options.workers or options.deployment.workers
+    has_workers = options.workers or options.deployment.workers  # of the whole graph, or of single nodes
     return [line for line in lines if line != "RemoveIPC=yes"] if has_workers else lines
 
 
-def _temporary_problem(what: str, path: str) -> str | None:
-    if not path.startswith(("/tmp/", "/var/tmp/")) and path not in ("/tmp", "/var/tmp"):  # noqa: S108 - not used
+def _temporary_folder_problem(what: str, path: str) -> str | None:
+    if not path.startswith(("/tmp/", "/var/tmp/")) and path not in ("/tmp", "/var/tmp"):  # noqa: S108 - only compared
         return None
     return (
         f"{what} {path!r}: is in a temporary folder, which a unit with PrivateTmp=yes cannot see; "
@@ -235,9 +252,13 @@ def _temporary_problem(what: str, path: str) -> str | None:
     )
 
 
-def _relative_problem(target: str, working_directory: str | None) -> str | None:
-    place = target.rpartition(":")[0] or target
-    if not place.endswith((".py", ".ipynb")) or PurePosixPath(place).is_absolute() or working_directory:
+def _relative_path_problem(target: str, working_directory: str | None) -> str | None:
+    file_or_module = target.rpartition(":")[0] or target
+    if (
+        not file_or_module.endswith((".py", ".ipynb"))
+        or PurePosixPath(file_or_module).is_absolute()
+        or working_directory
+    ):
         return None
     return f"graph {target!r}: a unit starts in /; write the full path of the file, or give --working-directory"
 

@@ -11,16 +11,21 @@ import re
 from streamweave_lab.config.messages import printable
 
 STATE_FOLDER = "\0"
-"""Stands in an argument for the folder of all services' state: `%S`, which is /var/lib."""
+"""A placeholder that callers put into an argument where the specifier `%S` (/var/lib) should stand.
 
-_PLAIN = re.compile(r"[\w@%+=:,./$\0-]+")
+A literal `%S` would be escaped. No real argument can contain a zero byte, so this one is replaced after the escaping.
+"""
+
+_NEEDS_NO_QUOTES = re.compile(r"[\w@%+=:,./$\0-]+")
 _ESCAPES = {"\\": "\\\\", '"': '\\"', "\n": "\\n", "\r": "\\r", "\t": "\\t"}
-_SPECIAL = frozenset("\"'\\")
+_QUOTES_AND_BACKSLASH = frozenset("\"'\\")
 
 
 def command(program: str, arguments: list[str]) -> str:
     """Return the value of ExecStart= that runs `program`, an absolute path, with these arguments."""
-    if _SPECIAL & set(program):  # systemd refuses these characters in a program's path, even if they are escaped
+    if _QUOTES_AND_BACKSLASH & set(
+        program
+    ):  # systemd refuses these characters in a program's path, even if they are escaped
         return " ".join(["/usr/bin/env", *map(_argument, [program, *arguments])])
     return " ".join([_quoted(escape_specifiers(program)), *map(_argument, arguments)])
 
@@ -37,13 +42,14 @@ def escape_specifiers(text: str) -> str:
 
 def description(value: str) -> str:
     """Return the value of Description=, on one line."""
-    line = escape_specifiers(printable(value, 500))
+    line = escape_specifiers(printable(value, 500))  # at most 500 characters
     return f"{line}." if line.endswith("\\") else line  # a backslash at the end would join it with the next line
 
 
 def path_problem(what: str, value: str) -> str | None:
-    """Return why a unit cannot hold the absolute path `value`; None if it can."""
-    if not value.startswith("/") or any(letter < " " or letter == "\x7f" or _is_byte(letter) for letter in value):
+    """Return why a unit cannot hold the path `value`; None if it can. `what` names the path in that sentence."""
+    has_bad_character = any(_is_control(character) or _is_undecodable_byte(character) for character in value)
+    if not value.startswith("/") or has_bad_character:
         return f"{what} {value!r}: must be an absolute path, in UTF-8 and without control characters"
     if value.endswith((" ", "\\")):
         return f"{what} {value!r}: ends with a space or a backslash, which a unit cannot hold; rename it"
@@ -55,23 +61,29 @@ def _argument(text: str) -> str:
 
 
 def _quoted(text: str) -> str:
-    """Quote an item of a list if necessary."""
-    if _PLAIN.fullmatch(text):
+    """Quote one word of a command or of Environment=, if necessary."""
+    if _NEEDS_NO_QUOTES.fullmatch(text):
         return text
-    if text.isprintable() and not _SPECIAL & set(text):
+    if text.isprintable() and not _QUOTES_AND_BACKSLASH & set(text):
         return f"'{text}'"
-    return '"' + "".join(_ESCAPES.get(letter) or _escaped(letter) for letter in text) + '"'
+    return '"' + "".join(_ESCAPES.get(character) or _escaped(character) for character in text) + '"'
 
 
-def _escaped(letter: str) -> str:
-    if _is_byte(letter):
-        return f"\\x{ord(letter) & 0xFF:02x}"
-    return f"\\x{ord(letter):02x}" if letter != STATE_FOLDER and (letter < " " or letter == "\x7f") else letter
+def _escaped(character: str) -> str:
+    if _is_undecodable_byte(character):
+        return f"\\x{ord(character) & 0xFF:02x}"
+    if _is_control(character) and character != STATE_FOLDER:
+        return f"\\x{ord(character):02x}"
+    return character
 
 
-def _is_byte(letter: str) -> bool:
-    """Return whether Python uses this letter for a byte that is not UTF-8, as in the names of old files."""
-    return "\udc80" <= letter <= "\udcff"
+def _is_control(character: str) -> bool:
+    return character < " " or character == "\x7f"
+
+
+def _is_undecodable_byte(character: str) -> bool:
+    """Return whether Python uses this character for a byte that is not UTF-8, as in the names of old files."""
+    return "\udc80" <= character <= "\udcff"
 
 
 __all__ = ["STATE_FOLDER", "command", "description", "escape_specifiers", "path_problem", "variable"]

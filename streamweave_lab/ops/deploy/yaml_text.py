@@ -1,4 +1,4 @@
-"""Write YAML that people can read and keep in version control."""
+"""Write the YAML files of the command `deploy` so that people can read them and keep them in version control."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class _Dumper(yaml.SafeDumper):
         return True
 
     def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:
-        super().increase_indent(flow, False)
+        super().increase_indent(flow, indentless=False)  # indent the items of a list below their key
 
 
 def _write_text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:

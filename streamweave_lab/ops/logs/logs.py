@@ -1,4 +1,11 @@
-"""Write the events of runs as JSON lines: sw.log_to(), and the log of a service."""
+"""Write the events of runs as JSON lines: `sw.log_to()`, and the log of a service that the command `run` starts.
+
+An event is something that happens to a run, such as "node.failed". A Log observes the events of all runs in this
+process. On the thread of the run, it filters them by level and holds back frequent repetitions (RepeatLimiter). It
+then queues them for a Writer, whose own thread formats them and writes them to the *sink*: a file, stream or function.
+
+*Items* are the user's data that flows through a run. They may be private, so a log has them only on request.
+"""
 
 from __future__ import annotations
 
@@ -32,9 +39,11 @@ from streamweave_lab.ops.logs.writer import ROOM, Writer
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import EventStatus
 
-_RANKS = {level: rank for rank, level in enumerate((*LEVELS, "off"))}
+_RANK_BY_LEVEL = {level: rank for rank, level in enumerate((*LEVELS, "off"))}
+"""Orders the levels. "off" is above all others, so that no event reaches it."""
 
 CLOSE_SECONDS = 2.0
+"""How long `flush` and `close` wait for the sink by default."""
 _END_EVENTS = frozenset({"run.stopped", "run.drained", "run.drain_timed_out", "run.failed"})
 
 
@@ -65,12 +74,12 @@ def log_to(
     return Log(sink, level, profile=profile, items=items, room=room)
 
 
-_OPEN: list[Log] = []
+_OPEN_LOGS: list[Log] = []
 
 
 def flush_logs(seconds: float) -> None:
-    """Wait at most so long for each open log to write what it has, because the process is about to be cut off."""
-    for log in tuple(_OPEN):
+    """Wait at most `seconds` for each open log to write its queued lines. Call this before a forced exit."""
+    for log in tuple(_OPEN_LOGS):
         log.flush(seconds)
 
 
@@ -97,17 +106,24 @@ class Log:
         self.level = level
         self.sink = sink
         """The sink, as it was given."""
-        self._rename_fields, self._items = PROFILES[profile], items
-        self._follows, self._closed = follows, False
+        self._rename_fields = PROFILES[profile]
+        self._writes_items = items
+        self._follows_config = follows
+        self._closed = False
         self._limiter = RepeatLimiter()
-        self._lock = Lock()
+        self._lock = Lock()  # guards the limiter
         self._sink = open_sink(sink)
         self._writer: Writer[Record] = Writer(
-            self._sink.name, self._write, _lost_lines, self._write_due, self._sink.close, room=room
+            self._sink.name,
+            write=self._write,
+            make_loss_record=_loss_record,
+            on_idle=self._write_due,
+            on_end=self._sink.close,
+            room=room,
         )
         self._stop_observing = observe_all(self._on_event)
         atexit.register(self.close)
-        _OPEN.append(self)
+        _OPEN_LOGS.append(self)
 
     def __enter__(self) -> Self:
         return self
@@ -122,15 +138,23 @@ class Log:
 
     @level.setter
     def level(self, level: str) -> None:
-        if level not in _RANKS:
+        if level not in _RANK_BY_LEVEL:
             raise ValueError(f"{level!r} is not a level; use one of {', '.join(LEVELS)}")
-        self._level, self._lowest = level, _RANKS[level]
+        self._level = level
+        self._lowest_rank = _RANK_BY_LEVEL[level]
 
     def __repr__(self) -> str:
         sink = self.sink
-        to = os.fspath(sink) if isinstance(sink, str | os.PathLike) else getattr(sink, "name", None) or repr(sink)
-        ended = ", closed" if self._closed else f", {how_many(self.lost, 'line')} lost" if self.lost else ""
-        return f"<Log of {self._level} and above to {to}{ended}>"
+        if isinstance(sink, str | os.PathLike):
+            destination = os.fspath(sink)
+        else:
+            destination = getattr(sink, "name", None) or repr(sink)
+        remark = ""
+        if self._closed:
+            remark = ", closed"
+        elif self.lost:
+            remark = f", {how_many(self.lost, 'line')} lost"
+        return f"<Log of {self._level} and above to {destination}{remark}>"
 
     @property
     def lost(self) -> int:
@@ -151,25 +175,27 @@ class Log:
         timeout = seconds_if_duration("close", "timeout", timeout)
         atexit.unregister(self.close)
         with suppress(ValueError):
-            _OPEN.remove(self)
+            _OPEN_LOGS.remove(self)
         self._closed = True
         self._stop_observing()
         with self._lock:
-            self._put_all(self._limiter.take_pending(""))
+            self._put_all(self._limiter.take_pending(graph=None))
         self._writer.close(timeout)
 
     __call__ = close
 
     def _on_event(self, graph: str, event: EventStatus, at: float) -> None:
-        """Take an event. Called on the loop of its run, so several threads may call this at the same time."""
+        """Queue an event that happened at wall time `at`. Several runs may call this at once, from their threads."""
         with self._lock:
             if event.event in _END_EVENTS:
                 self._put_all(self._limiter.take_pending(graph))
-            if self._follows and event.event.startswith("config."):
+            if self._follows_config and event.event.startswith("config."):
                 self._follow_config(graph)
-            if _RANKS[event.level] < self._lowest:
+            if _RANK_BY_LEVEL[event.level] < self._lowest_rank:
                 return
-            record = self._limiter.admit(Record(graph, event, at, event.suppressed or 0, current_trace()))
+            record = self._limiter.admit(
+                Record(graph, event, at, suppressed=event.suppressed or 0, trace=current_trace())
+            )
             if record is not None:
                 self._writer.put(record)
 
@@ -187,7 +213,8 @@ class Log:
     # --- On the writer's thread ---
 
     def _write(self, record: Record) -> None:
-        self._sink.write(json.dumps(self._rename_fields(fields(record, items=self._items)), default=repr))
+        line = self._rename_fields(fields(record, items=self._writes_items))
+        self._sink.write(json.dumps(line, default=repr))
 
     def _write_due(self) -> None:
         """Write events that were held back and have not come again for a while."""
@@ -195,7 +222,8 @@ class Log:
             self._put_all(self._limiter.take_due(SYSTEM_CLOCK.wall()))
 
 
-def _lost_lines(lines: int) -> Record:
+def _loss_record(lines: int) -> Record:
+    """Return the record that stands in the log where so many lines are missing."""
     message = f"{how_many(lines, 'line')} missing here: there was no room, or the sink refused"
     event = EventStatus(at=SYSTEM_CLOCK.wall(), event="log.lines_lost", level="warning", message=message)
     return Record(None, event, event.at, lost=lines)
@@ -204,14 +232,14 @@ def _lost_lines(lines: int) -> Record:
 def from_environment(
     default: Stream | None, environ: Mapping[str, str] = os.environ, *, source: str = f"environment {VARIABLE}"
 ) -> Log | None:
-    """Return the Log that STREAMWEAVE_LOG asks for; see `parse_settings`.
+    """Return the Log that STREAMWEAVE_LOG asks for, as LEVEL[,PROFILE][,items][:PATH].
 
-    Without a path it writes to `default`. Return None if that is None, as `sys.stderr` may be, if the variable is "off"
-    or not set, and in a Jupyter kernel. Errors name `source`.
+    Without a path, the log writes to the stream `default`. Return None if the variable is "off" or not set, if there is
+    neither a path nor a stream, and in a Jupyter kernel. `source` tells errors where the setting came from.
 
     Raises: ConfigError if the variable is wrong or the file cannot be opened.
     """
-    return _log(parse_settings(environ.get(VARIABLE, "off"), source), default, source)
+    return _open_log(parse_settings(environ.get(VARIABLE, "off"), source), default, source)
 
 
 def service_log(
@@ -228,11 +256,13 @@ def service_log(
     settings = find_settings(config)
     if settings is None or VARIABLE in environ:
         return from_environment(default, environ, source=source)
-    return _log(settings, default, f"{type(config).__name__}: log", follows=True)
+    return _open_log(settings, default, f"{type(config).__name__}: log", follows=True)
 
 
-def _log(settings: LogSettings, default: Stream | None, source: str, *, follows: bool = False) -> Log | None:
-    if in_kernel() or (settings.level == "off" and not follows):  # a reload may turn it on
+def _open_log(settings: LogSettings, default: Stream | None, source: str, *, follows: bool = False) -> Log | None:
+    if in_kernel():
+        return None
+    if settings.level == "off" and not follows:  # one that follows the configuration may be turned on by a reload
         return None
     sink = settings.path or default
     if sink is None:

@@ -1,4 +1,11 @@
-"""Turn the events of runs into log records, with one of three sets of field names, and hold repeated events back."""
+"""Turn the events of runs into the fields of log lines, and hold back events that repeat often.
+
+A Log wraps each event in a Record and passes it through a RepeatLimiter. Then `fields` makes a dictionary of it, and a
+function of PROFILES renames the keys for the chosen log schema.
+
+*Items* are the user's data that flows through a run, and may be private. The text of an error often quotes the item
+that caused it. So unless a log was opened with `items`, messages name only the type of an error.
+"""
 
 from __future__ import annotations
 
@@ -9,25 +16,26 @@ import sys
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
-from streamweave_lab import errors
 from streamweave_lab.graph.items.redaction import QUOTE_NO_ITEM
+from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.ops.identity import instance_id, resource, service_name
 from streamweave_lab.status.document import EventStatus
 
 WITH_ITEMS = "its text may quote an item; to see it, log with items, as STREAMWEAVE_LOG=info,items"
+"""The hint that follows the message of a failed node whose error text was removed."""
 
-_ERROR = re.compile(r": ([A-Za-z_]\w*)\(.*", re.DOTALL)
+_ERROR_REPR = re.compile(r": ([A-Za-z_]\w*)\(.*", re.DOTALL)
 """Finds the repr of an error, which a user's node may have put into its own message."""
-_RAISED = re.compile(r'^  File "([^"\n]*)", line (\d+), in (\S+)\n(?:    .*\n)*(?:([A-Za-z_][\w.]*)(?::|$))?', re.M)
+_TRACEBACK_FRAME = re.compile(
+    r'^  File "([^"\n]*)", line (\d+), in (\S+)\n(?:    .*\n)*(?:([A-Za-z_][\w.]*)(?::|$))?', re.M
+)
 """Finds file, line, function and error type in a traceback."""
 
-_OWN_ERRORS = frozenset(f"{kind.__module__}.{kind.__qualname__}" for kind in QUOTE_NO_ITEM)
-_OUTSIDE = tuple(
-    f"{Path(errors.__file__).parent / package}{os.sep}" for package in ("connector_base", "connectors", "state")
-)
+_ERRORS_WITHOUT_ITEMS = frozenset(f"{kind.__module__}.{kind.__qualname__}" for kind in QUOTE_NO_ITEM)
+"""The full names of the package's errors whose text never contains an item."""
+_IO_FOLDERS = tuple(f"{PACKAGE_FOLDER / package}{os.sep}" for package in ("connector_base", "connectors", "state"))
 """The packages whose errors from the system are about a file or a database, and never quote an item."""
 
 Fields = dict[str, Any]
@@ -37,9 +45,10 @@ Key = tuple[str | None, str, str | None, str | None]
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """An event, with what is known only when it happens, and on its thread."""
+    """An event that waits to be written, with the facts that must be captured at its time and on its thread."""
 
     graph: str | None
+    """The name of the run; None for a line about the log itself."""
     event: EventStatus
     at: float
     """Wall time, in seconds. The event has the time of its run, which may be virtual."""
@@ -48,6 +57,7 @@ class Record:
     trace: tuple[str, str] | None = None
     """The ids of the trace and the span, in hexadecimal."""
     lost: int | None = None
+    """Only for the event "log.lines_lost": how many lines are missing."""
 
     @property
     def key(self) -> Key:
@@ -63,7 +73,7 @@ def fields(record: Record, *, items: bool) -> Fields:
     event = record.event
     trace_id, span_id = record.trace or (None, None)
     error_type, error_at = raised(event.traceback)
-    found = {
+    all_fields = {
         "timestamp": _rfc3339(record.at),
         "level": event.level,
         "target": f"streamweave_lab.{event.event.partition('.')[0]}",
@@ -87,50 +97,66 @@ def fields(record: Record, *, items: bool) -> Fields:
         "item": event.item if items else None,
         "traceback": event.traceback if items else None,
     }
-    return {name: value for name, value in found.items() if value is not None}
+    return {name: value for name, value in all_fields.items() if value is not None}
 
 
 def message(event: EventStatus, *, items: bool) -> str:
     """Return the event's message. Without `items` it only names an error, whose text may quote the item."""
-    if event.event == "run.previous" and not items:
-        return _with_type_only(event)
+    if event.event == "run.previous" and not items:  # it may repeat the error that ended the run before
+        return _message_with_error_type(event)
     may_quote = event.event.startswith("node.") and event.event != "node.hanging"
     if items or not may_quote or _quotes_no_item(event.traceback):
         return event.message
-    named = _ERROR.sub(r": \1", _with_type_only(event))
+    redacted = _ERROR_REPR.sub(r": \1", _message_with_error_type(event))
     # After a failed node the log may be all that is left of a service, so the message says how to see more.
-    return f"{named}; {WITH_ITEMS}" if event.event == "node.failed" else named
+    return f"{redacted}; {WITH_ITEMS}" if event.event == "node.failed" else redacted
 
 
-def _with_type_only(event: EventStatus) -> str:
+def _message_with_error_type(event: EventStatus) -> str:
     """Return the message with the error's type in place of the quoted error."""
     if event.error and event.error in event.message:
         kind = event.error.partition("(")[0]
         return event.message.replace(event.error, kind if kind.isidentifier() else "an error")
-    quotes = event.error or event.traceback is not None or event.item is not None
-    return f"{event.node}: an error" if quotes and not _ERROR.search(event.message) else event.message
+    is_about_error = event.error or event.traceback is not None or event.item is not None
+    if is_about_error and not _ERROR_REPR.search(event.message):
+        return f"{event.node}: an error"  # the error cannot be located in the message, so none of it is safe
+    return event.message
+
+
+class _Origin(NamedTuple):
+    """The last frame of a traceback, and the type of the error that was raised there."""
+
+    path: str
+    line: str
+    function: str
+    error_type: str | None
+
+
+def _find_origin(traceback: str | None) -> _Origin | None:
+    frames = list(_TRACEBACK_FRAME.finditer(traceback or ""))
+    return _Origin(*frames[-1].groups()) if frames else None
 
 
 def _quotes_no_item(traceback: str | None) -> bool:
-    """Return whether the error is about something outside, such as a file that cannot be written."""
-    found = list(_RAISED.finditer(traceback or ""))
-    if not found:
+    """Return whether the error's text is known to be free of items, as when a file cannot be written."""
+    origin = _find_origin(traceback)
+    if origin is None:
         return False
-    path, _, _, kind = found[-1].groups()
-    if kind in _OWN_ERRORS:
+    if origin.error_type in _ERRORS_WITHOUT_ITEMS:
         return True
-    known = getattr(builtins, kind or "", None)
-    is_from_system = (isinstance(known, type) and issubclass(known, OSError)) or kind == "sqlite3.OperationalError"
-    return is_from_system and path.startswith(_OUTSIDE)
+    builtin = getattr(builtins, origin.error_type or "", None)
+    is_os_error = isinstance(builtin, type) and issubclass(builtin, OSError)
+    is_from_system = is_os_error or origin.error_type == "sqlite3.OperationalError"
+    return is_from_system and origin.path.startswith(_IO_FOLDERS)
 
 
 def raised(traceback: str | None) -> tuple[str | None, str | None]:
     """Return the type of the error at the end of a traceback, and its place, such as "prices.py:12 in parse"."""
-    found = list(_RAISED.finditer(traceback or ""))
-    if not found:
+    origin = _find_origin(traceback)
+    if origin is None:
         return None, None
-    path, line, function, kind = found[-1].groups()
-    return kind, f"{path.replace(chr(92), '/').rpartition('/')[2]}:{line} in {function}"
+    file_name = origin.path.replace("\\", "/").rpartition("/")[2]
+    return origin.error_type, f"{file_name}:{origin.line} in {origin.function}"
 
 
 def _rfc3339(seconds: float) -> str:
@@ -155,7 +181,7 @@ ECS_VERSION = "8.17.0"
 _SEVERITY = {"debug": ("DEBUG", 5), "info": ("INFO", 9), "warning": ("WARN", 13), "error": ("ERROR", 17)}
 """OpenTelemetry's text and number of each level."""
 
-_ECS = {
+_ECS_NAMES = {
     "event": "event.action",
     "target": "log.logger",
     "request_id": "http.request.id",
@@ -164,8 +190,8 @@ _ECS = {
     "error_type": "error.type",
     "traceback": "error.stack_trace",
 }
-_OTEL = {"error_type": "exception.type", "traceback": "exception.stacktrace"}
-_OWN = "streamweave."
+_OTEL_NAMES = {"error_type": "exception.type", "traceback": "exception.stacktrace"}
+_OWN_PREFIX = "streamweave."
 """The prefix of fields that a schema does not have."""
 
 
@@ -175,7 +201,7 @@ def _unchanged(fields: Fields) -> Fields:
 
 def _ecs(fields: Fields) -> Fields:
     """Return the fields as in the Elastic Common Schema, with dotted names at the top level, as its loggers do."""
-    first = ("timestamp", "level", "message")
+    renamed_by_hand = ("timestamp", "level", "message")
     service = {"service.name": service_name(fields.get("graph_id")), "service.node.name": instance_id()}
     return {
         "@timestamp": fields["timestamp"],
@@ -185,20 +211,24 @@ def _ecs(fields: Fields) -> Fields:
         "event.kind": "event",
         "event.dataset": "streamweave.events",
         **service,
-        **{_ECS.get(name, _OWN + name): value for name, value in fields.items() if name not in first},
+        **{
+            _ECS_NAMES.get(name, _OWN_PREFIX + name): value
+            for name, value in fields.items()
+            if name not in renamed_by_hand
+        },
     }
 
 
 def _otel(fields: Fields) -> Fields:
     """Return the fields as in OpenTelemetry's log data model."""
-    text, number = _SEVERITY[fields["level"]]
-    model = {"timestamp", "level", "message", "event", "target", "trace_id", "span_id"}
-    ids = {"TraceId": fields.get("trace_id"), "SpanId": fields.get("span_id")}
+    severity_text, severity_number = _SEVERITY[fields["level"]]
+    top_level = {"timestamp", "level", "message", "event", "target", "trace_id", "span_id"}
+    trace_ids = {"TraceId": fields.get("trace_id"), "SpanId": fields.get("span_id")}
     return {
         "Timestamp": _nanoseconds(fields["timestamp"]),
-        **{name: value for name, value in ids.items() if value is not None},
-        "SeverityText": text,
-        "SeverityNumber": number,
+        **{name: value for name, value in trace_ids.items() if value is not None},
+        "SeverityText": severity_text,
+        "SeverityNumber": severity_number,
         "EventName": fields["event"],
         "Body": fields["message"],
         "Resource": {
@@ -207,7 +237,9 @@ def _otel(fields: Fields) -> Fields:
             "service.name": service_name(fields.get("graph_id")),
         },
         "InstrumentationScope": {"Name": fields["target"]},
-        "Attributes": {_OTEL.get(name, _OWN + name): value for name, value in fields.items() if name not in model},
+        "Attributes": {
+            _OTEL_NAMES.get(name, _OWN_PREFIX + name): value for name, value in fields.items() if name not in top_level
+        },
     }
 
 
@@ -225,48 +257,65 @@ PROFILES: dict[str, Callable[[Fields], Fields]] = {"default": _unchanged, "ecs":
 
 
 @dataclass
-class _Seen:
-    since: float
+class _Period:
+    """Counts the repetitions of one event since the first of them."""
+
+    began_at: float
+    """Wall time, in seconds."""
     passed: int = 1
     suppressed: int = 0
-    last: Record | None = None
-    """The last record that was held back."""
+    last_suppressed: Record | None = None
 
 
 class RepeatLimiter:
-    """Passes the first `burst` of the same events within `seconds`, and counts the others."""
+    """Passes the first `burst` of the same events within `seconds`, and only counts the others.
+
+    No count is lost: it is reported by the next record of that kind, or by one that a `take_…` method returns.
+    """
 
     def __init__(self, burst: int = 5, seconds: float = 10.0) -> None:
-        self._burst, self._seconds = burst, seconds
-        self._seen: dict[Key, _Seen] = {}
+        self._burst = burst
+        self._seconds = seconds
+        self._periods: dict[Key, _Period] = {}
 
     def admit(self, record: Record) -> Record | None:
         """Return the record, with the number of those held back before it; None if it is held back itself.
 
-        The events that the engine has suppressed already are counted too.
+        A record may arrive with a count of events that the engine has suppressed. These are counted too.
         """
-        seen = self._seen.get(record.key)
-        if seen is None or abs(record.at - seen.since) >= self._seconds:
-            self._seen[record.key] = _Seen(record.at)
-            return replace(record, suppressed=record.suppressed + seen.suppressed) if seen else record
-        if seen.passed < self._burst:
-            seen.passed += 1
+        period = self._periods.get(record.key)
+        if period is None:
+            self._periods[record.key] = _Period(record.at)
             return record
-        seen.suppressed += 1 + record.suppressed
-        seen.last = record
+        if self._is_over(period, record.at):
+            self._periods[record.key] = _Period(record.at)
+            return replace(record, suppressed=record.suppressed + period.suppressed)
+        if period.passed < self._burst:
+            period.passed += 1
+            return record
+        period.suppressed += 1 + record.suppressed
+        period.last_suppressed = record
         return None
 
-    def take_pending(self, graph: str) -> list[Record]:
-        """Return the last record of each kind that was held back of `graph` ("": of all), and forget its events."""
-        return self._take([key for key in self._seen if graph in ("", key[0])])
+    def take_pending(self, graph: str | None) -> list[Record]:
+        """End all periods of `graph`, or with None of all graphs. Return the last held-back record of each."""
+        return self._end_periods([key for key in self._periods if not graph or key[0] == graph])
 
     def take_due(self, now: float) -> list[Record]:
-        """Return the same for every kind whose `seconds` have passed at wall time `now`."""
-        return self._take([key for key, seen in self._seen.items() if abs(now - seen.since) >= self._seconds])
+        """End the periods that are over at wall time `now`. Return the last held-back record of each."""
+        return self._end_periods([key for key, period in self._periods.items() if self._is_over(period, now)])
 
-    def _take(self, keys: Iterable[Key]) -> list[Record]:
-        seen = [self._seen.pop(key) for key in keys]
-        return [replace(s.last, suppressed=s.suppressed - 1) for s in seen if s.last is not None and s.suppressed]
+    def _is_over(self, period: _Period, now: float) -> bool:
+        return abs(now - period.began_at) >= self._seconds  # abs, because the wall clock may be set back
+
+    def _end_periods(self, keys: Iterable[Key]) -> list[Record]:
+        records = []
+        for key in keys:
+            period = self._periods.pop(key)
+            if period.last_suppressed is not None and period.suppressed:
+                # This record is written after all, so it no longer counts as suppressed.
+                records.append(replace(period.last_suppressed, suppressed=period.suppressed - 1))
+        return records
 
 
 __all__ = ["PROFILES", "Record", "RepeatLimiter", "current_trace", "fields", "message", "raised"]

@@ -1,4 +1,9 @@
-"""The settings of a log: the section `log` of a configuration, and the text of STREAMWEAVE_LOG."""
+"""The settings of a service's log, which can be given in two ways.
+
+They are a LogSettings section of the service's configuration, or one line of text in the environment variable
+STREAMWEAVE_LOG (or the option --log), which overrides that section. A *profile* is a set of field names, and *items*
+are the user's data that flows through a run. A setting declared with `live` can change while the run goes on.
+"""
 
 from __future__ import annotations
 
@@ -43,17 +48,19 @@ class LogSettings(BaseModel):
 def parse_settings(text: str, source: str = f"environment {VARIABLE}") -> LogSettings:
     """Return the settings in a text like STREAMWEAVE_LOG: LEVEL[,PROFILE][,items][:PATH].
 
-    Such as "warning,ecs:/var/log/weave.jsonl", or "off". Errors name `source`. Raises: ConfigError.
+    Such as "warning,ecs:/var/log/weave.jsonl", or "off". `source` tells errors where the text came from.
+
+    Raises: ConfigError.
     """
-    head, _, path = text.partition(":")
-    level, *words = (word.strip() for word in head.split(","))
+    options, _, path = text.partition(":")
+    level, *words = (word.strip() for word in options.split(","))
     profiles = [word for word in words if word in PROFILES]
     unknown = [word for word in words if word not in (*PROFILES, "items")]
     if level not in ("", "off", *LEVELS):
-        raise _refused(source, text, f"{level!r} is not a level; use one of off, {', '.join(LEVELS)}")
+        raise _config_error(source, text, f"{level!r} is not a level; use one of off, {', '.join(LEVELS)}")
     if unknown or len(profiles) > 1:
         what = f"{unknown[0]!r} is unknown" if unknown else "there are two profiles"
-        raise _refused(source, text, f"{what}; after the level, use one of {', '.join(PROFILES)}, and items")
+        raise _config_error(source, text, f"{what}; after the level, use one of {', '.join(PROFILES)}, and items")
     try:
         return LogSettings.model_validate(
             {
@@ -64,16 +71,18 @@ def parse_settings(text: str, source: str = f"environment {VARIABLE}") -> LogSet
             }
         )
     except ValidationError as error:
-        raise _refused(source, text, str(error.errors()[0]["msg"])) from None
+        raise _config_error(source, text, str(error.errors()[0]["msg"])) from None
 
 
 def find_settings(config: Config | None) -> LogSettings | None:
     """Return the log section of a configuration; None if it has none."""
-    values = (getattr(config, name) for name in type(config).model_fields) if config is not None else ()
+    if config is None:
+        return None
+    values = (getattr(config, name) for name in type(config).model_fields)
     return next((value for value in values if isinstance(value, LogSettings)), None)
 
 
-def _refused(source: str, text: str, problem: str) -> ConfigError:
+def _config_error(source: str, text: str, problem: str) -> ConfigError:
     return ConfigError(source, (f"{text!r}: {problem}",))
 
 

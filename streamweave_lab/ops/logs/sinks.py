@@ -1,4 +1,8 @@
-"""Where the lines of a log go: a file, a text stream or a function. And a standard error that never fails."""
+"""The destinations of log lines, called sinks: a file, a text stream or a function.
+
+`open_sink` turns what the user has named into an object with `write(line)` and `close()`, which the log's writer
+thread calls. The last part protects a service from its own standard error, which may be a full disk or a closed pipe.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ class Stream(Protocol):
 
 
 Sink = str | os.PathLike[str] | Stream | Callable[[str], object]
-"""What a user may name as the place for a log."""
+"""The types that a user may give as the destination of a log."""
 
 
 class OpenSink(Protocol):
@@ -47,13 +51,14 @@ class OpenSink(Protocol):
 def open_sink(sink: Sink) -> OpenSink:
     """Return the sink, ready to be written to. Raises: TypeError for another type; OSError if a file cannot be opened.
 
-    Standard output and error are written to directly. If a thread waited for their buffer while nobody reads the pipe,
+    Standard output and error are written through their file descriptors, without Python's buffer.
+    If a thread waited for their buffer while nobody reads the pipe,
     it would hold the buffer's lock, and the interpreter would abort at its end (`_enter_buffered_busy`).
     """
     if isinstance(sink, str | os.PathLike):
         return FileSink(Path(sink))
     if callable(sink):
-        return FunctionSink(_name(sink, "__qualname__"), sink)
+        return FunctionSink(_name_for_messages(sink, "__qualname__"), sink)
     if not hasattr(sink, "write"):
         raise TypeError(f"a log goes to a path, a text stream or a function, not to {sink!r}")
     stream = sink.stream if isinstance(sink, SafeStream) else sink
@@ -67,15 +72,15 @@ def open_sink(sink: Sink) -> OpenSink:
         stream.write(line + "\n")
         stream.flush()
 
-    return FunctionSink(_name(stream, "name"), write)
+    return FunctionSink(_name_for_messages(stream, "name"), write)
 
 
 def _is_windows_console(stream: io.TextIOWrapper) -> bool:
-    """Return whether only the stream can write to its file: a console would take our bytes for its own code page."""
+    """Return whether the stream is a console of Windows, which would misread UTF-8 written to its descriptor."""
     return sys.platform == "win32" and not stream.closed and stream.isatty()
 
 
-def _name(sink: object, attribute: str) -> str:
+def _name_for_messages(sink: object, attribute: str) -> str:
     return str(getattr(sink, attribute, None) or type(sink).__name__)
 
 
@@ -90,7 +95,7 @@ class FunctionSink:
         """Do nothing."""
 
 
-_APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | getattr(os, "O_CLOEXEC", 0) | getattr(os, "O_BINARY", 0)
+_APPEND_FLAGS = os.O_WRONLY | os.O_APPEND | os.O_CREAT | getattr(os, "O_CLOEXEC", 0) | getattr(os, "O_BINARY", 0)
 
 
 class FileSink:
@@ -104,28 +109,36 @@ class FileSink:
         """Open `path`, or use the open descriptor `file`, which `close` closes."""
         self.name = str(path)
         self._path = Path(path) if file is None else None
-        self._file = file
+        """None if a descriptor was given, which cannot be opened again."""
+        self._descriptor = file
+        """The descriptor; None while the file is not open."""
         self._has_half_line = False
-        if self._path is not None and not (self._path.exists() and stat.S_ISFIFO(self._path.stat().st_mode)):
-            self._file = self._open()
+        """Whether the file ends in a line that was written only in part."""
+        if self._path is not None and not _is_named_pipe(self._path):
+            self._descriptor = self._open()
 
     def write(self, line: str) -> None:
         """Write a line. If a full disk has cut off the line before, end that one first."""
-        if self._file is None or self._was_moved(self._file):
+        if self._descriptor is None or self._was_moved(self._descriptor):
             self.close()
-            self._file, self._has_half_line = self._open(), False
-        left = memoryview(("\n" * self._has_half_line + line + "\n").encode())
-        while left:
-            left = left[_write(self._file, left) :]
-            self._has_half_line = bool(left)
+            self._descriptor = self._open()
+            self._has_half_line = False
+        if self._has_half_line:
+            line = "\n" + line
+        unwritten = memoryview((line + "\n").encode())
+        while unwritten:
+            written = _write_some(self._descriptor, unwritten)
+            unwritten = unwritten[written:]
+            self._has_half_line = bool(unwritten)
 
     def close(self) -> None:
         """Close the file."""
-        if self._file is not None:
-            os.close(self._file)
-            self._file = None
+        if self._descriptor is not None:
+            os.close(self._descriptor)
+            self._descriptor = None
 
     def _was_moved(self, file: int) -> bool:
+        """Return whether the path no longer leads to the open file."""
         if self._path is None:
             return False
         try:
@@ -135,10 +148,14 @@ class FileSink:
 
     def _open(self) -> int:
         with explain_errors(self.name, "opened", what="a log"):
-            return os.open(self.name, _APPEND, 0o666)
+            return os.open(self.name, _APPEND_FLAGS, 0o666)
 
 
-def _write(file: int, data: memoryview) -> int:
+def _is_named_pipe(path: Path) -> bool:
+    return path.exists() and stat.S_ISFIFO(path.stat().st_mode)
+
+
+def _write_some(file: int, data: memoryview) -> int:
     """Write, and return how many bytes were taken: at least one."""
     while True:
         try:
@@ -155,10 +172,10 @@ class SafeStream(io.TextIOBase):
 
     def __init__(self, stream: io.TextIOWrapper) -> None:
         self.stream = stream
-        self._file = os.dup(stream.fileno())
+        self._descriptor = os.dup(stream.fileno())
 
     @property
-    def encoding(self) -> str:  # type: ignore[override]
+    def encoding(self) -> str:  # type: ignore[override]  # the base class declares a writable attribute
         """Return the encoding of `stream`."""
         return self.stream.encoding
 
@@ -168,18 +185,18 @@ class SafeStream(io.TextIOBase):
 
     def fileno(self) -> int:
         """Return the descriptor, which is not that of `stream`."""
-        return self._file
+        return self._descriptor
 
     def isatty(self) -> bool:
         """Return whether the file is a terminal."""
-        return os.isatty(self._file)
+        return os.isatty(self._descriptor)
 
     def write(self, text: str) -> int:
         """Write the text. If that fails, drop the rest."""
-        left = memoryview(text.encode(self.encoding, "backslashreplace"))
+        unwritten = memoryview(text.encode(self.encoding, "backslashreplace"))
         with contextlib.suppress(OSError):
-            while left:
-                left = left[os.write(self._file, left) :]
+            while unwritten:
+                unwritten = unwritten[os.write(self._descriptor, unwritten) :]
         return len(text)
 
 
@@ -201,7 +218,8 @@ def write_to_stderr(sentence: str) -> None:
     with contextlib.suppress(OSError, ValueError, AttributeError):
         file = sys.__stderr__.fileno()  # type: ignore[union-attr]  # None under pythonw
         with contextlib.suppress(OSError, ValueError):  # outside Unix, only sockets can be selected
-            if not select.select([], [file], [], 0)[1]:
+            _, writable, _ = select.select([], [file], [], 0)
+            if not writable:
                 return
         os.write(file, f"streamweave_lab: {printable(sentence)}\n".encode())
 

@@ -1,4 +1,11 @@
-"""Push the metrics of a run to an OpenTelemetry collector: the same numbers that /metrics serves."""
+"""Push the metrics of a run to an OpenTelemetry collector: the same numbers that /metrics serves. This is `run.export`.
+
+OpenTelemetry's SDK does the timing, on a thread of its own. For each push it calls one callback for each metric (a
+Family), and these read the run's Status, the document that describes the whole run. A Collector then sends the numbers
+and reports the result, which Export counts and turns into events of the run.
+
+A run is *settled* when it has ended and its final numbers are counted. The last push waits briefly for that.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +40,8 @@ LAST_SECONDS = 3.0
 """The longest time that the end of a process waits for the last push."""
 _LAST_SECONDS_AFTER_FAILURE = 1.0
 """The same, if the push before has failed."""
-_REPORT_SECONDS = 2.0
-"""The longest wait for the report of an ended run, whose numbers belong into the last push."""
+_SETTLE_SECONDS = 2.0
+"""The longest wait for an ended run to count its final numbers, which belong into the last push."""
 
 
 def export(
@@ -58,17 +65,19 @@ def export(
     every = seconds_if_duration("export", "every", every)
     if every is not None and not 0 < every < math.inf:
         raise ValueError(f"every= must be a number of seconds above 0, not {every!r}")
-    to, limit = target(endpoint), port_limit() if ports is None else ports
-    for earlier in [each for each in _exports if (each.run.name, each.endpoint) == (run.name, to.shown)]:
-        earlier.close_soon()
-    made = Export(run, to, headers, every, limit)
-    _exports.add(made)
-    report_folded(run, run.status(), limit)
+    to = target(endpoint)
+    limit = port_limit() if ports is None else ports
+    for earlier in list(_open_exports):
+        if earlier.run.name == run.name and earlier.endpoint == to.shown:
+            earlier.close_soon()
+    new_export = Export(run, to, headers, every, limit)
+    _open_exports.add(new_export)
+    report_folded(run, run.status(), limit)  # warns if the graph has more ports than the limit
     if run.settled:
-        made.close_soon()
+        new_export.close_soon()
     else:
-        run.on_end(made.close_soon)
-    return made
+        run.on_end(new_export.close_soon)
+    return new_export
 
 
 class Export:
@@ -82,19 +91,32 @@ class Export:
     def __init__(
         self, run: OwnRun, to: Target, headers: Mapping[str, str] | None, every: float | None, limit: int
     ) -> None:
-        self.run, self.endpoint = run, to.shown
+        self.run = run
+        self.endpoint = to.shown
+        """The collector's address, without secrets."""
         self.off = switched_off()
         """The setting of the environment that turns pushing off; None if there is none."""
-        self.pushed = self.missed = self.rejected = 0
+        self.pushed = 0
+        self.missed = 0
+        self.rejected = 0
         self.problem: str | None = None
-        self._note = ""
-        self._closing = threading.Lock()
+        self._last_note = ""
+        """The collector's last remark on a successful push, so that it is not reported twice."""
+        self._close_lock = threading.Lock()
         self._closed = False
-        self._provider = None if self.off else self._start(Collector(to, headers, self._take_result), every, limit)
+        self._provider: MeterProvider | None = None
+        if not self.off:
+            self._provider = self._start(Collector(to, headers, self._on_push_result), every, limit)
 
     def __repr__(self) -> str:
-        how = f", {self.off}" if self.off else ", closed" if self._closed else f": {self.problem}" * bool(self.problem)
-        return f"<Export of run {self.run.name!r} to {self.endpoint}{how}>"
+        remark = ""
+        if self.off:
+            remark = f", {self.off}"
+        elif self._closed:
+            remark = ", closed"
+        elif self.problem:
+            remark = f": {self.problem}"
+        return f"<Export of run {self.run.name!r} to {self.endpoint}{remark}>"
 
     def __enter__(self) -> Self:
         return self
@@ -115,7 +137,7 @@ class Export:
     def close(self, timeout: Duration = LAST_SECONDS) -> None:
         """Push once more and stop, within `timeout` seconds. The run continues. Safe to call twice."""
         timeout = seconds_if_duration("close", "timeout", timeout)
-        with self._closing:
+        with self._close_lock:
             if self._closed or self._provider is None:
                 return
             self._closed = True
@@ -125,82 +147,90 @@ class Export:
     def close_soon(self) -> None:
         """Close in a thread of its own, without waiting. The end of the process waits for that thread."""
         with suppress(RuntimeError):  # the interpreter is ending and starts no more threads
-            threading.Thread(target=self._close_with_report, name=f"last export {self.run.name}").start()
+            threading.Thread(target=self._close_when_settled, name=f"last export {self.run.name}").start()
 
-    def _close_with_report(self) -> None:
-        give_up = SYSTEM_CLOCK.now() + _REPORT_SECONDS
-        pause = threading.Event()
-        while self.run.status().state in ENDED and not self.run.settled and SYSTEM_CLOCK.now() < give_up:
+    def _close_when_settled(self) -> None:
+        deadline = SYSTEM_CLOCK.now() + _SETTLE_SECONDS
+        pause = threading.Event()  # never set; only used to sleep
+        while self.run.status().state in ENDED and not self.run.settled and SYSTEM_CLOCK.now() < deadline:
             pause.wait(0.01)
         self.close(_LAST_SECONDS_AFTER_FAILURE if self.problem else LAST_SECONDS)
 
     def _start(self, collector: Collector, every: float | None, limit: int) -> MeterProvider:
         """Push every `every` seconds, from a thread of the library."""
         # The library has a limit of its own, and drops series silently. A node has up to four series in one metric,
-        # and a source one for each of its splits.
+        # and a source one for each of its partitions, of which about MOST_LAGS are listed.
         sources = sum(node.role == "source" for node in self.run.status().nodes)
-        most = max(2000, 4 * limit, (MOST_LAGS + 2) * sources)
+        max_series = max(2000, 4 * limit, (MOST_LAGS + 2) * sources)
         reader = PeriodicExportingMetricReader(
             collector,
             None if every is None else every * 1000,
-            cardinality_limits={ObservableCounter: most, ObservableGauge: most},
+            cardinality_limits={ObservableCounter: max_series, ObservableGauge: max_series},
         )
         provider = MeterProvider([reader], _resource(self.run.name), shutdown_on_exit=False)
         meter = provider.get_meter("streamweave_lab")
-        numbers = _Numbers(self.run.status, limit)
+        callbacks = _Callbacks(self.run.status, limit)
         for family in (*FAMILIES, FOLDED):
-            make: Callable[..., Any] = meter.create_observable_gauge
+            create_instrument: Callable[..., Any] = meter.create_observable_gauge
             if family.kind == "counter":
-                make = meter.create_observable_counter
-            make(family.instrument, [numbers.of(family)], unit=family.unit, description=family.what)
+                create_instrument = meter.create_observable_counter
+            create_instrument(
+                family.instrument, [callbacks.for_metric(family)], unit=family.unit, description=family.what
+            )
         return provider
 
-    def _take_result(self, result: Pushed) -> None:
-        """Count a push. Emit an event when pushes begin to fail, when they succeed again, and for refused numbers."""
-        before, self.problem = self.problem, result.problem
-        rejected_before, self.rejected = self.rejected > 0, self.rejected + result.rejected
+    def _on_push_result(self, result: Pushed) -> None:
+        """Count a push. Add an event to the run (`_tell`) when pushes begin to fail, recover, or lose numbers."""
+        was_failing = self.problem is not None
+        is_first_rejection = result.rejected > 0 and self.rejected == 0
+        self.problem = result.problem
+        self.rejected += result.rejected
         if result.problem is None:
             self.pushed += 1
-            if before is not None:
+            if was_failing:
                 self.run._tell("export.recovered", f"{self.endpoint} takes the metrics again")
-            if result.note and result.note != self._note:
+            if result.note and result.note != self._last_note:
                 self.run._tell("export.advised", f"{self.endpoint} took the metrics, and says: {result.note}")
-            self._note = result.note or self._note
+            self._last_note = result.note or self._last_note
             return
         self.missed += 1
-        if before is None or (result.rejected and not rejected_before):
+        if not was_failing or is_first_rejection:
             event = "export.rejected" if result.rejected else "export.failed"
             self.run._tell(event, result.problem, "warning")
 
 
-class _Numbers:
-    """Gives all metrics of a push the same Status. The library asks for the first metric first."""
+class _Callbacks:
+    """Makes the callbacks of all metrics, so that all numbers of one push come from the same Status.
+
+    The SDK calls them in the order of their creation. So the first one reads the Status, and the others reuse it.
+    """
 
     def __init__(self, status: Callable[[], Status], limit: int) -> None:
-        self._status, self._limit = status, limit
-        self._now: dict[str, Series] = {}
+        self._status = status
+        self._limit = limit
+        self._series_by_metric: dict[str, Series] = {}
 
-    def of(self, family: Family) -> Callable[[CallbackOptions], Iterable[Observation]]:
+    def for_metric(self, family: Family) -> Callable[[CallbackOptions], Iterable[Observation]]:
         """Return the function that the library calls for the numbers of `family`."""
 
         def observe(_: CallbackOptions) -> Iterable[Observation]:
             if family is FAMILIES[0]:
-                self._now = {each.name: series for each, series in measured(self._status(), self._limit)}
-            for labels, number in self._now.get(family.name, {}).items():
+                self._series_by_metric = {each.name: series for each, series in measured(self._status(), self._limit)}
+            for labels, number in self._series_by_metric.get(family.name, {}).items():
                 if math.isfinite(number):
                     yield Observation(number, dict(zip(family.labels, labels, strict=True)))
 
         return observe
 
 
-_exports: WeakSet[Export] = WeakSet()
+_open_exports: WeakSet[Export] = WeakSet()
 
 
 def _resource(name: str) -> Resource:
     """Return the sender: the service is the graph, unless the environment names another; the instance, as in logs."""
     created = Resource.create({}).merge(Resource({"service.instance.id": instance_id()}))
-    given = OTELResourceDetector().detect().attributes
-    return created if "service.name" in given else created.merge(Resource({"service.name": name}))
+    from_environment = OTELResourceDetector().detect().attributes
+    return created if "service.name" in from_environment else created.merge(Resource({"service.name": name}))
 
 
 __all__ = ["LAST_SECONDS", "Export", "export", "target"]

@@ -1,4 +1,10 @@
-"""Send metrics to an OpenTelemetry collector by OTLP over HTTP, and understand its answers."""
+"""Send metrics to an OpenTelemetry collector by OTLP over HTTP, and say in one sentence why a push has failed.
+
+`target` finds the collector's address. `Collector` extends the exporter of the OpenTelemetry library, which returns
+only success or failure. To learn the reason, it reads each HTTP response itself (`read_answer`) and captures what the
+library logs. Each attempt ends in a `Pushed`, which `run.export` counts and reports. Messages never contain the
+password or the query of the address.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +20,8 @@ from typing import Any
 from urllib.parse import urlsplit, urlunsplit
 
 import requests
-from google.protobuf.message import DecodeError  # type: ignore[import-untyped]
-from google.rpc.status_pb2 import Status  # type: ignore[import-untyped]
+from google.protobuf.message import DecodeError  # type: ignore[import-untyped]  # it has no type hints
+from google.rpc.status_pb2 import Status  # type: ignore[import-untyped]  # it has no type hints
 from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExporter
 from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2 import ExportMetricsServiceResponse
 from opentelemetry.sdk.metrics.export import MetricExportResult, MetricsData
@@ -27,8 +33,8 @@ from streamweave_lab.showing import how_many
 
 # --- Where to send ---
 
-_PATH = "/v1/metrics"
-_DEFAULT = "http://localhost:4318"
+_METRICS_PATH = "/v1/metrics"
+_DEFAULT_ENDPOINT = "http://localhost:4318"
 _PROTOCOL = "http/protobuf"
 
 
@@ -51,18 +57,18 @@ def target(endpoint: str | None, environ: Mapping[str, str] = os.environ) -> Tar
 
     Raises: ValueError if it is not an http or https address; ConfigError if the environment asks for another protocol.
     """
-    protocol = _setting("PROTOCOL", environ)
+    protocol = _otlp_setting("PROTOCOL", environ)
     if protocol and protocol != _PROTOCOL:
         raise ConfigError(
             "environment OTEL_EXPORTER_OTLP_PROTOCOL",
             (f"{protocol!r} is not supported, only {_PROTOCOL!r}, for which collectors listen on port 4318",),
         )
-    url = endpoint or environ.get("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT") or _endpoint_of_all(environ)
+    url = endpoint or environ.get("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT") or _shared_endpoint(environ)
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
-        raise ValueError(f"{_without_secrets(url)!r} is not the address of a collector, such as {_DEFAULT!r}")
+        raise ValueError(f"{_without_secrets(url)!r} is not the address of a collector, such as {_DEFAULT_ENDPOINT!r}")
     if endpoint and parts.path in ("", "/"):
-        url = urlunsplit(parts._replace(path=_PATH))
+        url = urlunsplit(parts._replace(path=_METRICS_PATH))
     return Target(url, _without_secrets(url))
 
 
@@ -73,14 +79,15 @@ def switched_off(environ: Mapping[str, str] = os.environ) -> str | None:
     return "OTEL_METRICS_EXPORTER=none" if environ.get("OTEL_METRICS_EXPORTER", "").strip() == "none" else None
 
 
-def _setting(name: str, environ: Mapping[str, str]) -> str:
+def _otlp_setting(name: str, environ: Mapping[str, str]) -> str:
+    """Return an OTLP variable of the environment. The one for metrics overrides the general one."""
     general = environ.get(f"OTEL_EXPORTER_OTLP_{name}", "")
     return (environ.get(f"OTEL_EXPORTER_OTLP_METRICS_{name}") or general).strip()
 
 
-def _endpoint_of_all(environ: Mapping[str, str]) -> str:
+def _shared_endpoint(environ: Mapping[str, str]) -> str:
     """Return the address that is set for metrics, traces and logs together, or the default."""
-    return (environ.get("OTEL_EXPORTER_OTLP_ENDPOINT") or _DEFAULT).removesuffix("/") + _PATH
+    return (environ.get("OTEL_EXPORTER_OTLP_ENDPOINT") or _DEFAULT_ENDPOINT).removesuffix("/") + _METRICS_PATH
 
 
 def _without_secrets(url: str) -> str:
@@ -90,7 +97,7 @@ def _without_secrets(url: str) -> str:
 
 # --- Sending ---
 
-_PROVIDERS = (
+_CREDENTIAL_PROVIDER_VARIABLES = (
     "OTEL_PYTHON_EXPORTER_OTLP_HTTP_METRICS_CREDENTIAL_PROVIDER",
     "OTEL_PYTHON_EXPORTER_OTLP_HTTP_CREDENTIAL_PROVIDER",
 )
@@ -116,22 +123,26 @@ class Collector(OTLPMetricExporter):
         self, to: Target, headers: Mapping[str, str] | None, on_result: Callable[[Pushed], None], **settings: Any
     ) -> None:
         session = _session()
-        session.hooks["response"].append(self._read)
+        session.hooks["response"].append(self._on_response)
         super().__init__(endpoint=to.url, headers=headers, session=session, **settings)
-        self._to, self._on_result = to, on_result
+        self._target = to
+        self._on_result = on_result
         self._answer = Answer()
+        """The last response of the present attempt; empty if there was none."""
         self._paused_until = 0.0
+        """The monotonic time until which the collector has asked for no requests."""
 
     def export(
         self, metrics_data: MetricsData, timeout_millis: float | None = 10_000, **kwargs: Any
     ) -> MetricExportResult:
         """Send the metrics, and report the result. Never raises."""
-        left = self._paused_until - SYSTEM_CLOCK.now()
-        if left > 0:
-            self._on_result(Pushed(f"{self._to.shown} did not take the metrics: it asked for a pause of {left:.0f} s"))
+        pause_left = self._paused_until - SYSTEM_CLOCK.now()
+        if pause_left > 0:
+            problem = f"{self._target.shown} did not take the metrics: it asked for a pause of {pause_left:.0f} s"
+            self._on_result(Pushed(problem))
             return MetricExportResult.FAILURE
         self._answer = Answer()
-        with _log_messages() as messages:
+        with _captured_log_messages() as messages:
             try:
                 result = super().export(metrics_data, timeout_millis, **kwargs)
             except Exception as error:
@@ -141,43 +152,43 @@ class Collector(OTLPMetricExporter):
         if answer.pause:
             self._paused_until = SYSTEM_CLOCK.now() + answer.pause
         if answer.rejected:
-            of = f"{answer.rejected:,} of {how_many(_points(metrics_data), 'number')}"
-            problem = f"{self._to.shown} refused {of}: {self._hide_secrets(answer.problem)}"
+            share = f"{answer.rejected:,} of {how_many(_count_data_points(metrics_data), 'number')}"
+            problem = f"{self._target.shown} refused {share}: {self._hide_secrets(answer.problem)}"
             self._on_result(Pushed(problem, answer.rejected))
         elif result is MetricExportResult.SUCCESS and not answer.problem:
             self._on_result(Pushed(note=self._hide_secrets(answer.note)))
         else:
-            self._on_result(Pushed(self._problem([*messages, answer.problem])))
+            self._on_result(Pushed(self._failure_sentence([*messages, answer.problem])))
             return MetricExportResult.FAILURE
         return result
 
-    def _read(self, response: requests.Response, **_: Any) -> None:
-        """Read an answer before the library does."""
+    def _on_response(self, response: requests.Response, **_: Any) -> None:
+        """Read a response before the library does. This is a hook of the `requests` session."""
         self._answer = read_answer(response.status_code, response.headers, response.content)
         response.headers.pop("location", None)  # never follow a redirect, which would turn the POST into a GET
 
-    def _problem(self, messages: list[str]) -> str:
+    def _failure_sentence(self, messages: list[str]) -> str:
         why = self._hide_secrets("; ".join(dict.fromkeys(filter(None, messages))))
-        return f"{self._to.shown} did not take the metrics: {why or 'no reason given'}"[:_LONGEST_PROBLEM]
+        return f"{self._target.shown} did not take the metrics: {why or 'no reason given'}"[:_LONGEST_PROBLEM]
 
     def _hide_secrets(self, text: str) -> str:
-        text = text.replace(self._to.url, self._to.shown)
-        query = urlsplit(self._to.url).query
+        text = text.replace(self._target.url, self._target.shown)
+        query = urlsplit(self._target.url).query
         return text.replace(query, "…") if query else text
 
 
 def _session(environ: Mapping[str, str] = os.environ) -> requests.Session:
     """Return a session, from the credential provider that the environment names, if it names one."""
-    named = next(filter(None, map(environ.get, _PROVIDERS)), None)
-    if named is None:
+    provider_name = next(filter(None, map(environ.get, _CREDENTIAL_PROVIDER_VARIABLES)), None)
+    if provider_name is None:
         return requests.Session()
-    for found in entry_points(group="opentelemetry_otlp_credential_provider", name=named):
-        provided: requests.Session = found.load()()
+    for entry_point in entry_points(group="opentelemetry_otlp_credential_provider", name=provider_name):
+        provided: requests.Session = entry_point.load()()
         return provided
-    raise ConfigError("environment", (f"there is no credential provider {named!r}; install its package",))
+    raise ConfigError("environment", (f"there is no credential provider {provider_name!r}; install its package",))
 
 
-def _points(data: MetricsData) -> int:
+def _count_data_points(data: MetricsData) -> int:
     scopes = (scope for resource in data.resource_metrics for scope in resource.scope_metrics)
     return sum(len(metric.data.data_points) for scope in scopes for metric in scope.metrics)
 
@@ -190,14 +201,17 @@ class _LogHandler(logging.Handler):
 
     def __init__(self) -> None:
         super().__init__()
-        self.here = threading.local()
+        self.per_thread = threading.local()
 
     def emit(self, record: logging.LogRecord) -> None:
         """Add the message. If the library will try again, add only the reason."""
-        messages: list[str] | None = getattr(self.here, "messages", None)
+        messages: list[str] | None = getattr(self.per_thread, "messages", None)
         if messages is not None:
-            again = record.args and str(record.msg).startswith("Transient error")
-            messages.append(str(record.args[0]) if again and isinstance(record.args, tuple) else record.getMessage())
+            will_retry = str(record.msg).startswith("Transient error")
+            if will_retry and isinstance(record.args, tuple) and record.args:
+                messages.append(str(record.args[0]))
+            else:
+                messages.append(record.getMessage())
 
 
 _HANDLER = _LogHandler()
@@ -205,27 +219,28 @@ logging.getLogger("opentelemetry").addHandler(_HANDLER)
 
 
 @contextmanager
-def _log_messages() -> Iterator[list[str]]:
+def _captured_log_messages() -> Iterator[list[str]]:
+    """Collect what the library logs on this thread inside the block, in the list that is yielded."""
     messages: list[str] = []
-    _HANDLER.here.messages = messages
+    _HANDLER.per_thread.messages = messages
     try:
         yield messages
     finally:
-        _HANDLER.here.messages = None
+        _HANDLER.per_thread.messages = None
 
 
 # --- The answers of a collector: with status 200 it may still have refused something (OTLP specification) ---
 
 LONGEST_PAUSE = 3600.0
 """Seconds; a collector that asks for a longer pause is tried again after this."""
-_THROTTLED = (429, 503)
+_THROTTLING_STATUSES = (429, 503)
 _LONGEST_QUOTE = 200
 """Characters of the collector's own text that are repeated."""
 
 
 @dataclass(frozen=True)
 class Answer:
-    """The meaning of one answer."""
+    """The meaning of one HTTP response of a collector."""
 
     problem: str = ""
     """Why the metrics were refused, or some of them. May be empty: the library has its own text for an error status."""
@@ -238,45 +253,48 @@ class Answer:
 
 
 def read_answer(status: int, headers: Mapping[str, str], body: bytes) -> Answer:
-    """Return the meaning of an answer."""
+    """Return the meaning of a response with this HTTP status, headers and body."""
     if 300 <= status < 400:
-        to = headers.get("location", "").partition("?")[0] or "another address"
-        return Answer(f"it redirects to {to}, which may be a login page; give the address of the collector itself")
+        location = headers.get("location", "").partition("?")[0] or "another address"
+        return Answer(
+            f"it redirects to {location}, which may be a login page; give the address of the collector itself"
+        )
     if status >= 400:
-        seconds = min(retry_after(headers), LONGEST_PAUSE) if status in _THROTTLED else 0.0
+        seconds = min(retry_after(headers), LONGEST_PAUSE) if status in _THROTTLING_STATUSES else 0.0
         pause = f"it asks for a pause of {seconds:.0f} s" if seconds else ""
-        return Answer("; ".join(filter(None, (_reason(headers, body), pause))), pause=seconds)
+        return Answer("; ".join(filter(None, (_refusal_text(headers, body), pause))), pause=seconds)
     is_page = headers.get("content-type", "").startswith("text/html")  # a page may happen to be valid Protobuf
-    answer = None if is_page and body else _decoded(body)
+    answer = None if is_page and body else _decode_success(body)
     if answer is None:
         kind = headers.get("content-type") or "something else"
         return Answer(f"what answers there is not a collector: it sent {kind} with HTTP status {status}")
-    message, rejected = answer.partial_success.error_message, answer.partial_success.rejected_data_points
+    message = answer.partial_success.error_message
+    rejected = answer.partial_success.rejected_data_points
     if rejected > 0:
         return Answer(message[:_LONGEST_QUOTE] or "it gave no reason", rejected=rejected)
     return Answer(note=message[:_LONGEST_QUOTE])
 
 
-def _decoded(body: bytes) -> ExportMetricsServiceResponse | None:
+def _decode_success(body: bytes) -> ExportMetricsServiceResponse | None:
     """Read Protobuf, or JSON, which some collectors answer to everything. Return None if the body is neither."""
     try:
         if body.lstrip().startswith(b"{"):
             return _from_json(json.loads(body))
-        read: ExportMetricsServiceResponse = ExportMetricsServiceResponse.FromString(body)
-        return read
+        response: ExportMetricsServiceResponse = ExportMetricsServiceResponse.FromString(body)
+        return response
     except (DecodeError, ValueError, TypeError, AttributeError):
         return None
 
 
 def _from_json(answer: dict[str, Any]) -> ExportMetricsServiceResponse:
     partial = answer.get("partialSuccess") or {}
-    read = ExportMetricsServiceResponse()
-    read.partial_success.rejected_data_points = int(partial.get("rejectedDataPoints") or 0)
-    read.partial_success.error_message = str(partial.get("errorMessage") or "")
-    return read
+    response = ExportMetricsServiceResponse()
+    response.partial_success.rejected_data_points = int(partial.get("rejectedDataPoints") or 0)
+    response.partial_success.error_message = str(partial.get("errorMessage") or "")
+    return response
 
 
-def _reason(headers: Mapping[str, str], body: bytes) -> str:
+def _refusal_text(headers: Mapping[str, str], body: bytes) -> str:
     """Return the collector's own text about a refusal; "" if it sent none."""
     if not headers.get("content-type", "").startswith("application/x-protobuf"):
         return ""

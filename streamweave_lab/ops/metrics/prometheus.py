@@ -1,4 +1,8 @@
-"""The metrics of a run for Prometheus, made from its Status at each scrape."""
+"""Give the metrics of a run to Prometheus. The run's HTTP server calls this for each request to /metrics.
+
+Nothing is counted here. At each scrape, the numbers are read from the run's Status, the document that describes the
+whole run. A *family* defines one metric, and a *series* is its number for one set of label values.
+"""
 
 from __future__ import annotations
 
@@ -12,46 +16,48 @@ from streamweave_lab.ops.metrics.series_limit import measured, port_limit
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.metrics import Kind
 
-_SUFFIX: dict[Kind, str] = {"counter": "_total", "info": "_info", "gauge": "", "stateset": ""}
+_SUFFIX_BY_KIND: dict[Kind, str] = {"counter": "_total", "info": "_info", "gauge": "", "stateset": ""}
 
 
 def registry(status: Callable[[], Status], limit: int | None = None) -> CollectorRegistry:
     """Return a registry with the metrics of one run and nothing else.
 
-    At most `limit` ports have series of their own; by default as many as STREAMWEAVE_METRICS_PORTS says, or 1000.
+    `status()` returns the run's present Status. At most `limit` ports (the inputs and outputs of the graph's nodes)
+    have series of their own; by default as many as STREAMWEAVE_METRICS_PORTS says, or 1000.
 
     Raises: ConfigError if that variable is not a positive number.
     """
-    own = CollectorRegistry()
-    own.register(_RunCollector(status, port_limit() if limit is None else limit))
-    return own
+    run_registry = CollectorRegistry()
+    run_registry.register(_RunCollector(status, port_limit() if limit is None else limit))
+    return run_registry
 
 
-def exposition(own: CollectorRegistry, accept: str) -> tuple[bytes, str]:
+def exposition(run_registry: CollectorRegistry, accept: str) -> tuple[bytes, str]:
     """Return the metrics and their content type: text 0.0.4, unless the Accept header asks for OpenMetrics."""
     if "application/openmetrics-text" not in accept:
-        return generate_latest(own), CONTENT_TYPE_PLAIN_0_0_4
+        return generate_latest(run_registry), CONTENT_TYPE_PLAIN_0_0_4
     encode, content_type = choose_encoder(accept)
-    return encode(own), content_type
+    return encode(run_registry), content_type
 
 
 class _RunCollector(Collector):
     """Reads the Status of one run at each scrape."""
 
     def __init__(self, status: Callable[[], Status], limit: int) -> None:
-        self._status, self._limit = status, limit
+        self._read_status = status
+        self._port_limit = limit
 
     def describe(self) -> list[Metric]:
         """Return nothing: which metrics a run has is known only at a scrape."""
         return []
 
     def collect(self) -> Iterator[Metric]:
-        """Yield every metric that has a number now, each with one set of labels."""
-        for family, series in measured(self._status(), self._limit):
-            metric = Metric(family.metric, family.what, family.kind)
-            sample = family.metric + _SUFFIX[family.kind]
+        """Yield every metric that has a number now, with a sample for each of its series."""
+        for family, series in measured(self._read_status(), self._port_limit):
+            metric = Metric(family.metric, documentation=family.what, typ=family.kind)
+            sample_name = family.metric + _SUFFIX_BY_KIND[family.kind]
             for labels, number in series.items():
-                metric.add_sample(sample, dict(zip(family.labels, labels, strict=True)), number)
+                metric.add_sample(sample_name, dict(zip(family.labels, labels, strict=True)), number)
             yield metric
 
 

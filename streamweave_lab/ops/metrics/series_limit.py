@@ -1,4 +1,11 @@
-"""Limit the series in the metrics: beyond a number of ports, nodes are combined, and sums stay right."""
+"""Read the metrics of a run from its Status, and limit the number of series that a very wide graph produces.
+
+A Family defines one metric, and a *series* is its number for one tuple of label values. Many metrics have a series for
+each *port*, an input or output of a node. Once the limit on ports is reached, further nodes are *folded*: their series
+are combined under the name "(others)", by the sum, minimum or maximum that the family prescribes.
+
+The exporters for Prometheus and for OpenTelemetry both call `measured`.
+"""
 
 from __future__ import annotations
 
@@ -18,78 +25,84 @@ PORTS = 1000
 """Ports that have series of their own, unless STREAMWEAVE_METRICS_PORTS says otherwise."""
 
 FOLDED = Family(
-    "metrics_folded_nodes", "gauge", f"Nodes combined as {OTHERS}, because the graph has too many ports.",
-    GRAPH, lambda _: (), "{node}",
-)  # fmt: skip
+    name="metrics_folded_nodes",
+    kind="gauge",
+    what=f"Nodes combined as {OTHERS}, because the graph has too many ports.",
+    labels=GRAPH,
+    read=lambda _: (),  # the Status does not have this number; `measured` adds it
+    unit="{node}",
+)
 
-_FOLD: dict[Fold, Callable[[float, float], float]] = {"sum": lambda a, b: a + b, "min": min, "max": max}
+_COMBINE: dict[Fold, Callable[[float, float], float]] = {"sum": lambda a, b: a + b, "min": min, "max": max}
 
 Series = dict[Labels, float]
 
 
 def port_limit(environ: Mapping[str, str] = os.environ) -> int:
     """Return the limit that STREAMWEAVE_METRICS_PORTS sets, or PORTS. Raises: ConfigError if it is not above 0."""
-    given = environ.get(VARIABLE, "").strip()
-    if not given:
+    text = environ.get(VARIABLE, "").strip()
+    if not text:
         return PORTS
-    if not given.isdecimal() or int(given) < 1:
-        raise ConfigError(f"environment {VARIABLE}", (f"{given!r} is not a number of ports; use 1 or more",))
-    return int(given)
+    if not text.isdecimal() or int(text) < 1:
+        raise ConfigError(f"environment {VARIABLE}", (f"{text!r} is not a number of ports; use 1 or more",))
+    return int(text)
 
 
 def measured(status: Status, limit: int = PORTS) -> Iterator[tuple[Family, Series]]:
     """Yield every metric that has a number in this Status, with its series."""
     folded = _folded_nodes(status, limit)
     for family in FAMILIES:
-        if series := _series(family, family.read(status), folded):
+        if series := _fold_series(family, family.read(status), folded):
             yield family, series
     yield FOLDED, {(status.graph,): len(folded)}
 
 
-_REPORTED: WeakSet[object] = WeakSet()
+_RUNS_ALREADY_WARNED: WeakSet[object] = WeakSet()
 
 
 def report_folded(run: AnyRun, status: Status, limit: int) -> None:
     """Emit one event for a run if some of its nodes are combined in the metrics."""
     folded = _folded_nodes(status, limit)
-    if folded and run not in _REPORTED:
-        _REPORTED.add(run)
+    if folded and run not in _RUNS_ALREADY_WARNED:
+        _RUNS_ALREADY_WARNED.add(run)
         message = (
             f"metrics for {len(folded)} of {len(status.nodes)} nodes are combined as {OTHERS}, because only {limit} "
             f"ports have series of their own; set {VARIABLE} to change that"
         )
-        run._tell("metrics.folded", message, "warning")
+        run._tell("metrics.folded", message, "warning")  # adds an event to the run
 
 
 def _folded_nodes(status: Status, limit: int) -> frozenset[str]:
-    """Return the nodes to combine: all that have no room after the first ones of the graph.
+    """Return the nodes to fold. In the graph's order, each node whose ports still fit into `limit` keeps its series.
 
-    So they are the same at each scrape and in every metric. A node is never split.
+    So the same nodes are folded at each scrape and in every metric.
     """
-    left, folded = limit, []
+    ports_left = limit
+    folded = []
     for node in status.nodes:
         ports = len(node.items_in) + len(node.items_out)
         if node.role == "source" and "error" in node.items_out:
-            ports -= 1  # for items without an event time, so nearly always silent
-        if ports <= left:
-            left -= ports
+            ports -= 1  # this port is nearly always unused, so it does not count
+        if ports <= ports_left:
+            ports_left -= ports
         else:
             folded.append(node.name)
     return frozenset(folded)
 
 
-def _series(family: Family, rows: Iterable[tuple[Labels, float | None]], folded: frozenset[str]) -> Series:
+def _fold_series(family: Family, rows: Iterable[tuple[Labels, float | None]], folded: frozenset[str]) -> Series:
+    """Return the series of one metric from its (labels, number) rows. Rows with equal labels are combined."""
     series: Series = {}
     for labels, number in rows:
         if number is None:
             continue
-        is_folded = bool(folded) and bool(labels[1:2]) and labels[1] in folded
-        under = _folded_labels(family, labels) if is_folded else labels
-        if under is None:
+        is_folded = len(labels) > 1 and labels[1] in folded  # in a metric of nodes, the second label names the node
+        series_labels = _folded_labels(family, labels) if is_folded else labels
+        if series_labels is None:
             continue
-        if under in series and family.fold is not None:
-            number = _FOLD[family.fold](series[under], number)
-        series[under] = number
+        if series_labels in series and family.fold is not None:
+            number = _COMBINE[family.fold](series[series_labels], number)
+        series[series_labels] = number
     return series
 
 

@@ -7,7 +7,14 @@ import pytest
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.ops.config import settled_files as config_files
-from streamweave_lab.ops.config.settled_files import DOUBTFUL, QUIET, STEP, WRITING, read_contents, wait_until_complete
+from streamweave_lab.ops.config.settled_files import (
+    INCOMPLETE_SETTLE_SECONDS,
+    OPEN_FILE_SETTLE_SECONDS,
+    POLL_SECONDS,
+    SETTLE_SECONDS,
+    read_contents,
+    wait_until_complete,
+)
 
 WHOLE = "schema_version = 1\nlimit = 7\nname = 'a'\n"
 NEW = "schema_version = 1\nlimit = 8\nname = 'b'\n"
@@ -46,7 +53,7 @@ def test_an_unchanged_file_is_returned_at_once(tmp_path):
 def test_a_complete_file_is_accepted_after_a_second(tmp_path):
     writer = Writer(tmp_path)
     writer.steps = [(0, lambda: writer.path.write_text(NEW))]
-    assert QUIET <= writer.seconds_until_complete() <= QUIET + 2 * STEP
+    assert SETTLE_SECONDS <= writer.seconds_until_complete() <= SETTLE_SECONDS + 2 * POLL_SECONDS
 
 
 @pytest.mark.parametrize(
@@ -58,7 +65,7 @@ def test_an_incomplete_file_is_waited_for(tmp_path, part):
     """Even if the part is valid: the limit would change to its default and back."""
     writer = Writer(tmp_path)
     writer.steps = [(0, lambda: writer.path.write_text(part)), (4, lambda: writer.path.write_text(NEW))]
-    assert 4 + QUIET <= writer.seconds_until_complete() <= 4 + QUIET + 2 * STEP
+    assert 4 + SETTLE_SECONDS <= writer.seconds_until_complete() <= 4 + SETTLE_SECONDS + 2 * POLL_SECONDS
 
 
 def test_a_missing_file_is_waited_for(tmp_path):
@@ -69,7 +76,7 @@ def test_a_missing_file_is_waited_for(tmp_path):
         (3, lambda: writer.path.write_text("")),
         (6, lambda: writer.path.write_text(NEW)),
     ]
-    assert writer.seconds_until_complete() >= 6 + QUIET
+    assert writer.seconds_until_complete() >= 6 + SETTLE_SECONDS
 
 
 def test_a_file_written_in_pieces_is_accepted_when_its_writer_closes_it(tmp_path):
@@ -79,20 +86,22 @@ def test_a_file_written_in_pieces_is_accepted_when_its_writer_closes_it(tmp_path
         pieces = [(8 * number, lambda line=line: (file.write(line), file.flush())) for number, line in
                   enumerate(NEW.splitlines(keepends=True))]  # fmt: skip
         writer.steps = [*pieces, (24, file.close)]
-        assert 24 <= writer.seconds_until_complete() <= 24 + STEP
+        assert 24 <= writer.seconds_until_complete() <= 24 + POLL_SECONDS
 
 
 def test_a_removed_value_takes_effect_a_little_later(tmp_path):
     writer = Writer(tmp_path)
     writer.steps = [(0, lambda: writer.path.write_text("schema_version = 1\nlimit = 7\n"))]
-    assert DOUBTFUL <= writer.seconds_until_complete() <= DOUBTFUL + 2 * STEP
+    assert INCOMPLETE_SETTLE_SECONDS <= writer.seconds_until_complete() <= INCOMPLETE_SETTLE_SECONDS + 2 * POLL_SECONDS
 
 
 def test_a_file_that_stays_open_is_accepted_after_ten_seconds(tmp_path):
     writer = Writer(tmp_path)
     with writer.path.open("a") as file:
         writer.steps = [(0, lambda: (file.write("spare = 1\n"), file.flush()))]
-        assert WRITING <= writer.seconds_until_complete() <= WRITING + 2 * STEP
+        assert (
+            OPEN_FILE_SETTLE_SECONDS <= writer.seconds_until_complete() <= OPEN_FILE_SETTLE_SECONDS + 2 * POLL_SECONDS
+        )
 
 
 def test_an_empty_or_unfinished_secret_is_waited_for(tmp_path):
@@ -101,7 +110,7 @@ def test_an_empty_or_unfinished_secret_is_waited_for(tmp_path):
     writer.files = (writer.path, key)
     writer.steps = [(0, lambda: key.write_text("")), (3, lambda: key.write_text("new")),
                     (6, lambda: key.write_text("new-hush\n"))]  # fmt: skip
-    assert writer.seconds_until_complete() >= 6 + QUIET
+    assert writer.seconds_until_complete() >= 6 + SETTLE_SECONDS
 
 
 def test_a_swapped_link_is_a_new_file(tmp_path):
@@ -115,7 +124,7 @@ def test_a_swapped_link_is_a_new_file(tmp_path):
         (tmp_path / "new").replace(writer.path)
 
     writer.steps = [(0, swap)]
-    assert QUIET <= writer.seconds_until_complete() <= QUIET + 2 * STEP
+    assert SETTLE_SECONDS <= writer.seconds_until_complete() <= SETTLE_SECONDS + 2 * POLL_SECONDS
 
 
 def test_closing_the_watch_ends_the_wait(tmp_path):
@@ -140,4 +149,4 @@ def test_a_file_changed_before_the_first_look_is_waited_for_longer(tmp_path):
     writer = Writer(tmp_path)
     writer.steps = [(4, lambda: writer.path.write_text(NEW))]
     assert wait_until_complete(writer.files, None, writer.clock, writer.wait) == read_contents(writer.files)
-    assert writer.clock.now() >= 4 + DOUBTFUL
+    assert writer.clock.now() >= 4 + INCOMPLETE_SETTLE_SECONDS

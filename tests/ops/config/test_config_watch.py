@@ -18,9 +18,9 @@ from tests.messages import mentions, wording
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch):
     """Shorten the waiting times, which test_config_files.py tests in virtual time."""
-    for name, seconds in (("QUIET", 0.1), ("DOUBTFUL", 0.3), ("STEP", 0.02)):
+    for name, seconds in (("SETTLE_SECONDS", 0.1), ("INCOMPLETE_SETTLE_SECONDS", 0.3), ("POLL_SECONDS", 0.02)):
         monkeypatch.setattr(config_files, name, seconds)
-    monkeypatch.setattr(config_watch, "QUIET", 0.1)
+    monkeypatch.setattr(config_watch, "SETTLE_SECONDS", 0.1)
 
 
 class Settings(Config):

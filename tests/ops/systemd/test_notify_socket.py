@@ -57,7 +57,7 @@ def test_what_a_busy_manager_has_no_room_for_is_said_later_but_no_old_watchdogs(
     assert 0 < len(first) < 50, "the socket's queue is short"
     rest: list[Message] = []
     while len(first) + len(rest) < 50:
-        out._send_kept()
+        out._send_unsent()
         rest += manager.heard()
     assert [message["STATUS"] for message in first + rest] == [str(number) for number in range(50)]
     out.close()

@@ -19,8 +19,8 @@ from tests.slips.operating import WorkerInThisProcess
 
 @pytest.fixture
 def manager(monkeypatch: pytest.MonkeyPatch) -> Iterator[Manager]:
-    monkeypatch.setattr(module, "FIRST", 0.01)
-    monkeypatch.setattr(module, "EVERY", 0.01)
+    monkeypatch.setattr(module, "FIRST_EXTEND_SECONDS", 0.01)
+    monkeypatch.setattr(module, "EXTEND_EVERY_SECONDS", 0.01)
     with managing() as manager:
         yield manager
 
@@ -79,7 +79,7 @@ def test_no_more_time_is_asked_for_once_it_has_started(manager: Manager) -> None
 
 
 def test_a_start_that_hangs_is_left_to_systemd_after_an_hour(manager: Manager, monkeypatch) -> None:
-    monkeypatch.setattr(module, "LONGEST", 0.0)
+    monkeypatch.setattr(module, "MAX_START_SECONDS", 0.0)
     with starting(manager.environ):
         for thread in threading.enumerate():
             if thread.name == "long start":

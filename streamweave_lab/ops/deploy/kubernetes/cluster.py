@@ -1,4 +1,9 @@
-"""Describe the workers of a graph that runs on several pods, and check that it can run there."""
+"""The options of `deploy kubernetes --cluster`, which runs a graph on several worker pods, and their checks.
+
+The graph is divided into a fixed number of *shards*: copies that each handle a part of the keys. The shards are spread
+over the workers, so more workers than shards are of no use. A Deployment here is the package's description of the
+service, not the Kubernetes object.
+"""
 
 from __future__ import annotations
 
@@ -8,10 +13,10 @@ from pathlib import PurePosixPath
 
 from streamweave_lab.ops.deploy.deployment import Deployment
 
-_SHARDS = 16
+_DEFAULT_SHARDS = 16
 """Among how many shards a graph is divided by default."""
 _ANSWER_SECONDS = 20.0
-"""How much longer than its timeout a drain of all workers may take, because one of them may die meanwhile."""
+"""Seconds by which workers may exceed the timeout for finishing their items (the drain), if one dies meanwhile."""
 
 
 @dataclass(frozen=True)
@@ -23,9 +28,9 @@ class Cluster:
     max_workers: int = 9
     """The greatest number. An autoscaler adds workers when the graph is behind."""
     shards: int | None = None
-    """Among how many shards to divide the graph; None for the default, or as before."""
+    """Among how many shards to divide the graph; None for as many as its saved state has, or else the default."""
     target_backlog: int = 10_000
-    """Items waiting outside for each worker, above which workers are added; 0 to ignore them."""
+    """Workers are added if more unread items than this wait at the sources for each worker; 0 to ignore these."""
     target_lag: int = 60
     """Seconds of event time by which the graph may be behind before workers are added; 0 to ignore this."""
 
@@ -36,7 +41,7 @@ class Cluster:
 
     def problems(self, deployment: Deployment) -> Iterator[str]:
         """Yield a sentence with the remedy for everything that would keep the cluster from working."""
-        shards = self.shards or _SHARDS
+        shards = self.shards or _DEFAULT_SHARDS
         if self.max_workers < self.workers:
             yield f"--max-workers {self.max_workers}: must be at least --workers, which is {self.workers}"
         elif self.max_workers > shards:
@@ -49,6 +54,7 @@ class Cluster:
                 "without --target-backlog and --target-lag nothing says when to add workers; "
                 f"give one of them, or --max-workers {self.workers}"
             )
+        # The time for the last checkpoint follows the drain timeout, so it must cover late answers.
         if deployment.shutdown.checkpoint < _ANSWER_SECONDS:
             yield (
                 f"checkpoint timeout {deployment.shutdown.checkpoint:g} s: workers may answer {_ANSWER_SECONDS:g} s "
@@ -69,13 +75,16 @@ def worker_files(deployment: Deployment) -> Iterator[str]:
 
 def _target_problem(target: str) -> str | None:
     """Refuse a file, because workers import the graph's functions by the name of their module."""
-    place, _, name = target.rpartition(":")
-    path = PurePosixPath(place or target)
+    file_or_module, _, name = target.rpartition(":")
+    path = PurePosixPath(file_or_module or target)
     if path.suffix not in (".py", ".ipynb") and len(path.parts) == 1:
         return None
-    module = ".".join(path.with_suffix("").parts).lstrip("/.") if path.suffix == ".py" and place else ""
-    write = f"{module}:{name}" if module and not path.is_absolute() else "module:graph"
-    return f"graph {target!r}: workers must import it by the name of its module, not from a file; write {write}"
+    suggestion = "module:graph"
+    if file_or_module and path.suffix == ".py" and not path.is_absolute():
+        module = ".".join(path.with_suffix("").parts).lstrip("/.")  # "app/flights.py" becomes "app.flights"
+        if module:
+            suggestion = f"{module}:{name}"
+    return f"graph {target!r}: workers must import it by the name of its module, not from a file; write {suggestion}"
 
 
 __all__ = ["Cluster", "worker_files"]

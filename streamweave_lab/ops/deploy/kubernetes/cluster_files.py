@@ -1,4 +1,8 @@
-"""Write what a graph needs to run on several pods: a Dask scheduler, its workers, and who may reach them."""
+"""Write the additional manifests for a graph that runs on several pods: a Dask scheduler, workers, and their policies.
+
+The graph is divided into *shards*, which run on the Dask workers. The *coordinator* is the pod that starts and watches
+them; its manifests are the same as for a graph in one pod. The lists of sentences become comments in the files.
+"""
 
 from __future__ import annotations
 
@@ -16,18 +20,19 @@ def cluster_files(options: PodOptions, cluster: Cluster) -> dict[str, str]:
     """Return the manifests that only a cluster needs, as text by file name."""
     scheduler = scheduler_name(options)
     workers = f"{options.deployment.name}-worker"
+    worker_comment = ["When a worker ends, others continue its shards from their last commits."]
+    worker_replicas: int | None = cluster.workers
+    if cluster.scales:
+        worker_comment.append("The autoscaler sets the number of replicas.")
+        worker_replicas = None
     files = {
         "scheduler-deployment.yaml": to_yaml(
-            _deployment(options, scheduler, "scheduler", scheduler_pod(options), 1),
+            _deployment(options, scheduler, "scheduler", scheduler_pod(options), replicas=1),
             ["The Dask scheduler. It keeps nothing: after a restart, the coordinator starts all shards again."],
         ),
         "scheduler-service.yaml": to_yaml(_scheduler_service(options, scheduler)),
         "worker-deployment.yaml": to_yaml(
-            _deployment(options, workers, "worker", worker_pod(options), None if cluster.scales else cluster.workers),
-            [
-                "When a worker ends, others continue its shards from their last commits.",
-                *(["The autoscaler sets the number of replicas."] if cluster.scales else []),
-            ],
+            _deployment(options, workers, "worker", worker_pod(options), replicas=worker_replicas), worker_comment
         ),
         "worker-poddisruptionbudget.yaml": to_yaml(
             _disruption_budget(options, workers, cluster),
@@ -81,6 +86,7 @@ def _scheduler_service(options: PodOptions, name: str) -> Manifest:
 
 
 def _disruption_budget(options: PodOptions, name: str, cluster: Cluster) -> Manifest:
+    """Return a budget that keeps a majority of the workers, but always lets one be evicted."""
     quorum = cluster.workers // 2 + 1
     return {
         "apiVersion": "policy/v1",
@@ -96,11 +102,13 @@ def _disruption_budget(options: PodOptions, name: str, cluster: Cluster) -> Mani
 
 def _autoscaler(options: PodOptions, name: str, cluster: Cluster) -> Manifest:
     """Return an autoscaler that removes one worker at a time, so that the others can take over its shards."""
-    targets = {
-        "streamweave_backlog_size": ("averageValue", cluster.target_backlog),
-        "streamweave_progress_lag_seconds": ("value", cluster.target_lag),
-    }
-    selector = {"matchLabels": {"graph_id": options.deployment.graph}}
+    metrics = []
+    if cluster.target_backlog:
+        per_worker = {"type": "AverageValue", "averageValue": str(cluster.target_backlog)}
+        metrics.append(_external_metric(options, "streamweave_backlog_size", per_worker))
+    if cluster.target_lag:
+        overall = {"type": "Value", "value": str(cluster.target_lag)}
+        metrics.append(_external_metric(options, "streamweave_progress_lag_seconds", overall))
     return {
         "apiVersion": "autoscaling/v2",
         "kind": "HorizontalPodAutoscaler",
@@ -109,17 +117,7 @@ def _autoscaler(options: PodOptions, name: str, cluster: Cluster) -> Manifest:
             "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": name},
             "minReplicas": cluster.workers,
             "maxReplicas": cluster.max_workers,
-            "metrics": [
-                {
-                    "type": "External",
-                    "external": {
-                        "metric": {"name": metric, "selector": selector},
-                        "target": {"type": kind[0].upper() + kind[1:], kind: str(target)},
-                    },
-                }
-                for metric, (kind, target) in targets.items()
-                if target
-            ],
+            "metrics": metrics,
             "behavior": {
                 "scaleDown": {
                     "stabilizationWindowSeconds": 600,
@@ -130,17 +128,23 @@ def _autoscaler(options: PodOptions, name: str, cluster: Cluster) -> Manifest:
     }
 
 
+def _external_metric(options: PodOptions, name: str, target: Manifest) -> Manifest:
+    selector = {"matchLabels": {"graph_id": options.deployment.graph}}
+    return {"type": "External", "external": {"metric": {"name": name, "selector": selector}, "target": target}}
+
+
 def _network_policy(options: PodOptions) -> Manifest:
-    of_graph = {"app.kubernetes.io/name": options.deployment.name}
-    dask = {"key": "app.kubernetes.io/component", "operator": "In", "values": ["scheduler", "worker"]}
+    """Return a policy by which only the pods of this graph can reach the scheduler and the workers."""
+    graph_labels = {"app.kubernetes.io/name": options.deployment.name}
+    is_dask_pod = {"key": "app.kubernetes.io/component", "operator": "In", "values": ["scheduler", "worker"]}
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
         "metadata": options.metadata(f"{options.deployment.name}-dask", "scheduler"),
         "spec": {
-            "podSelector": {"matchLabels": of_graph, "matchExpressions": [dask]},
+            "podSelector": {"matchLabels": graph_labels, "matchExpressions": [is_dask_pod]},
             "policyTypes": ["Ingress"],
-            "ingress": [{"from": [{"podSelector": {"matchLabels": of_graph}}]}],
+            "ingress": [{"from": [{"podSelector": {"matchLabels": graph_labels}}]}],
         },
     }
 

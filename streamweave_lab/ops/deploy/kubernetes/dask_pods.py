@@ -1,4 +1,12 @@
-"""Write the pods of a Dask cluster, and the pod of the coordinator, which runs a graph on it."""
+"""Write the pod specifications for a graph that runs on a Dask cluster in Kubernetes. There are three kinds of pod.
+
+- The *workers* run the graph, divided into shards: copies that each handle a part of the keys.
+- The *scheduler* is Dask's own.
+- The *coordinator* calls `streamweave-lab run --cluster`, which starts and watches the shards, and serves the metrics.
+
+They talk by TLS, with certificates from the Secret `<name>-tls`. The Secret `<name>-database` has the login of the
+PostgreSQL database that keeps the graph's state.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +15,7 @@ from typing import Any
 
 from streamweave_lab.ops.deploy.kubernetes.pod import (
     HOST,
+    Folder,
     PodOptions,
     config_path,
     container,
@@ -22,8 +31,8 @@ SCHEDULER_PORT = 8786
 _HEALTH_PORT = 8787
 _CLOSE_SECONDS = 10.0
 """After this time, `dask worker` kills a process that has not ended."""
-_LITTLE_CPU = "500m"
-"""For pods that only watch the workers."""
+_SUPERVISOR_CPU = "500m"
+"""The CPU request of the coordinator and the scheduler, which only supervise the workers."""
 
 _TLS_FOLDER = "/etc/streamweave/tls"
 TLS_FILES = ("ca.crt", "tls.crt", "tls.key")
@@ -34,8 +43,8 @@ _CERTIFICATES = {
     for part, file in (("CERT", "tls.crt"), ("KEY", "tls.key"))
 }
 _ONLY_HEALTH = "['distributed.http.health']"
-"""Other pages show tasks, or lead to other servers, and need no certificate."""
-_SETTINGS = {
+"""Dask serves only /health by HTTP. Its other pages show tasks or proxy requests, without asking for a certificate."""
+_DASK_SETTINGS = {
     "COMM__REQUIRE_ENCRYPTION": "True",
     "COMM__TLS__CA_FILE": f"{_TLS_FOLDER}/ca.crt",
     **_CERTIFICATES,
@@ -47,7 +56,7 @@ _SETTINGS = {
     "SCHEDULER__HTTP__ROUTES": _ONLY_HEALTH,
     "WORKER__HTTP__ROUTES": _ONLY_HEALTH,
 }
-DASK_ENVIRONMENT = [{"name": f"DASK_DISTRIBUTED__{name}", "value": value} for name, value in _SETTINGS.items()]
+DASK_ENVIRONMENT = [{"name": f"DASK_DISTRIBUTED__{name}", "value": value} for name, value in _DASK_SETTINGS.items()]
 
 
 def scheduler_name(options: PodOptions) -> str:
@@ -59,60 +68,68 @@ def coordinator_pod(options: PodOptions, shards: int | None) -> dict[str, Any]:
     """Return the specification of the pod that runs the graph on the cluster. Its state is in PostgreSQL."""
     scheduler = f"tls://{scheduler_name(options)}:{SCHEDULER_PORT}"
     arguments = options.deployment.arguments(host=HOST, state=None, config=config_path(options))
+    # Kubernetes replaces $(DATABASE_URL) by that variable, so only the other arguments are escaped.
     arguments = [*map(escape, arguments), "--cluster", scheduler, "--checkpoint", "$(DATABASE_URL)"]
-    arguments += [] if shards is None else ["--shards", str(shards)]
-    little = replace(options, cpu=_LITTLE_CPU)
-    tls = _tls(options)
-    environment = [*DASK_ENVIRONMENT, _from_database(options, "DATABASE_URL", "url"), _password(options)]
+    if shards is not None:
+        arguments += ["--shards", str(shards)]
+    coordinator_options = replace(options, cpu=_SUPERVISOR_CPU)
+    tls = _tls_folder(options)
+    environment = [*DASK_ENVIRONMENT, _database_variable(options, "DATABASE_URL", "url"), _password_variable(options)]
     code = f"from distributed import Client; Client('{scheduler}', timeout='5m').wait_for_workers(1)"
-    wait = container(little, "wait-for-a-worker", ["python"], ["-c", code], DASK_ENVIRONMENT, [tls])
-    return {**run_pod(little, arguments, [tls], environment), "initContainers": [wait]}
+    wait = container(
+        coordinator_options,
+        "wait-for-a-worker",
+        command=["python"],
+        arguments=["-c", code],
+        environment=DASK_ENVIRONMENT,
+        folders=[tls],
+    )
+    return {**run_pod(coordinator_options, arguments, [tls], environment), "initContainers": [wait]}
 
 
 def scheduler_pod(options: PodOptions) -> dict[str, Any]:
     """Return the specification of the scheduler's pod."""
     arguments = ["scheduler", "--protocol", "tls", "--port", str(SCHEDULER_PORT)]
-    arguments += [
-        "--preload",
-        "streamweave_lab.cluster.dask",
-    ]  # else it would import this at the first shard, and stall
-    return _dask_pod(replace(options, cpu=_LITTLE_CPU), arguments, DASK_ENVIRONMENT)
+    # Otherwise the scheduler would import the package when the first shard starts, and stall meanwhile.
+    arguments += ["--preload", "streamweave_lab.cluster.dask"]
+    return _dask_pod(replace(options, cpu=_SUPERVISOR_CPU), arguments, DASK_ENVIRONMENT)
 
 
 def worker_pod(options: PodOptions) -> dict[str, Any]:
     """Return the specification of a worker's pod."""
     # Kubernetes limits the memory. One thread is enough, because shards have a thread of their own.
     arguments = ["worker", f"tls://{scheduler_name(options)}:{SCHEDULER_PORT}", "--nthreads", "1"]
-    arguments += ["--memory-limit", "0", "--local-directory", "/tmp"]  # noqa: S108 - of the pod alone
-    # Otherwise the first question would take as long as importing the package, and the worker would count as lost.
+    arguments += ["--memory-limit", "0", "--local-directory", "/tmp"]  # noqa: S108 - private to the pod
+    # Otherwise the coordinator's first request would wait for the import, and the worker would count as lost.
     arguments += ["--preload", "streamweave_lab.cluster.worker"]
-    return _dask_pod(options, arguments, [*DASK_ENVIRONMENT, _password(options)])
+    return _dask_pod(options, arguments, [*DASK_ENVIRONMENT, _password_variable(options)])
 
 
 def _dask_pod(options: PodOptions, arguments: list[str], environment: list[dict[str, Any]]) -> dict[str, Any]:
     """Return a pod that calls `dask`. With `python -m`, it finds the same modules as `streamweave-lab` does."""
-    folders = [_tls(options)]
+    folders = [_tls_folder(options)]
     arguments = ["-m", "dask", *arguments, "--no-dashboard", "--dashboard-address", f":{_HEALTH_PORT}"]
-    only = container(options, "dask", ["python"], arguments, environment, folders)
-    only |= {
+    dask_container = container(options, "dask", ["python"], arguments, environment, folders)
+    dask_container |= {
         "ports": [{"name": "http", "containerPort": _HEALTH_PORT}],
-        "livenessProbe": probe("/health", 10, 6, timeout=5),  # Dask answers on the loop on which it works
-        "readinessProbe": probe("/health", 5, 3, timeout=5),
+        "livenessProbe": probe("/health", period=10, failures=6, timeout=5),  # a busy Dask answers late
+        "readinessProbe": probe("/health", period=5, failures=3, timeout=5),
     }
-    ending = ShutdownTimes(drain=_CLOSE_SECONDS, checkpoint=0, margin=options.deployment.shutdown.margin)
-    return pod(options, ending.grace_period(), only, folders)
+    shutdown = ShutdownTimes(drain=_CLOSE_SECONDS, checkpoint=0, margin=options.deployment.shutdown.margin)
+    return pod(options, shutdown.grace_period(), dask_container, folders)
 
 
-def _tls(options: PodOptions) -> Any:
+def _tls_folder(options: PodOptions) -> Folder:
     return secret_folder("tls", _TLS_FOLDER, f"{options.deployment.name}-tls", TLS_FILES)
 
 
-def _password(options: PodOptions) -> dict[str, Any]:
+def _password_variable(options: PodOptions) -> dict[str, Any]:
     """Pass the password in a variable, because PostgreSQL's client refuses a file that a group can read."""
-    return _from_database(options, "PGPASSWORD", "password")
+    return _database_variable(options, "PGPASSWORD", "password")
 
 
-def _from_database(options: PodOptions, variable: str, key: str) -> dict[str, Any]:
+def _database_variable(options: PodOptions, variable: str, key: str) -> dict[str, Any]:
+    """Return an environment variable whose value is this key of the database's Secret."""
     secret = {"name": f"{options.deployment.name}-database", "key": key}
     return {"name": variable, "valueFrom": {"secretKeyRef": secret}}
 

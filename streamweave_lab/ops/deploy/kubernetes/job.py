@@ -1,4 +1,7 @@
-"""Write a Job, for a graph that finishes. A StatefulSet would start it again and again."""
+"""Write a Kubernetes Job, for a graph whose input ends. A StatefulSet would start such a graph again and again.
+
+JOB_COMMENT is written above the manifest, and explains its failure policy.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ JOB_COMMENT = [
 
 
 def job(options: PodOptions, metadata: dict[str, Any], pod_metadata: dict[str, Any]) -> dict[str, Any]:
-    """Return the Job."""
+    """Return the manifest of the Job, with the given metadata for itself and for its pods."""
     wrong_setting = {"containerName": CONTAINER, "operator": "In", "values": [2, 78]}
     return {
         "apiVersion": "batch/v1",
@@ -24,7 +27,7 @@ def job(options: PodOptions, metadata: dict[str, Any], pod_metadata: dict[str, A
             "completions": 1,
             "parallelism": 1,
             "backoffLimit": 6,
-            "podReplacementPolicy": "Failed",  # two pods must never share a store
+            "podReplacementPolicy": "Failed",  # two pods must never use the same checkpoints at once
             "podFailurePolicy": {
                 "rules": [
                     {"action": "FailJob", "onExitCodes": wrong_setting},

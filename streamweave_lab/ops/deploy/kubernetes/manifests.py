@@ -1,4 +1,9 @@
-"""Write Kubernetes manifests for a graph that runs in one pod, or on a cluster of workers."""
+"""Write the manifests of the command `deploy kubernetes`. `manifests(Kubernetes(…))` returns the text of each file.
+
+The graph runs in one of three ways: in a StatefulSet of one pod with a volume for its checkpoints (the default), in a
+Job, or on a cluster of workers, with the StatefulSet as their coordinator. `options.deployment` is the package's own
+description of the service, not a Kubernetes Deployment. The sentences given to `to_yaml` become comments in the files.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +29,9 @@ _CONFIG_MAP_LIMIT = 1024 * 1024
 """Bytes that a ConfigMap can hold."""
 _ANNOTATIONS_LIMIT = 256 * 1024
 """Bytes that all annotations of an object can have."""
-_COPY = "kubectl.kubernetes.io/last-applied-configuration"
+_LAST_APPLIED_ANNOTATION = "kubectl.kubernetes.io/last-applied-configuration"
 """The annotation into which `kubectl apply` copies an object, unless it is called with --server-side."""
-_SERVER_SIDE = [
+_SERVER_SIDE_COMMENT = [
     "The configuration is too large for the annotation (256 KiB) into which a plain `kubectl apply` copies it:",
     "always use `kubectl apply --server-side`.",
 ]
@@ -34,12 +39,13 @@ _SERVER_SIDE = [
 
 @dataclass(frozen=True)
 class Kubernetes(PodOptions):
-    """What the manifests need in addition to the deployment.
+    """All options of the manifests. The deployment, the image and the pod's resources are inherited.
 
     Raises: ConfigError with everything that the API server would refuse, or that would keep the pod from working.
     """
 
     volume: str = "1Gi"
+    """The size of the volume for checkpoints."""
     storage_class: str | None = None
     pod_monitor: bool = False
     """Write a PodMonitor for the Prometheus operator, instead of annotations for a Prometheus without it."""
@@ -47,37 +53,45 @@ class Kubernetes(PodOptions):
     """Run the graph on the workers of a Dask cluster, with its state in PostgreSQL instead of on a volume."""
 
     def __post_init__(self) -> None:
-        deployment, config = self.deployment, self.deployment.config
-        raise_problems(
-            deployment.name,
-            [
-                names.name_problem(deployment.name),
-                names.image_problem(self.image),
-                self.namespace and names.namespace_problem(self.namespace),
-                None if self.cpu is None else quantities.cpu_problem(self.cpu),
-                quantities.size_problem("memory", self.memory, quantities.LEAST_MEMORY),
-                quantities.size_problem("volume", self.volume, quantities.LEAST_VOLUME),
-                self.storage_class and names.storage_class_problem(self.storage_class),
-                names.file_problem(config.name) if config else None,
-                _config_size_problem(deployment),
-                _target_problem(deployment.target),
-                *(self.cluster.problems(deployment) if self.cluster else ()),
-            ],
-        )
-        deployment.shutdown.grace_period(self.grace)
+        raise_problems(self.deployment.name, list(self._problems()))
+        self.deployment.shutdown.grace_period(self.grace)  # raises if it is too short
+
+    def _problems(self) -> Iterator[str | None]:
+        """Yield the result of each check: a sentence, or None if nothing is wrong."""
+        deployment = self.deployment
+        yield names.name_problem(deployment.name)
+        yield names.image_problem(self.image)
+        if self.namespace:
+            yield names.namespace_problem(self.namespace)
+        if self.cpu is not None:
+            yield quantities.cpu_problem(self.cpu)
+        yield quantities.size_problem("memory", self.memory, quantities.LEAST_MEMORY)
+        yield quantities.size_problem("volume", self.volume, quantities.LEAST_VOLUME)
+        if self.storage_class:
+            yield names.storage_class_problem(self.storage_class)
+        if deployment.config:
+            yield names.file_problem(deployment.config.name)
+        yield _config_size_problem(deployment)
+        yield _target_problem(deployment.target)
+        if self.cluster:
+            yield from self.cluster.problems(deployment)
 
     @property
     def apply(self) -> str:
         """The command that applies the manifests, without the folder at its end."""
-        return f"kubectl apply {'--server-side ' if _needs_server_side(self) else ''}-f"
+        return "kubectl apply --server-side -f" if _needs_server_side(self) else "kubectl apply -f"
 
     def notes(self) -> Iterator[str]:
         """Yield a sentence with the remedy for everything that may be a mistake."""
         if note := quantities.cpu_note(self.cpu):
             yield note
         if _needs_server_side(self):
-            yield " ".join(_SERVER_SIDE)
-        yield from worker_files(self.deployment) if self.cluster else self.deployment.files_outside(STATE_FOLDER)
+            yield " ".join(_SERVER_SIDE_COMMENT)
+        # Output files that would be lost or cannot be written.
+        if self.cluster:
+            yield from worker_files(self.deployment)
+        else:
+            yield from self.deployment.files_outside(STATE_FOLDER)
 
 
 def manifests(options: Kubernetes) -> dict[str, str]:
@@ -90,17 +104,18 @@ def manifests(options: Kubernetes) -> dict[str, str]:
                 "It includes pods that are not ready, so that you can watch a run that drains or restores its state.",
             ],
         ),
-        **(_job_files(options) if options.job else _stateful_set_files(options)),
-        **(cluster_files(options, options.cluster) if options.cluster else {}),
     }
+    files |= _job_files(options) if options.job else _stateful_set_files(options)
+    if options.cluster:
+        files |= cluster_files(options, options.cluster)
     if options.deployment.config is not None:
         comment = ["Mounted as a folder: after a change, the kubelet swaps a symlink, and the run reloads it."]
         if options.cluster:
             comment = ["Mounted as a folder. After a change, `streamweave-lab reload` sends it to all workers."]
         comment.append("Each image has a ConfigMap of its own name. Keep the earlier ones for `kubectl rollout undo`.")
-        files["configmap.yaml"] = to_yaml(
-            _config_map(options), comment + (_SERVER_SIDE if _needs_server_side(options) else [])
-        )
+        if _needs_server_side(options):
+            comment += _SERVER_SIDE_COMMENT
+        files["configmap.yaml"] = to_yaml(_config_map(options), comment)
     if options.pod_monitor:
         files["podmonitor.yaml"] = to_yaml(
             _pod_monitor(options), ["For the Prometheus operator (monitoring.coreos.com)."]
@@ -128,7 +143,7 @@ def _job_files(options: Kubernetes) -> dict[str, str]:
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
         "metadata": options.metadata(options.claim),
-        "spec": _volume(options),
+        "spec": _claim_spec(options),
     }
     comment = ["For the checkpoints, which outlive the Job and its pods."]
     return {"job.yaml": text, "persistentvolumeclaim.yaml": to_yaml(claim, comment)}
@@ -136,8 +151,8 @@ def _job_files(options: Kubernetes) -> dict[str, str]:
 
 def _grace_comment(options: Kubernetes) -> str:
     times = options.deployment.shutdown
-    sums = " + ".join(f"{name} {seconds:g}" for name, seconds in times.parts.items())
-    return f"terminationGracePeriodSeconds must be more than {sums} = {times.total:g}."
+    terms = " + ".join(f"{name} {seconds:g}" for name, seconds in times.parts.items())
+    return f"terminationGracePeriodSeconds must be more than {terms} = {times.total:g}."
 
 
 def _service_account(options: Kubernetes) -> Manifest:
@@ -207,11 +222,11 @@ def _stateful_set(options: Kubernetes) -> Manifest:
 def _volume_template(options: Kubernetes) -> Manifest:
     return {
         "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Retain"},
-        "volumeClaimTemplates": [{"metadata": {"name": "checkpoints"}, "spec": _volume(options)}],
+        "volumeClaimTemplates": [{"metadata": {"name": "checkpoints"}, "spec": _claim_spec(options)}],
     }
 
 
-def _volume(options: Kubernetes) -> Manifest:
+def _claim_spec(options: Kubernetes) -> Manifest:
     storage_class = {"storageClassName": options.storage_class} if options.storage_class else {}
     size = {"requests": {"storage": options.volume}}
     return {"accessModes": ["ReadWriteOnce"], "resources": size, **storage_class}
@@ -258,10 +273,12 @@ def _config_size_problem(deployment: Deployment) -> str | None:
 
 
 def _needs_server_side(options: Kubernetes) -> bool:
-    """Return whether the ConfigMap is too large for an annotation, as the JSON that Go writes."""
+    """Return whether the ConfigMap is too large for an annotation, as the JSON that kubectl (in Go) writes."""
     text = json.dumps(_config_map(options), ensure_ascii=False, separators=(",", ":"))
-    escaped = sum(5 * text.count(letter) for letter in "<>&")  # such as \u003c
-    return len(text.encode()) + escaped + len(_COPY) + 100 > _ANNOTATIONS_LIMIT
+    # Go writes each of these characters as six, such as \u003c.
+    escape_bytes = sum(5 * text.count(character) for character in "<>&")
+    safety_margin = 100
+    return len(text.encode()) + escape_bytes + len(_LAST_APPLIED_ANNOTATION) + safety_margin > _ANNOTATIONS_LIMIT
 
 
 __all__ = ["Kubernetes", "manifests"]

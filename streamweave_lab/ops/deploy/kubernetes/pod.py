@@ -1,10 +1,18 @@
-"""Write the specification of a pod: its container, permissions, probes and volumes."""
+"""Write the specification of a Kubernetes pod: its container, permissions, probes and volumes.
+
+The functions build on each other. `pod` and `container` give any pod its safe defaults. `run_pod` uses them for a pod
+that calls `streamweave-lab`, with probes, configuration and secrets. `pod_spec` adds the volume for checkpoints.
+
+`Deployment` is the package's own description of the service, not the Kubernetes object. The *token* is the secret that
+HTTP requests must show to control the run.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
+from math import ceil
 from typing import Any
 
 from streamweave_lab.config.sources import variable_of
@@ -21,12 +29,13 @@ _CONFIG_FOLDER = "/etc/streamweave/config"
 _TOKEN_FOLDER = "/etc/streamweave/token"  # noqa: S105 - the folder is no secret
 _SECRETS_FOLDER = "/etc/streamweave/secrets"
 _STARTUP_PERIOD = 5
-_GROUP_ONLY = 0o440
+"""Seconds between two startup probes."""
+_SECRET_FILE_MODE = 0o440
 
 
 @dataclass(frozen=True)
 class PodOptions:
-    """What a pod needs in addition to the deployment."""
+    """The options of the command `deploy kubernetes` that concern a pod."""
 
     deployment: Deployment
     image: str
@@ -71,7 +80,7 @@ class Folder:
     name: str
     path: str
     volume: dict[str, Any] | None
-    """None if a StatefulSet makes the volume."""
+    """The volume's source, such as {"emptyDir": …}; None if a StatefulSet makes the volume from its template."""
     writable: bool = False
 
 
@@ -92,20 +101,22 @@ def run_pod(
     `folders` and `environment` are added to those with the token, the configuration and its secrets.
     """
     deployment = options.deployment
-    folders = [*folders, *_folders(options)]
-    run = container(options, CONTAINER, ["streamweave-lab"], arguments, [*_environment(options), *environment], folders)
-    run |= {
+    folders = [*folders, *_config_folders(options)]
+    run_container = container(
+        options, CONTAINER, ["streamweave-lab"], arguments, [*_environment(options), *environment], folders
+    )
+    run_container |= {
         "ports": [{"name": "http", "containerPort": deployment.port}],
-        "startupProbe": probe("/startup", _STARTUP_PERIOD, -(-options.startup // _STARTUP_PERIOD)),
-        "livenessProbe": probe("/live", 10, 3),
-        "readinessProbe": probe("/ready", 5, 1),
+        "startupProbe": probe("/startup", period=_STARTUP_PERIOD, failures=ceil(options.startup / _STARTUP_PERIOD)),
+        "livenessProbe": probe("/live", period=10, failures=3),
+        "readinessProbe": probe("/ready", period=5, failures=1),
     }
     if deployment.shutdown.pre_stop:
-        run["lifecycle"] = {"preStop": {"sleep": {"seconds": deployment.shutdown.pre_stop}}}
-    return pod(options, deployment.shutdown.grace_period(options.grace), run, folders)
+        run_container["lifecycle"] = {"preStop": {"sleep": {"seconds": deployment.shutdown.pre_stop}}}
+    return pod(options, deployment.shutdown.grace_period(options.grace), run_container, folders)
 
 
-def pod(options: PodOptions, grace: int, only: dict[str, Any], folders: list[Folder]) -> dict[str, Any]:
+def pod(options: PodOptions, grace: int, main_container: dict[str, Any], folders: list[Folder]) -> dict[str, Any]:
     """Return the specification of a pod with one container, which has `grace` seconds to end."""
     return {
         "serviceAccountName": options.deployment.name,
@@ -120,7 +131,7 @@ def pod(options: PodOptions, grace: int, only: dict[str, Any], folders: list[Fol
             "fsGroupChangePolicy": "OnRootMismatch",
             "seccompProfile": {"type": "RuntimeDefault"},
         },
-        "containers": [only],
+        "containers": [main_container],
         "volumes": [{"name": each.name, **each.volume} for each in [*folders, _TMP] if each.volume is not None],
     }
 
@@ -146,7 +157,7 @@ def container(
             "readOnlyRootFilesystem": True,
             "capabilities": {"drop": ["ALL"]},
         },
-        "volumeMounts": [_mount(folder) for folder in [*folders, _TMP]],
+        "volumeMounts": [_volume_mount(folder) for folder in [*folders, _TMP]],
     }
 
 
@@ -156,7 +167,7 @@ def escape(text: str) -> str:
 
 
 def probe(path: str, period: int, failures: int, timeout: int = 1) -> dict[str, Any]:
-    """Return a probe that asks for `path` every `period` seconds."""
+    """Return a probe that asks for `path` every `period` seconds, and gives up after so many `failures` in a row."""
     return {
         "httpGet": {"path": path, "port": "http"},
         "periodSeconds": period,
@@ -168,7 +179,7 @@ def probe(path: str, period: int, failures: int, timeout: int = 1) -> dict[str, 
 def secret_folder(name: str, path: str, secret: str, keys: Iterable[str]) -> Folder:
     """Return a folder with a file for each of these keys of a Secret."""
     items = [{"key": key, "path": key} for key in keys]
-    return Folder(name, path, {"secret": {"secretName": secret, "defaultMode": _GROUP_ONLY, "items": items}})
+    return Folder(name, path, {"secret": {"secretName": secret, "defaultMode": _SECRET_FILE_MODE, "items": items}})
 
 
 def config_path(options: PodOptions) -> str | None:
@@ -178,22 +189,23 @@ def config_path(options: PodOptions) -> str | None:
 
 
 def _resources(options: PodOptions) -> dict[str, Any]:
-    """Set no CPU limit: a throttled process answers its probes too late, and would be restarted."""
+    """Return requests and limits. The CPU has no limit: a throttled process would answer its probes too late."""
     cpu = options.cpu or str(1 + options.deployment.workers)
     return {"requests": {"cpu": cpu, "memory": options.memory}, "limits": {"memory": options.memory}}
 
 
 def _environment(options: PodOptions) -> list[dict[str, Any]]:
+    """Return the variables that turn on the log, and that say in which files the token and the secrets are."""
     deployment = options.deployment
-    files = {"STREAMWEAVE_TOKEN_FILE": f"{_TOKEN_FOLDER}/token"} | deployment.log_variable
-    files |= {f"{variable_of(name)}_FILE": f"{_SECRETS_FOLDER}/{name}" for name in deployment.secrets}
-    return [{"name": name, "value": value} for name, value in files.items()]
+    variables = {"STREAMWEAVE_TOKEN_FILE": f"{_TOKEN_FOLDER}/token"} | deployment.log_variable
+    variables |= {f"{variable_of(name)}_FILE": f"{_SECRETS_FOLDER}/{name}" for name in deployment.secrets}
+    return [{"name": name, "value": value} for name, value in variables.items()]
 
 
-_TMP = Folder("tmp", "/tmp", {"emptyDir": {"sizeLimit": "256Mi"}}, writable=True)  # noqa: S108 - of the pod alone
+_TMP = Folder("tmp", "/tmp", {"emptyDir": {"sizeLimit": "256Mi"}}, writable=True)  # noqa: S108 - private to the pod
 
 
-def _folders(options: PodOptions) -> list[Folder]:
+def _config_folders(options: PodOptions) -> list[Folder]:
     """Return the folders with the token, the configuration and its secrets."""
     deployment = options.deployment
     name = deployment.name
@@ -205,7 +217,7 @@ def _folders(options: PodOptions) -> list[Folder]:
     return folders
 
 
-def _mount(folder: Folder) -> dict[str, Any]:
+def _volume_mount(folder: Folder) -> dict[str, Any]:
     """Mount the whole folder, because a file mounted with subPath does not change when its ConfigMap does."""
     mount = {"name": folder.name, "mountPath": folder.path}
     return mount if folder.writable else {**mount, "readOnly": True}
