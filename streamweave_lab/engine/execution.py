@@ -499,10 +499,6 @@ class Execution:
             # A weak reference, because the core may refer to the run: by the traceback of an item in a sink.
             finalize(self, _take_apart, ref(self.core)).atexit = False
 
-    # TRANSITION
-    ending_for = barrier_pending_for
-    # END TRANSITION
-
 
 def _take_apart(weak_core: ref[Core]) -> None:
     if (core := weak_core()) is not None:

@@ -16,12 +16,13 @@ from streamweave_lab.engine.core.failures.error_kinds import ErrorKind
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.code.generated import GENERATED
+from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.status.document import RefusalStatus, RefusedItem
 from streamweave_lab.status.shards.refusals import EXAMPLES, merged
 
 _OUR_CALLING_CODE = (
     GENERATED,
-    *(str(PurePath(__file__).parents[2] / package) for package in ("engine", "operators", "graph/fields")),
+    *(str(PACKAGE_FOLDER / folder) for folder in ("engine", "operators", "graph/fields")),
 )
 """Prefixes of the files that call users' functions. They are not shown as the place of an error.
 

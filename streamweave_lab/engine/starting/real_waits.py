@@ -17,8 +17,9 @@ from weakref import WeakSet
 
 from streamweave_lab.engine.core.failures import contained_exits
 from streamweave_lab.engine.profiling.sources import is_library
+from streamweave_lab.installation import PACKAGE
 
-_PACKAGE = "streamweave_lab."
+_OUR_MODULES_PREFIX = f"{PACKAGE}."
 _TASK_AND_TIMER_MODULES = ("asyncio.tasks", "asyncio.taskgroups")
 _LOCK_AND_QUEUE_MODULES = ("asyncio.locks", "asyncio.queues")
 
@@ -76,7 +77,7 @@ class RealWaits:
         # The thread of an executor lives on without work, and each of its jobs has a future of a library.
         work = thread.function if isinstance(thread, threading.Timer) else getattr(thread, "_target", None)
         module = getattr(work, "__module__", None) or ""
-        return not module.startswith(("concurrent.futures.", _PACKAGE))
+        return not module.startswith(("concurrent.futures.", _OUR_MODULES_PREFIX))
 
 
 def _module_of(frame: FrameType | None) -> str:
@@ -89,7 +90,7 @@ def _is_for_engine(creator: FrameType) -> bool:
     if module in _LOCK_AND_QUEUE_MODULES or module == "asyncio.futures":
         module = _module_of(creator.f_back)
     # The frames of contained_exits run the steps of the user's tasks, so a future from there is the user's.
-    return module.startswith(_PACKAGE) and module != contained_exits.__name__
+    return module.startswith(_OUR_MODULES_PREFIX) and module != contained_exits.__name__
 
 
 def _may_be_outside(awaited: object) -> bool:
