@@ -1,4 +1,10 @@
-"""The base of all widgets here. The page's part of it is frontend/src/shared/hearing.ts."""
+"""BaseWidget: what the console, tables and charts add to anywidget. The browser's side is shared/hearing.ts.
+
+- Before ipykernel 7.4, a kernel holds back the messages of widgets while a cell awaits. There, `_deliver_early` hands
+  each message to its widget as it arrives. The kernel delivers it again later, and that duplicate is dropped.
+- Such a kernel may also refuse to send from a background thread; `let_this_thread_send` prevents that.
+- The browser reports when an output with the widget is drawn or cleared, so the widget knows whether it is still used.
+"""
 
 from __future__ import annotations
 
@@ -9,31 +15,28 @@ from weakref import WeakValueDictionary
 import anywidget
 import traitlets
 
-from streamweave_lab.jupyter.old_kernels import hear_at_once, let_this_thread_send
+from streamweave_lab.jupyter.old_kernels import deliver_messages_early, let_this_thread_send
 
-_WIDGETS: WeakValueDictionary[str, HearingWidget] = WeakValueDictionary()
+_WIDGETS: WeakValueDictionary[str, BaseWidget] = WeakValueDictionary()
 
 
-class HearingWidget(anywidget.AnyWidget):
-    """A widget that can send from any thread, and that hears its pages while a cell awaits, with any ipykernel.
-
-    Its page gets its messages even if its module took more than 2 s to load.
-    """
+class BaseWidget(anywidget.AnyWidget):
+    """A widget that can send from any thread, and that receives messages while a cell awaits, with any ipykernel."""
 
     _id = traitlets.Unicode().tag(sync=True)
     """The widget's `model_id`, which anywidget does not tell the page."""
 
     def __init__(self, **traits: Any) -> None:
-        own = uuid4().hex
-        self._heard_early: set[str] = set()
+        model_id = uuid4().hex
+        self._handled_early: set[str] = set()
         """The ids of the messages that were handled already, and that the kernel has yet to deliver."""
         self._outputs: set[str] = set()
-        """The places in pages that have drawn the widget, also those that are out of sight."""
+        """The ids of the cell outputs that show the widget, also of those that are out of sight."""
         self._was_cleared = False
         let_this_thread_send()
-        hear_at_once(_hear_early)
-        super().__init__(model_id=own, _id=own, **traits)
-        _WIDGETS[own] = self
+        deliver_messages_early(_deliver_early)
+        super().__init__(model_id=model_id, _id=model_id, **traits)
+        _WIDGETS[model_id] = self
 
     @property
     def _is_dismissed(self) -> bool:
@@ -41,6 +44,7 @@ class HearingWidget(anywidget.AnyWidget):
         return self.comm is None or (self._was_cleared and not self._outputs)
 
     def _handle_custom_msg(self, content: Any, buffers: Any) -> None:
+        """Track the outputs, and pass other messages to the `on_msg` callbacks. Overrides a method of ipywidgets."""
         match content:
             case {"do": "drawn", "output": str(output)}:
                 self._outputs.add(output)
@@ -55,15 +59,16 @@ class HearingWidget(anywidget.AnyWidget):
         super()._send(msg, buffers)
 
     def _handle_msg(self, msg: dict[str, Any]) -> None:
-        if (known := msg.get("msg_id")) in self._heard_early:
-            self._heard_early.remove(known)
+        """Handle a message from the kernel, unless it was delivered early. Overrides a method of ipywidgets."""
+        if (message_id := msg.get("msg_id")) in self._handled_early:
+            self._handled_early.remove(message_id)
         else:
             super()._handle_msg(msg)
 
 
-def _hear_early(message: dict[str, Any]) -> None:
+def _deliver_early(message: dict[str, Any]) -> None:
     content = message["content"]
     widget = _WIDGETS.get(content["comm_id"])
     if widget is not None and widget.comm is not None and content["data"]["method"] == "custom":
         widget._handle_msg(message)
-        widget._heard_early.add(message["msg_id"])
+        widget._handled_early.add(message["msg_id"])

@@ -1,4 +1,9 @@
-"""Show a run in a notebook: as the live console, and as text and HTML for pages without a kernel."""
+"""Show a run in a notebook: as the live console, and as text and HTML for readers without a kernel.
+
+A run's `_repr_mimebundle_` calls `run_bundle`, and `sw.console(run)` calls `console`. The widget needs the optional
+anywidget, so it is imported late. A *picture* is static HTML of a widget's present state, which our JupyterLab
+extension stores in a saved notebook.
+"""
 
 from __future__ import annotations
 
@@ -28,17 +33,17 @@ _CONSOLES: WeakKeyDictionary[Run, Console] = WeakKeyDictionary()
 
 
 def console(run: Run) -> Console:
-    """Return the live console of `run`, the same one until that goes on with a run that resumes this one.
+    """Return the live console of `run`. Each call returns the same one, unless that has moved on to a resumed run.
 
     Raises: TypeError if `run` is not a run but, for example, a graph; MissingExtraError without anywidget.
     """
     if not hasattr(run, "status"):
         raise TypeError(f"a console shows a run, not {type(run).__name__}: graph.start() returns one")
-    found = _CONSOLES.get(run)
-    if found is None or found._has_moved_on:
-        found = _CONSOLES[run] = _new_console(run)
-        keep_picture(found, lambda widget: picture(widget.status()))
-    return found
+    widget = _CONSOLES.get(run)
+    if widget is None or widget._has_moved_on:
+        widget = _CONSOLES[run] = _new_console(run)
+        keep_picture(widget, lambda widget: picture(widget.status()))
+    return widget
 
 
 def run_bundle(run: Run) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -46,7 +51,8 @@ def run_bundle(run: Run) -> tuple[dict[str, Any], dict[str, Any]]:
 
     The text never changes. The HTML has numbers only once the run has ended.
     """
-    status, elsewhere = run.status(), hasattr(run, "url")
+    status = run.status()
+    elsewhere = hasattr(run, "url")  # only a run in another process has an address
     data: dict[str, Any] = {"text/plain": run_text(status, elsewhere=elsewhere), "text/html": static_view(status)}
     if in_kernel():
         with suppress(MissingExtraError):  # without widgets the kernel shows the HTML
@@ -66,7 +72,7 @@ def keep_picture(widget: W, draw: Callable[[W], str]) -> dict[str, Any]:
 
     hook_this_kernel()
     add_widget(widget, draw)
-    return {MARK: {}}
+    return {MARK: {}}  # by this entry the extension knows the output
 
 
 def run_text(status: Status, *, elsewhere: bool = False) -> str:

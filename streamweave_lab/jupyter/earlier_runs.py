@@ -1,4 +1,9 @@
-"""The runs before the one that a console shows: their frames in the form of the present graph, and their endings."""
+"""Keep the earlier runs of a graph, so that the console can scroll back into them and say how each ended.
+
+Each has its last Status and a History of *frames*. A frame is all counters of one moment as an array of floats, whose
+layout depends on the graph. The graph may have been edited between two runs, so old frames are translated to the layout
+of the present graph. Runs come from this console's own memory, or from the *record* that runs leave in their store.
+"""
 
 from __future__ import annotations
 
@@ -23,19 +28,20 @@ if TYPE_CHECKING:
     from streamweave_lab.status.document import Status
     from streamweave_lab.status.run_end import RunEnd
 
-_UNKNOWN = frozenset({"frontier", "backlog", "total"})
-"""The numbers of a frame for which 0 does not mean nothing."""
+_NAN_IF_ABSENT = frozenset({"frontier", "backlog", "total"})
+"""The numbers of a frame that are NaN, not 0, for a node that an earlier run did not have."""
 
 
 @dataclass(frozen=True)
 class ShownEnd:
-    """The end of a run as consoles and reports show it."""
+    """The end of a run as consoles and reports show it. The browser gets it with these field names."""
 
     word: str
     """Such as "Failed", "Killed" or "Drained"."""
     tone: str
+    """Chooses the colour: "ok", "ended", "paused", "short" (something was left undone or dropped), "failed", "lost"."""
     told: str
-    """How it ended, in words that follow "the run"."""
+    """How it ended, in words that continue a sentence which begins with "the run"."""
     is_bad: bool
     number: int | None
     """In its record; None without one."""
@@ -52,75 +58,84 @@ class ShownEnd:
 class KeptRun:
     """A run as a console keeps it. `end` is what its record says, if there is one."""
 
-    heard: Status
+    last_reported: Status
+    """The last Status that the run itself reported."""
     history: History
     end: RunEnd | None = None
 
     @classmethod
-    def of(cls, run: PastRun) -> KeptRun:
-        """Return a run of the past as frames."""
+    def from_record(cls, run: PastRun) -> KeptRun:
+        """Return a run that was read from a record."""
         history = History()
-        add_past(history, run, 0.0)
+        add_past(history, run, zero=0.0)
         return cls(run.last, history, run.end)
 
     @property
     def last(self) -> Status:
-        """Its last Status. That of a killed run says that it has failed, and why."""
-        heard, end = self.heard, self.end
-        if end is None or end.how != "killed" or heard.state in ENDED:
-            return heard
-        at, said = max(heard.taken_at, end.heard_at or 0.0), f"it {end.sentence}"  # an idle run records no moments
-        event = EventStatus(at=at, event=KILLED, level="error", message=said)
-        return heard.model_copy(
+        """The Status to show. A killed run could not report its end, so its last one is changed to say "failed"."""
+        last_reported, end = self.last_reported, self.end
+        if end is None or end.how != "killed" or last_reported.state in ENDED:
+            return last_reported
+        at = max(last_reported.taken_at, end.heard_at or 0.0)  # an idle run records only signs of life, not a Status
+        reason = f"it {end.sentence}"
+        event = EventStatus(at=at, event=KILLED, level="error", message=reason)
+        return last_reported.model_copy(
             update={
                 "state": "failed",
                 "ready": False,
-                "reasons": (said,),
+                "reasons": (reason,),
                 "causes": ("failed",),
                 "taken_at": at,
                 "ended_at": at,
-                "uptime": heard.uptime + at - heard.taken_at,
-                "events": (event, *heard.events),
-                "progress": heard.progress and heard.progress.model_copy(update={"seconds_left": None}),
-                "nodes": tuple(node.model_copy(update={"state": "ended"}) for node in heard.nodes),
-                "shards": tuple(shard.model_copy(update={"state": "missing"}) for shard in heard.shards),
+                "uptime": last_reported.uptime + at - last_reported.taken_at,
+                "events": (event, *last_reported.events),
+                "progress": last_reported.progress and last_reported.progress.model_copy(update={"seconds_left": None}),
+                "nodes": tuple(node.model_copy(update={"state": "ended"}) for node in last_reported.nodes),
+                "shards": tuple(shard.model_copy(update={"state": "missing"}) for shard in last_reported.shards),
             }
         )
 
     def shown_end(self) -> ShownEnd:
         """Return how it ended."""
         last, end = self.last, self.end
-        at, told = last.ended_at or last.taken_at, None if end is None else end.sentence
+        at = last.ended_at or last.taken_at
+        sentence = None if end is None else end.sentence
+        is_still_running = end is not None and end.how == "running"
         if (known := ending(last)) is not None:
-            word, tone, told = known.word, str(known.tone), told or ended_text(last)
-        elif end is not None and end.how == "running":
-            word, tone, told = "No end yet", "lost", f"had not ended when the record was read; it {end}"
+            word, tone = known.word, str(known.tone)
+            sentence = sentence or ended_text(last)
+        elif is_still_running:
+            word, tone = "No end yet", "lost"
+            sentence = f"had not ended when the record was read; it {end}"
         else:
             word, tone = "Lost", "lost"
-            told = told or f"went away without saying how it ended; it was last heard of at {instant(int(at))}"
-        is_bad = tone in ("failed", "short", "lost") and (end is None or end.how != "running")
-        failed = failure_of(last) if last.state == "failed" else None
+            sentence = sentence or f"went away without saying how it ended; it was last heard of at {instant(int(at))}"
+        failure = failure_of(last) if last.state == "failed" else None
         return ShownEnd(
-            word,
-            tone,
-            told,
-            is_bad,
-            None if end is None else end.number,
-            last.started_at,
-            at,
-            last.uptime,
-            self.heard.state in ENDED,
-            None if failed is None else failed.traceback,
+            word=word,
+            tone=tone,
+            told=sentence,
+            is_bad=tone in ("failed", "short", "lost") and not is_still_running,
+            number=None if end is None else end.number,
+            started_at=last.started_at,
+            at=at,
+            uptime=last.uptime,
+            has_ending=self.last_reported.state in ENDED,
+            traceback=None if failure is None else failure.traceback,
         )
 
     def replay(self, present: Status) -> tuple[list[bytes], dict[str, Entry]]:
-        """Return what `History.replay` does, up to the last Status, with the nodes and edges of `present`."""
-        (kept, past), last = self.history.replay(), self.last
-        past[str(len(kept))] = {"summary": _summary_then(last)}
-        return _translated([*kept, frame(last)], last, present), past
+        """Return the frames in the layout of `present`, and by the index of a frame what else changed at it.
+
+        The last Status is added as a final frame.
+        """
+        frames, changes = self.history.replay()
+        last = self.last
+        changes[str(len(frames))] = {"summary": _summary_then(last)}
+        return _translated([*frames, frame(last)], last, present), changes
 
     def message(self, present: Status) -> dict[str, Any]:
-        """Return what a page shows of this run besides its moments."""
+        """Return this run's row in the console's tab Runs: its end, its errors, and how the graph has changed since."""
         last = self.last
         then, now = ({node.name for node in status.nodes} for status in (last, present))
         refusals = [{"node": node.name, **kind.model_dump()} for node in last.nodes for kind in node.refusals]
@@ -133,23 +148,28 @@ class KeptRun:
 
 
 def within_limits(runs: Sequence[KeptRun]) -> tuple[KeptRun, ...]:
-    """Return the newest and the longest runs. The oldest lose their frames if all are too large."""
-    chosen, room = [runs[i] for i in choose_runs([run.heard.uptime for run in runs])], 2 * HISTORY_BYTES
+    """Return the newest and the longest runs. The oldest lose their frames if all together are too large."""
+    chosen = [runs[i] for i in choose_runs([run.last_reported.uptime for run in runs])]
+    bytes_left = 2 * HISTORY_BYTES
     for i, run in reversed([*enumerate(chosen)]):
-        if (room := room - sum(map(len, run.history))) < 0:
+        bytes_left -= sum(map(len, run.history))
+        if bytes_left < 0:
             chosen[i] = replace(run, history=History())
     return tuple(chosen)
 
 
 def add_past(history: History, run: PastRun, zero: float) -> None:
-    """Put the moments and events of a run before those that `history` has. `zero` is its time of the run's start."""
-    began = (run.last.ended_at or run.last.taken_at) - run.last.uptime
+    """Put the recorded moments and events of a run before those that `history` has.
+
+    `zero` is the time at which the run started, on the clock of `history`.
+    """
+    began = (run.last.ended_at or run.last.taken_at) - run.last.uptime  # in wall time, as events are
     moments = [Moment(zero + each.uptime, frame(each), _summary_then(each)) for each in run.moments]
     history.prepend(moments, [(zero + each.at - began, events([each])[0]) for each in reversed(run.last.events)])
 
 
 def _summary_then(status: Status) -> Entry:
-    """Return the summary of a moment that no console has seen."""
+    """Return the console's summary (state, bottleneck and the like) for a Status from the past."""
     slots = [(node.name, node.slots) for node in status.nodes if node.slots]
     return {**summary_message(summary_of(status)), "resumed": None, "slots": slots, "edited": edit_findings(status)}
 
@@ -159,7 +179,8 @@ def _translated(frames: Iterable[bytes], old: Status, new: Status) -> list[bytes
     before, now = layout(old), layout(new)
     if before == now:
         return list(frames)
-    size = len(before)
-    places = [before.get(key, size + (key[-1] in _UNKNOWN)) for key in now]
+    # Each old frame gets a 0 and a NaN at its end, from which the numbers of new nodes and edges are taken.
+    zero_index, nan_index = len(before), len(before) + 1
+    places = [before.get(key, nan_index if key[-1] in _NAN_IF_ABSENT else zero_index) for key in now]
     rows = ((*array("d", each), 0.0, nan) for each in frames)
     return [array("d", [row[place] for place in places]).tobytes() for row in rows]

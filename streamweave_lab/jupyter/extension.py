@@ -23,6 +23,7 @@ from streamweave_lab.status.losses import (
 )
 
 _MATCHER = "_streamweave_matcher"
+"""The attribute of the shell in which the tab completer is kept."""
 
 
 def load_ipython_extension(shell: Any) -> None:
@@ -56,33 +57,34 @@ BUDGET = 2.0
 _GRACE = 0.2
 """Extra seconds for the report of a drain that ran out of time."""
 
-_MARK = "_streamweave_wraps"
+_HOOK_FLAG = "_streamweave_wraps"
+"""The attribute by which our `do_shutdown` is recognised."""
 
 
 def hook_shutdown(kernel: Any, budget: float = BUDGET) -> None:
     """Make `kernel` end the runs of this process before it shuts down or restarts. Safe to call twice."""
     original = kernel.do_shutdown
-    if getattr(original, _MARK, False):
+    if getattr(original, _HOOK_FLAG, False):
         return
 
     async def do_shutdown(restart: bool) -> Any:
         await end_runs(budget)
-        leave_pictures()
+        leave_pictures()  # the last state of each widget, for the next save of the notebook
         answer = original(restart)
         return await answer if inspect.isawaitable(answer) else answer
 
-    setattr(do_shutdown, _MARK, True)
-    kernel.do_shutdown = do_shutdown
+    setattr(do_shutdown, _HOOK_FLAG, True)
+    kernel.do_shutdown = do_shutdown  # ipykernel has no hook that can await something before a shutdown
 
 
 def unhook_shutdown(kernel: Any) -> None:
     """Undo `hook_shutdown`."""
-    if getattr(kernel.do_shutdown, _MARK, False):
+    if getattr(kernel.do_shutdown, _HOOK_FLAG, False):
         del kernel.do_shutdown
 
 
 def hook_this_kernel() -> None:
-    """If this process is a kernel, call `hook_shutdown` and `watch_cells`, and show its runs in JupyterLab."""
+    """If this process is a kernel: end its runs at shutdown, notice edited cells, and answer JupyterLab's panel."""
     from IPython import get_ipython
 
     kernel = getattr(get_ipython(), "kernel", None)
@@ -98,21 +100,23 @@ async def end_runs(budget: float = BUDGET) -> None:
     A run with a store is suspended, so that it can be resumed; any other run is drained. If a cell blocks the loop of a
     run for all that time, the run is lost. A run that was started with `cluster=` continues there.
     """
+    # A run without checkpoints cannot resume, so the user is told how far each unfinished source has come.
     interrupted = [
-        (run, [state for state in run.core.sources if not state.finished])
+        (run, [source for source in run.core.sources if not source.finished])
         for run in active_runs()
         if isinstance(run, LocalRun) and run.checkpoints is None
     ]
-    asked = [asked for run in runs().values() if (asked := _ask(run, budget)) is not None]
-    if asked:
-        await asyncio.wait(asked, timeout=budget + _GRACE)
+    endings = [ending for run in runs().values() if (ending := _ask_to_end(run, budget)) is not None]
+    if endings:
+        await asyncio.wait(endings, timeout=budget + _GRACE)
     for run, sources in interrupted:
         dropped = losses_text(run.execution.losses, "0 items dropped", places=True)
         error = AbandonedError("the kernel shut down", describe_progress(sources))
         report_abandoned(run.name, f"{error}, in the last cell; {dropped}")
 
 
-def _ask(run: OwnRun, budget: float) -> asyncio.Future[Any] | None:
+def _ask_to_end(run: OwnRun, budget: float) -> asyncio.Future[Any] | None:
+    """Ask a run to suspend or drain. Return None if it has ended, goes on on a cluster, or cannot be asked."""
     if run.settled or run._outlives_process:
         return None
     try:

@@ -1,8 +1,20 @@
-"""Decide which messages the pages of a console get, and when."""
+"""Decide which messages the browser pages of a console get, and when. The console widget reads the run and sends them.
+
+There are three kinds of message:
+
+- A *frame* has all counters of one moment as a binary buffer, and with it whatever else has changed: the *summary*
+  (state, bottleneck and other slow facts), events, settings, and the rows of shards (copies of the graph on a cluster).
+- A *beat* is a heartbeat, which replaces frames while nothing changes.
+- The *present* has everything, with the history. A new page needs it, and all pages do when the past has changed, such
+  as after a restart of the run's process. Each such change begins a new *edition*.
+
+Nothing is sent while no page watches, but a frame a second is still kept in the history.
+"""
 
 from __future__ import annotations
 
 from dataclasses import asdict
+from math import inf
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.readings.summary import Summary, summary_of
@@ -10,19 +22,19 @@ from streamweave_lab.jupyter.earlier_runs import KeptRun, ShownEnd, add_past, wi
 from streamweave_lab.jupyter.findings import edit_findings
 from streamweave_lab.jupyter.frames import (
     EVENTS_KEPT,
-    behind,
-    ends,
     events,
     frame,
     numbers_of,
+    servers_and_guarantees,
     settings,
+    source_lags,
     summary_message,
     to_drain,
     topology,
     without_clocks,
 )
 from streamweave_lab.jupyter.history import History
-from streamweave_lab.jupyter.panels.shard_rows import Row, ShardNews, settled, shard_rows
+from streamweave_lab.jupyter.panels.shard_rows import Row, ShardChanges, shard_rows, without_clock_fields
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.progress import ProgressMeter
@@ -45,35 +57,40 @@ BEAT_SECONDS = 2.0
 """While nothing changes, a short message says this often that the event loop is alive."""
 LEASE_SECONDS = 60.0
 """A page that vanishes without notice counts as watching for this long. Pages that watch report every 20 s."""
+_KEEP_SECONDS = 0.9
+"""The least time between two frames of the history: a little under a second, because timers are not exact."""
 
 Message = tuple[dict[str, Any], list[bytes]]
+"""The content and the binary buffers of a widget message."""
 
 
 class Viewers:
     """The pages that watch one console. Safe to use from any thread."""
 
     def __init__(self) -> None:
-        self._until: dict[str, float] = {}
+        self._visible_until: dict[str, float] = {}
+        """For each visible page, until when it counts as watching."""
         self._chosen: dict[str, frozenset[str]] = {}
+        """For each page, the nodes that its user has selected."""
 
     def note(self, page: str, visible: bool, now: float, nodes: Iterable[str] = ()) -> bool:
         """Note whether a page is visible, and the nodes chosen there. Return True if it is the first that watches."""
         before = self.watching(now)
         self._chosen[page] = frozenset(nodes)
         if visible:
-            self._until[page] = now + LEASE_SECONDS
+            self._visible_until[page] = now + LEASE_SECONDS
         else:
-            self._until.pop(page, None)
+            self._visible_until.pop(page, None)
         return visible and not before
 
     def chosen(self, now: float) -> frozenset[str]:
         """Return the nodes that are chosen on the pages that watch."""
-        pages = [page for page, until in tuple(self._until.items()) if until > now]
+        pages = [page for page, until in tuple(self._visible_until.items()) if until > now]
         return frozenset().union(*(self._chosen[page] for page in pages))
 
     def watching(self, now: float) -> bool:
         """Return whether any page watches."""
-        return any(until > now for until in tuple(self._until.values()))
+        return any(until > now for until in tuple(self._visible_until.values()))
 
 
 class _NewEvents:
@@ -83,7 +100,7 @@ class _NewEvents:
         self._last: tuple[EventStatus, ...] = ()
         self._known: set[tuple[float, str, str]] = set()
 
-    def among(self, newest_first: tuple[EventStatus, ...]) -> list[dict[str, Any]]:
+    def find_in(self, newest_first: tuple[EventStatus, ...]) -> list[dict[str, Any]]:
         """Return the entries of the events that the last call did not have."""
         if newest_first is self._last:
             return []
@@ -105,28 +122,40 @@ class Feed:
         """How many more there were."""
         self.recorded: ShownEnd | None = None
         """How the run ended, if it is one in a record."""
-        self._edition = self._sent_edition = 0
-        """It rises when the pages need everything again."""
-        self._heard: Status | None = None
-        """The last whole Status that was not stale."""
+        self._edition = 0
+        self._sent_edition = 0
+        self._last_reported: Status | None = None
+        """The last whole Status that was not stale. A stale one repeats old news of a process that does not answer."""
         self._meter = ProgressMeter()
-        self._kept_at = self._changed_at = self._sent_at = float("-inf")
+        self._started_at: float | None = None
+        """When the run started. If that changes, its process was restarted."""
+        self._is_over = False
+        """Whether the last frame of the ended run was made."""
+
+        self._kept_at = -inf
+        """When the history last got a frame."""
+        self._events_for_history = _NewEvents()
+        self._changed_at = -inf
         self._last_change: Any = None
-        self._summary: dict[str, Any] = {}
-        self._unsent, self._unkept = _NewEvents(), _NewEvents()
-        self._config: Any = None
-        self._started: float | None = None
-        self._shards = ShardNews()
+        """All that `_note_change` compares, as of `_changed_at`."""
+
+        # What the pages have.
+        self._sent_at = -inf
+        self._sent_summary: dict[str, Any] = {}
+        self._events_for_pages = _NewEvents()
+        self._sent_config: Any = None
+        self._shards = ShardChanges()
         self._chosen: frozenset[str] = frozenset()
         """The nodes whose numbers the pages have for each shard."""
+
+        # The parts of the summary that are remembered from one read to the next.
         self._resumed: EventStatus | None = None
         self._resumed_at: float | None = None
         """The uptime at which the run was last resumed."""
         self._slots: list[tuple[str, int]] = []
-        """Of the last whole Status. They change only when shards come or go."""
+        """How many items each concurrent node can work on at once, as of the last whole Status."""
         self._edited: dict[str, str] = {}
-        """Of the last whole Status too."""
-        self._is_over = False
+        """A sentence for each node whose code a cell has defined again, as of the last whole Status."""
 
     def interval(self, now: float) -> float:
         """Return the seconds until the run should be read again."""
@@ -154,10 +183,13 @@ class Feed:
         ended = status.state in ENDED
         packed = frame(status, numbers)
         self._chosen = self.viewers.chosen(now)
-        rows = self._rows(status)
-        if (now - self._kept_at > 0.9 and status.stale_seconds is None) or (ended and not self._is_over):
+        rows = self._shard_rows(status)
+        is_due = now - self._kept_at > _KEEP_SECONDS and status.stale_seconds is None
+        if is_due or (ended and not self._is_over):
             self._kept_at = now
-            self.history.add(now, packed, self._summary_message(summary), reversed(self._unkept.among(status.events)))
+            self.history.add(
+                now, packed, self._summary_message(summary), reversed(self._events_for_history.find_in(status.events))
+            )
         self._note_change(summary, without_clocks(packed, numbers), rows, now)
         if ended:
             if self._is_over:
@@ -171,7 +203,7 @@ class Feed:
             self._sent_at = now
             return {"beat": True, **self._shards.changes(rows)}, []
         self._sent_at = now
-        return {**self._news(summary), **self._shards.changes(rows)}, [packed]
+        return {**self._changes_besides_numbers(summary), **self._shards.changes(rows)}, [packed]
 
     def whole_message(self, status: Status) -> Message:
         """Return `everything` as a message."""
@@ -180,28 +212,31 @@ class Feed:
         return {"present": whole["present"]}, [whole["history"]]
 
     def take_past(self, past: Past, status: Status, now: float) -> bool:
-        """Add what happened before this feed saw it. Return whether the pages lack any of that."""
+        """Add the recorded history from before this feed began. Return whether the pages lack any of it."""
         if not past.runs or past.runs[-1].last.started_at != status.started_at:  # it was restarted meanwhile
             return False
         self._note_status(status)
-        known, frames = {run.heard.started_at: run for run in self.earlier}, len(self.history)
+        known = {run.last_reported.started_at: run for run in self.earlier}
+        frames_before = len(self.history)
         for run in past.runs:
             if (started := run.last.started_at) == status.started_at:
-                add_past(self.history, run, now - status.uptime)
+                add_past(self.history, run, zero=now - status.uptime)
             elif (seen := known.get(started)) is None:
-                known[started] = KeptRun.of(run)
-            else:
-                heard = run.last if run.last.state in ENDED or run.last.uptime > seen.heard.uptime else seen.heard
-                known[started] = KeptRun(heard, seen.history, run.end)
-        self.earlier = within_limits(sorted(known.values(), key=lambda run: run.heard.taken_at))
-        self.left_out = max(self.left_out, past.left_out + len(past.runs) - 1 - len(self.earlier))
-        is_news = bool(self.earlier) or len(self.history) > frames
-        self._edition += is_news
-        return is_news
+                known[started] = KeptRun.from_record(run)
+            else:  # this feed has watched that run, so it keeps its own frames, and takes the later Status
+                is_record_newer = run.last.state in ENDED or run.last.uptime > seen.last_reported.uptime
+                known[started] = KeptRun(run.last if is_record_newer else seen.last_reported, seen.history, run.end)
+        self.earlier = within_limits(sorted(known.values(), key=lambda run: run.last_reported.taken_at))
+        earlier_in_record = past.left_out + len(past.runs) - 1  # the last one is the present run
+        self.left_out = max(self.left_out, earlier_in_record - len(self.earlier))
+        has_more = bool(self.earlier) or len(self.history) > frames_before
+        if has_more:
+            self._edition += 1
+        return has_more
 
     def take_record(self, past: Past) -> Status:
         """Show these runs, to which nothing will be added. Return the last Status of the newest."""
-        *earlier, newest = map(KeptRun.of, past.runs)
+        *earlier, newest = map(KeptRun.from_record, past.runs)
         self.earlier, self.left_out, self.history = tuple(earlier), past.left_out, newest.history
         self.recorded = newest.shown_end()
         self._edition += 1
@@ -210,19 +245,19 @@ class Feed:
     def everything(self, status: Status) -> dict[str, Any]:
         """Return what a new page needs: the present state, the frames of the last ten minutes, and earlier runs."""
         self._note_status(status)
-        earlier, (own, changes) = self.earlier, self.history.replay()
-        kept: list[bytes] = []
-        past: dict[str, Any] = {}
-        for number, (more, told) in enumerate([*(run.replay(status) for run in earlier), (own, changes)]):
-            past |= {str(len(kept) + int(index)): then for index, then in told.items()}
-            if number:
+        earlier, own_replay = self.earlier, self.history.replay()
+        kept: list[bytes] = []  # the frames of all runs, oldest first
+        past: dict[str, Any] = {}  # by the index of a frame, what else changed at it
+        for number, (frames, changes) in enumerate([*(run.replay(status) for run in earlier), own_replay]):
+            past |= {str(len(kept) + int(index)): change for index, change in changes.items()}
+            if number > 0:  # tell the page where each further run begins
                 past.setdefault(str(len(kept)), {})["run"] = number
-            kept += more
+            kept += frames
         present: dict[str, Any] = {
             "summary": self._summary_message(summary_of(status)),
             "events": events(status.events)[:EVENTS_KEPT],
             "config": settings(status.config),
-            "shards": self._rows(status),
+            "shards": self._shard_rows(status),
             "past": past,
         }
         if self._edition:
@@ -235,14 +270,19 @@ class Feed:
             }
         return {"present": present, "history": b"".join([*kept, frame(status)])}
 
-    def _begin_again(self) -> None:
+    def _begin_new_run(self) -> None:
         """Keep the run among the earlier ones, because its process was restarted and has a new run."""
-        if self._heard is not None:
-            runs = [*self.earlier, KeptRun(self._heard, self.history)]
+        if self._last_reported is not None:
+            runs = [*self.earlier, KeptRun(self._last_reported, self.history)]
             self.earlier = within_limits(runs)
             self.left_out += len(runs) - len(self.earlier)
-        self.history, self._meter, self._heard = History(), ProgressMeter(), None
-        self._resumed, self._resumed_at, self._is_over, self._kept_at = None, None, False, float("-inf")
+        self.history = History()
+        self._meter = ProgressMeter()
+        self._last_reported = None
+        self._resumed = None
+        self._resumed_at = None
+        self._is_over = False
+        self._kept_at = -inf
         self._shards.forget()
         self._edition += 1
 
@@ -250,7 +290,7 @@ class Feed:
         """Note what `_note_run` does, and what only a whole Status tells: the slots and edits of its nodes."""
         self._note_run(status)
         if status.stale_seconds is None:
-            self._heard = status
+            self._last_reported = status
         self._slots = [(node.name, node.slots) for node in status.nodes if node.slots]
         self._edited = edit_findings(status)
 
@@ -259,22 +299,23 @@ class Feed:
 
         That moment is noted as an uptime, as in frames, because the wall clock of events may be set back.
         """
-        if self._started is not None and status.started_at != self._started:
-            self._begin_again()
-        self._started = status.started_at
+        if self._started_at is not None and status.started_at != self._started_at:
+            self._begin_new_run()
+        self._started_at = status.started_at
         resumed = next((event for event in status.events if event.event == "run.resumed"), None)
         if resumed != self._resumed:
             self._resumed, self._resumed_at = resumed, None if resumed is None else status.uptime
 
-    def _rows(self, status: Status) -> dict[str, Row]:
+    def _shard_rows(self, status: Status) -> dict[str, Row]:
         """Return the shards. Those of an ended run have all their nodes, so that pages need not ask for them."""
         return shard_rows(status, None if status.state in ENDED else self._chosen)
 
     def _note_change(self, summary: Summary, counts: bytes, rows: dict[str, Row], now: float) -> None:
+        """Set `_changed_at` if anything that a user would notice differs from the last call. Clocks do not count."""
         status = summary.status
         change = (
             counts,
-            settled(rows),
+            without_clock_fields(rows),
             status.state,
             status.reasons,
             status.stale_seconds is None,
@@ -283,8 +324,8 @@ class Feed:
             status.standstill,
             status.frontier_split,
             self._edited,
-            ends(summary),
-            behind(summary),
+            servers_and_guarantees(summary),
+            source_lags(summary),
             waiting_in(status),
             to_drain(status.to_drain),
         )
@@ -294,22 +335,22 @@ class Feed:
     def _summary_message(self, summary: Summary) -> dict[str, Any]:
         return {**summary_message(summary), "resumed": self._resumed_at, "slots": self._slots, "edited": self._edited}
 
-    def _news(self, summary: Summary) -> dict[str, Any]:
+    def _changes_besides_numbers(self, summary: Summary) -> dict[str, Any]:
         """Return everything besides numbers that has changed since the last frame."""
         content: dict[str, Any] = {"frame": True}
         status = summary.status
         now = self._summary_message(summary)
-        if now != self._summary:
-            self._summary = content["summary"] = now
-        if new := self._unsent.among(status.events):
+        if now != self._sent_summary:
+            self._sent_summary = content["summary"] = now
+        if new := self._events_for_pages.find_in(status.events):
             content["events"] = new
-        if (config := _identity(status)) != self._config:
-            self._config = config
+        if (config := _config_identity(status)) != self._sent_config:
+            self._sent_config = config
             content["config"] = settings(status.config)
         return content
 
 
-def _identity(status: Status) -> Any:
+def _config_identity(status: Status) -> Any:
     """Return what differs between two configurations, or after a reload, without reading all values."""
     config = status.config
     return config and (config.version, config.sha256, config.reloads)

@@ -1,4 +1,9 @@
-"""The words in which notebooks and terminals show a diagnosis: the bottleneck, a standstill, and work that is ahead."""
+"""Put the diagnosis in a run's Status into words, for the console, the %weave magic and the command line.
+
+The *bottleneck* is the node that sets the pace. A *standstill* means that event time does not advance, for example
+because a source or one of its splits (a file or partition) is silent. A *barrier* is the marker that carries a
+checkpoint, reload or drain through the graph; it waits behind the items in flight, which are the *work ahead* of it.
+"""
 
 from __future__ import annotations
 
@@ -48,9 +53,11 @@ def server_findings(status: Status) -> list[tuple[str, bool]]:
 
 
 def guarantee_findings(status: Status) -> list[str]:
-    """Return each weakest guarantee with the sinks that have it; nothing unless the graph uses a server."""
+    """Return each delivery guarantee with the sinks that have it; nothing unless the graph uses a server."""
     sinks: dict[str, list[str]] = {}
-    for node in status.nodes if any(node.server for node in status.nodes) else ():
+    if not any(node.server for node in status.nodes):
+        return []
+    for node in status.nodes:
         if node.role == "sink" and node.delivery is not None:
             sinks.setdefault(str(node.delivery), []).append(node.name)
     return [f"{', '.join(names)}: {delivery}" for delivery, names in sinks.items()]
@@ -77,7 +84,7 @@ def marks(status: Status) -> dict[str, str]:
 
 
 def slots_text(node: NodeStatus) -> str:
-    """Return how many slots a node uses now, such as "4 of 100 slots"; "" if it has none."""
+    """Return how many items a concurrent node works on now, such as "4 of 100 slots"; "" for other nodes."""
     return "" if node.slots is None else f"{node.slots_used or 0:,} of {how_many(node.slots, 'slot')}"
 
 

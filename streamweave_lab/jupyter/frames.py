@@ -3,6 +3,10 @@
 All numbers of one moment are a frame: one buffer of little-endian float64, which `console/frames.ts` decodes. The
 browser computes rates and shares from the difference between two frames. So frames may be skipped, and the history of a
 run is simply its older frames.
+
+A *summary* has the facts that change slowly, such as the state. The *frontier* is the event time up to which a node has
+seen all items, a *split* is one file or partition of a source, and a *shard* is one copy of the graph on a cluster.
+The keys of all messages are those that `console/messages.ts` declares.
 """
 
 from __future__ import annotations
@@ -32,6 +36,11 @@ if TYPE_CHECKING:
 
 EVENTS_KEPT = 200
 
+_FLOAT_BYTES = 8
+_HEAD_NUMBERS = 5
+_HEAD_CLOCKS = 3
+"""The first numbers of a frame's head, which change with time alone: wall time, uptime and loop lag."""
+
 
 def topology(status: Status, url: str | None = None) -> dict[str, Any]:
     """Return what stays the same during a run: its names, in the order of the numbers in a frame.
@@ -43,25 +52,34 @@ def topology(status: Status, url: str | None = None) -> dict[str, Any]:
         "host": status.host,
         "url": url,
         "nodes": [
-            {"name": n.name, "kind": n.kind, "role": n.role, "ins": list(n.items_in), "outs": list(n.items_out)}
-            for n in status.nodes
+            {
+                "name": node.name,
+                "kind": node.kind,
+                "role": node.role,
+                "ins": list(node.items_in),
+                "outs": list(node.items_out),
+            }
+            for node in status.nodes
         ],
         "edges": [{"source": e.source, "target": e.target, "capacity": e.capacity} for e in status.edges],
     }
 
 
 def numbers_of(status: Status) -> Numbers:
-    """Return the numbers of all nodes and edges, in the order of a frame."""
+    """Return the numbers of all nodes and edges, in the order of a frame.
+
+    The `counts` change only when items move, and the `clocks` change with time alone.
+    """
     counts: list[float] = []
     clocks: list[float] = []
-    for n in status.nodes:
-        counts += (or_nan(n.frontier), n.errors, n.late, *n.items_in.values(), *n.items_out.values())
-        counts += (n.held, n.dropped, or_nan(n.backlog), or_nan(n.total))
-        clocks += (NODE_STATES[n.state], n.run_seconds, n.blocked_seconds)
+    for node in status.nodes:
+        counts += (or_nan(node.frontier), node.errors, node.late, *node.items_in.values(), *node.items_out.values())
+        counts += (node.held, node.dropped, or_nan(node.backlog), or_nan(node.total))
+        clocks += (NODE_STATES[node.state], node.run_seconds, node.blocked_seconds)
     for e in status.edges:
         counts += (e.queued, e.capacity, e.peak, e.dropped, e.blocked)
         clocks.append(e.blocked_seconds)
-    return Numbers(max((n.newest for n in status.nodes if n.newest is not None), default=nan), counts, clocks)
+    return Numbers(max((node.newest for node in status.nodes if node.newest is not None), default=nan), counts, clocks)
 
 
 def frame(status: Status, numbers: Numbers | None = None) -> bytes:
@@ -81,12 +99,14 @@ def layout(status: Status) -> dict[tuple[str, ...], int]:
     """Return the place of each number in a frame, by keys such as ("parse", "errors") and ("parse", "out", "sent")."""
     keys: list[tuple[str, ...]] = [(name,) for name in ("wall", "uptime", "loop lag", "frontier", "newest")]
     edges = [f"{edge.source} → {edge.target}" for edge in status.edges]
-    for n in status.nodes:
-        keys += [(n.name, name) for name in ("frontier", "errors", "late")]
-        keys += [(n.name, port, "received") for port in n.items_in] + [(n.name, port, "sent") for port in n.items_out]
-        keys += [(n.name, name) for name in ("held", "dropped", "backlog", "total")]
+    for node in status.nodes:
+        keys += [(node.name, name) for name in ("frontier", "errors", "late")]
+        keys += [(node.name, port, "received") for port in node.items_in] + [
+            (node.name, port, "sent") for port in node.items_out
+        ]
+        keys += [(node.name, name) for name in ("held", "dropped", "backlog", "total")]
     keys += [(edge, name) for edge in edges for name in ("queued", "capacity", "peak", "dropped", "waits")]
-    keys += [(n.name, name) for n in status.nodes for name in ("state", "busy", "blocked")]
+    keys += [(node.name, name) for node in status.nodes for name in ("state", "busy", "blocked")]
     keys += [(edge, "waited") for edge in edges]
     keys += [(name,) for name in ("done", "total", "estimated", "seconds left")]
     return {key: place for place, key in enumerate(keys)}
@@ -94,17 +114,17 @@ def layout(status: Status) -> dict[tuple[str, ...], int]:
 
 def without_clocks(packed: bytes, numbers: Numbers) -> bytes:
     """Return the part of a frame that changes only when something happens."""
-    return packed[3 * 8 : 8 * (5 + len(numbers.counts))]
+    return packed[_FLOAT_BYTES * _HEAD_CLOCKS : _FLOAT_BYTES * (_HEAD_NUMBERS + len(numbers.counts))]
 
 
 def summary_message(summary: Summary) -> dict[str, Any]:
     """Return the state of the run and other facts that rarely change. An ended run needs its whole Status."""
     status = summary.status
-    drain, kept = status.drain, status.checkpoint
+    drain, checkpoint = status.drain, status.checkpoint
     ended = ending(status)
     shards = None
     if status.shards:
-        troubles = [said for _, said, _ in shard_troubles(status, quorum=True)] + hot_shard_warnings(status)
+        troubles = [sentence for _, sentence, _ in shard_troubles(status, quorum=True)] + hot_shard_warnings(status)
         shards = {"text": shards_text(status), "troubles": troubles}
     return {
         "state": status.state,
@@ -121,15 +141,16 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         "holder": status.frontier_held_by,
         "split": status.frontier_split and status.frontier_split.model_dump(exclude={"state"}),
         "in_splits": list(summary.splits),
-        "ends": ends(summary),
-        "behind": behind(summary),
+        "ends": servers_and_guarantees(summary),
+        "behind": source_lags(summary),
         "columns": summary.columns_notes,
         "partly_late": _by_index([node.partly_late for node in status.nodes]),
         "unmatched": _by_index([node.unmatched for node in status.nodes]),
         "started": status.started_at,
         "ended": status.ended_at,
         "stall": {"by": status.loop.blocked_by, "longest": status.loop.longest_stall_seconds},
-        "kept": kept and {"last": kept.last_id, "from": kept.resumed_from, "problem": kept.problem},
+        "kept": checkpoint
+        and {"last": checkpoint.last_id, "from": checkpoint.resumed_from, "problem": checkpoint.problem},
         "ending": ended and asdict(ended),
         "shards": shards,
         "losses": [{"cause": loss.cause, "place": loss.place, "advice": loss.advice} for loss in summary.losses],
@@ -138,10 +159,11 @@ def summary_message(summary: Summary) -> dict[str, Any]:
 
 
 def _by_index(counts: list[int | None]) -> dict[str, int]:
+    """Return the counts that are not 0, by the index of their node."""
     return {str(index): count for index, count in enumerate(counts) if count}
 
 
-def ends(summary: Summary) -> dict[str, Any]:
+def servers_and_guarantees(summary: Summary) -> dict[str, Any]:
     """Return the server and the guarantee of each source and sink; nothing if none of them has a server."""
     servers = summary.servers
     if not servers:
@@ -157,13 +179,14 @@ def ends(summary: Summary) -> dict[str, Any]:
     }
 
 
-def behind(summary: Summary) -> dict[str, int]:
+def source_lags(summary: Summary) -> dict[str, int]:
     """Return the lag of each source in whole seconds, so that the summary rarely changes."""
     waits = ((name, longest_wait(each.lags)) for name, each in summary.splits.items())
     return {name: int(seconds) for name, seconds in waits if seconds is not None}
 
 
 def _waiting(waiting: Waiting | None) -> dict[str, Any] | None:
+    """Return where a checkpoint, reload or drain waits for items in flight, and whether it will drop some."""
     if waiting is None:
         return None
     ahead = waiting.ahead
@@ -186,7 +209,7 @@ def settings(config: ConfigStatus | None) -> dict[str, Any] | None:
         "schema": config.schema_version,
         "epoch": config.epoch,
         "sha256": config.sha256,
-        "rows": [[name, text(_value(config.values, name)), source] for name, source in config.sources.items()],
+        "rows": [[name, text(_nested_value(config.values, name)), source] for name, source in config.sources.items()],
         "reloads": config.reloads,
         "successful": config.last_reload_successful,
     }
@@ -196,25 +219,25 @@ def events(newest_first: Iterable[EventStatus]) -> list[dict[str, Any]]:
     """Return the events, newest first. Repeated events of a node are one entry, which says how often."""
     entries: dict[Any, dict[str, Any]] = {}
     for i, e in enumerate(newest_first):
-        same = (e.event, e.node) if e.node else i
+        entry_key = (e.event, e.node) if e.node else i  # events without a node are never merged
         times = 1 + (e.suppressed or 0)
-        if same in entries:
-            entries[same]["times"] += times
+        if entry_key in entries:
+            entries[entry_key]["times"] += times
             continue
-        entries[same] = {
+        entries[entry_key] = {
             "at": e.at,
             "event": e.event,
             "level": e.level,
             "message": e.message,
             "error": e.error,
             "node": e.node,
-            "asked": _asked(e),
+            "asked": _who_and_why(e),
             "times": times,
         }
     return list(entries.values())
 
 
-def _asked(event: EventStatus) -> str | None:
+def _who_and_why(event: EventStatus) -> str | None:
     """Return who caused the event, and why, if that is known."""
     why = f"({event.why})" if event.why else ""
     return " ".join(filter(None, (event.by and f"by {event.by}", why))) or None
@@ -230,8 +253,9 @@ def text(value: Any) -> str:
         return show(value)
 
 
-def _value(values: dict[str, Any], name: str) -> Any:
-    found: Any = values
+def _nested_value(values: dict[str, Any], name: str) -> Any:
+    """Return the value with a dotted name, such as "kafka.topic", from nested dicts."""
+    value: Any = values
     for part in name.split("."):
-        found = found[part]
-    return found
+        value = value[part]
+    return value

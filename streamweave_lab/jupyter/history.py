@@ -1,10 +1,16 @@
-"""Keep the last ten minutes of a run, for pages that open later and for the report."""
+"""Keep the last ten minutes of a run, for browser pages that open its console later, and for its report.
+
+About once a second the console adds a *frame*, all counters of that moment as bytes, with the *summary*, a dict of slow
+facts such as the run's state. Events are kept beside the frames. Readers take no lock, so the list of frames is never
+changed in place, only replaced.
+"""
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections import deque
 from math import inf
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
@@ -13,14 +19,19 @@ if TYPE_CHECKING:
 HISTORY_SECONDS = 600
 HISTORY_BYTES = 4_000_000
 """The frames of about 40 nodes fit. Of a larger graph, frames are left out evenly."""
-_NEWEST = 6
+_NEWEST_KEPT = 6
 """So many of the newest frames are never left out, because a page takes the present rates from them."""
-_EVENTS = 500
+_MAX_EVENTS = 500
+"""The most rare events that are kept, and the most frequent ones."""
 _FREQUENT = frozenset({"checkpoint.committed", "node.item_refused", "node.item_skipped"})
 """Events that may come every second. They are kept apart, so that they push out no others."""
 _FREQUENT_SECONDS = 10.0
+"""Of each frequent event of a node, one in so many seconds is kept."""
+_MIN_GAP_SECONDS = 0.9
+"""Frames that are put before the first keep this distance from it."""
 
 Entry = dict[str, Any]
+"""A summary or an event, ready for JSON."""
 
 
 class Moment(NamedTuple):
@@ -36,9 +47,10 @@ class History:
 
     def __init__(self) -> None:
         self._moments: list[Moment] = []
-        self._rare: deque[tuple[float, Entry]] = deque(maxlen=_EVENTS)
-        self._frequent: deque[tuple[float, Entry]] = deque(maxlen=_EVENTS)
-        self._due: dict[tuple[str, str | None], float] = {}
+        self._rare: deque[tuple[float, Entry]] = deque(maxlen=_MAX_EVENTS)
+        self._frequent: deque[tuple[float, Entry]] = deque(maxlen=_MAX_EVENTS)
+        self._next_kept_at: dict[tuple[str, str | None], float] = {}
+        """By event and node: when the next such frequent event will be kept."""
 
     def __len__(self) -> int:
         return len(self._moments)
@@ -49,39 +61,49 @@ class History:
     def prepend(self, moments: Iterable[Moment], events: Iterable[tuple[float, Entry]]) -> None:
         """Add what is older than the first frame, oldest first. The events that came with that frame are replaced."""
         first = self._moments[0].at if self._moments else inf
-        later = sorted((kept for kept in (*self._rare, *self._frequent) if kept[0] > first), key=lambda kept: kept[0])
-        self._moments = [*(moment for moment in moments if moment.at < first - 0.9), *self._moments]
-        self._rare, self._frequent, self._due = deque(maxlen=_EVENTS), deque(maxlen=_EVENTS), {}
-        for at, event in (*(each for each in events if each[0] <= first), *later):
-            self._note(at, event)
+        later = [(at, event) for at, event in (*self._rare, *self._frequent) if at > first]
+        later.sort(key=itemgetter(0))
+        self._moments = [*(moment for moment in moments if moment.at < first - _MIN_GAP_SECONDS), *self._moments]
+        self._rare = deque(maxlen=_MAX_EVENTS)
+        self._frequent = deque(maxlen=_MAX_EVENTS)
+        self._next_kept_at = {}
+        earlier = [(at, event) for at, event in events if at <= first]
+        for at, event in (*earlier, *later):
+            self._add_event(at, event)
 
     def add(self, now: float, frame: bytes, summary: Entry, events: Iterable[Entry]) -> None:
         """Keep a frame, and the events since the one before, oldest first."""
         first = bisect_left(self._moments, now - HISTORY_SECONDS, key=lambda moment: moment.at)
         kept = [*self._moments[first:], Moment(now, frame, summary)]
-        if len(kept) > max(HISTORY_BYTES // len(frame), 2 * _NEWEST):
-            del kept[min(range(1, len(kept) - _NEWEST), key=lambda i: kept[i + 1].at - kept[i - 1].at)]
+        if len(kept) > max(HISTORY_BYTES // len(frame), 2 * _NEWEST_KEPT):
+            # Drop the frame that leaves the smallest gap, but neither the oldest nor one of the newest.
+            del kept[min(range(1, len(kept) - _NEWEST_KEPT), key=lambda i: kept[i + 1].at - kept[i - 1].at)]
         self._moments = kept
         for event in events:
-            self._note(now, event)
+            self._add_event(now, event)
 
-    def _note(self, now: float, event: Entry) -> None:
+    def _add_event(self, now: float, event: Entry) -> None:
         if event["event"] not in _FREQUENT:
             self._rare.append((now, event))
-        elif now >= self._due.get(kind := (event["event"], event["node"]), now):
-            self._due[kind] = now + _FREQUENT_SECONDS
+        elif now >= self._next_kept_at.get(kind := (event["event"], event["node"]), now):
+            self._next_kept_at[kind] = now + _FREQUENT_SECONDS
             self._frequent.append((now, event))
 
     def replay(self) -> tuple[list[bytes], dict[str, Entry]]:
-        """Return the frames, and by the index of a frame what changed with it: fields of the summary, and events."""
+        """Return the frames, and by the index of a frame what changed with it: fields of the summary, and events.
+
+        The indexes are text, because they are keys in JSON. The events of a frame are newest first.
+        """
         moments = self._moments
-        past: dict[str, Entry] = {}
+        changes: dict[str, Entry] = {}
         before: Entry = {}
         for i, (_, _, summary) in enumerate(moments):
             if summary != before:
-                changed = {name: value for name, value in summary.items() if not i or before[name] != value}
-                past[str(i)], before = {"summary": changed}, summary
-        for at, event in sorted([*self._rare, *self._frequent], key=lambda kept: (kept[0], kept[1]["at"])):
+                changed = {name: value for name, value in summary.items() if i == 0 or before[name] != value}
+                changes[str(i)] = {"summary": changed}
+                before = summary
+        # By the time at which they were added, and then by their own.
+        for at, event in sorted([*self._rare, *self._frequent], key=lambda added: (added[0], added[1]["at"])):
             index = bisect_left(moments, at, key=lambda moment: moment.at)
-            past.setdefault(str(index), {}).setdefault("events", []).insert(0, event)
-        return [moment.frame for moment in moments], past
+            changes.setdefault(str(index), {}).setdefault("events", []).insert(0, event)
+        return [moment.frame for moment in moments], changes

@@ -1,4 +1,8 @@
-"""The %weave magic: look at runs and control them from a cell."""
+"""The IPython magic %weave: look at the runs of a kernel and control them from a cell.
+
+A line is parsed into a `Command` and carried out. The result is an object that the cell shows: a `Table`, or for a verb
+such as `drain` an `Asked`, which can be awaited. The file has these three parts, in the order magic, parser, results.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +14,7 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 from difflib import get_close_matches
 from html import escape
+from math import inf, nan
 from typing import TYPE_CHECKING, Any
 
 from IPython.core.completer import CompletionContext, SimpleCompletion, SimpleMatcherResult, context_matcher
@@ -77,14 +82,15 @@ def _carry_out(command: Command) -> Asked | Explained | Table:
         return StatusTable(run.status())
     if command.verb == "explain":
         return run.explain()
-    if why := _why_not(command.verb, run):
+    if why := _reason_to_refuse(command.verb, run):
         raise NotUnderstoodError(f"run {run.name!r} cannot {command.verb}: {why}")
     options: dict[str, Any] = {} if command.timeout is None else {"timeout": command.timeout}
     if command.savepoint is not None:
         options["name"] = check_name(command.savepoint)
     warning = drain_warning(run.status(), options.get("timeout", USUAL_TIMEOUT)) if command.verb == "drain" else None
-    with acting("magic"):
-        return Asked(command.verb, run.name, run.ask(command.verb, **options), warning)  # type: ignore[arg-type]
+    with acting("magic"):  # the run's events say who has asked
+        future = run.ask(command.verb, **options)  # type: ignore[arg-type]  # `parse` has checked the verb
+    return Asked(command.verb, run.name, future, warning)
 
 
 def _find_run(command: Command) -> LocalRun | AttachedRun:
@@ -96,18 +102,20 @@ def _find_run(command: Command) -> LocalRun | AttachedRun:
             raise NotUnderstoodError(f"there is no run {command.name!r} in this kernel; {suggest(command.name, known)}")
         return known[command.name]
     # An ended run can still be looked at, but it is rarely the one that is meant.
-    running = [name for name, run in known.items() if run.status().state not in ENDED] or list(known)
-    if len(running) > 1:
-        raise NotUnderstoodError(f"which run? use %weave {command.verb} " + " or ".join(running))
-    return known[running[0]]
+    active = [name for name, run in known.items() if run.status().state not in ENDED]
+    candidates = active if active else list(known)
+    if len(candidates) > 1:
+        raise NotUnderstoodError(f"which run? use %weave {command.verb} " + " or ".join(candidates))
+    return known[candidates[0]]
 
 
 def _known_runs() -> dict[str, LocalRun | AttachedRun]:
+    """Return by name the runs of this kernel, and those in other processes to which it has attached."""
     here = runs()
     return {**here, **attached(here)}
 
 
-def _why_not(verb: str, run: LocalRun | AttachedRun) -> str | None:
+def _reason_to_refuse(verb: str, run: LocalRun | AttachedRun) -> str | None:
     """Return why a run is certain to refuse a verb, if that is known beforehand."""
     state = run.status().state
     if state in ENDED:
@@ -125,8 +133,10 @@ def _why_not(verb: str, run: LocalRun | AttachedRun) -> str | None:
 
 VERBS = ("runs", "status", "explain", "drain", "suspend", "checkpoint", "savepoint", "reload", "stop")
 
-_TIMED = ("drain", "suspend")
+_VERBS_WITH_TIMEOUT = ("drain", "suspend")
+"""The verbs that take --timeout."""
 _LINE = re.compile(r"^\s*(?:\w[\w, ]*=\s*)?%?weave\s+(.*)$")
+"""Matches a line such as `%weave drain` or `report = %weave drain`, and captures the words after `weave`."""
 
 
 class NotUnderstoodError(ValueError):
@@ -156,9 +166,9 @@ def parse(line: str) -> Command:
     if verb == "savepoint" and not names:
         raise NotUnderstoodError("%weave savepoint needs a name for the savepoint, as in %weave savepoint before-1.5")
     savepoint = names.pop() if verb == "savepoint" else None
-    most = 0 if verb == "runs" else 1
-    if len(names) > most:
-        takes = "the name of one run" if most else "no name"
+    max_names = 0 if verb == "runs" else 1
+    if len(names) > max_names:
+        takes = "the name of one run" if max_names else "no name"
         raise NotUnderstoodError(f"%weave {verb} takes {takes}, not {' '.join(names)!r}")
     return Command(verb, names[0] if names else None, timeout, savepoint)
 
@@ -168,26 +178,26 @@ def _names_and_timeout(verb: str, words: list[str]) -> tuple[list[str], float | 
     timeout: float | None = None
     rest = iter(words)
     for word in rest:
-        option, given, value = word.partition("=")
+        option, equals_sign, value = word.partition("=")
         if not word.startswith("-"):
             names.append(word)
-        elif option == "--timeout" and verb in _TIMED:
-            timeout = _seconds(value if given else next(rest, ""))
+        elif option == "--timeout" and verb in _VERBS_WITH_TIMEOUT:
+            timeout = _parse_timeout(value if equals_sign else next(rest, ""))
         else:
-            known = "its only option is --timeout" if verb in _TIMED else "it takes no options"
+            known = "its only option is --timeout" if verb in _VERBS_WITH_TIMEOUT else "it takes no options"
             raise NotUnderstoodError(f"%weave {verb} has no option {option}; {known}")
     return names, timeout
 
 
-def _seconds(text: str) -> float:
+def _parse_timeout(text: str) -> float:
     try:
         seconds = float(text)
     except ValueError:
         try:
             seconds = parse_duration(text)
         except ValueError:
-            seconds = -1.0
-    if not 0 <= seconds < float("inf"):
+            seconds = nan
+    if not 0 <= seconds < inf:  # also true of NaN
         raise NotUnderstoodError(f"--timeout takes a number of seconds, not {text!r}; it may have a unit, as in 2min")
     return seconds
 
@@ -203,8 +213,8 @@ def complete(before_cursor: str, runs: Collection[str]) -> tuple[str, list[str]]
     match = _LINE.match(before_cursor)
     if match is None:
         return "", []
-    *done, begun = re.split(r"\s+", match[1])
-    return begun, [word for word in _next_words(done, runs) if word.startswith(begun)]
+    *done, partial_word = re.split(r"\s+", match[1])
+    return partial_word, [word for word in _next_words(done, runs) if word.startswith(partial_word)]
 
 
 def _next_words(done: list[str], runs: Collection[str]) -> list[str]:
@@ -214,7 +224,7 @@ def _next_words(done: list[str], runs: Collection[str]) -> list[str]:
     if verb not in VERBS or verb == "runs" or rest[-1:] == ["--timeout"]:
         return []
     names = [] if set(rest) & set(runs) else sorted(runs)
-    return names + (["--timeout"] if verb in _TIMED and "--timeout" not in rest else [])
+    return names + (["--timeout"] if verb in _VERBS_WITH_TIMEOUT and "--timeout" not in rest else [])
 
 
 Matcher = Callable[[CompletionContext], SimpleMatcherResult]
@@ -223,11 +233,11 @@ Matcher = Callable[[CompletionContext], SimpleMatcherResult]
 def make_matcher() -> Matcher:
     """Return a matcher for IPython's completer that completes `%weave` lines."""
 
-    @context_matcher(identifier="streamweave_lab.weave")  # type: ignore[untyped-decorator]
+    @context_matcher(identifier="streamweave_lab.weave")  # type: ignore[untyped-decorator]  # IPython's has no types
     def weave_matcher(context: CompletionContext) -> SimpleMatcherResult:
-        begun, words = complete(context.text_until_cursor, _known_runs())
+        partial_word, words = complete(context.text_until_cursor, _known_runs())
         completions = [SimpleCompletion(word, type="weave") for word in words]
-        return SimpleMatcherResult(completions=completions, matched_fragment=begun, suppress=bool(words))
+        return SimpleMatcherResult(completions=completions, matched_fragment=partial_word, suppress=bool(words))
 
     matcher: Matcher = weave_matcher
     return matcher
@@ -265,9 +275,9 @@ class Asked:
         return f"{first}run {self.run!r} was asked to {self.verb}; await this for its report"
 
     def _repr_html_(self) -> str:
-        said = f"Run <b>{escape(self.run)}</b> was asked to {escape(self.verb)}."
+        text = f"Run <b>{escape(self.run)}</b> was asked to {escape(self.verb)}."
         first = "" if self._warning is None else f"<p><b>Warning: {escape(self._warning)}.</b></p>"
-        return f"{first}<p>{said} <code>await _</code> gives its report.</p>"
+        return f"{first}<p>{text} <code>await _</code> gives its report.</p>"
 
 
 class Table:
@@ -283,10 +293,10 @@ class Table:
             return printable(self.sentence)
         lines = [self.headings, *([printable_line(cell) for cell in row] for row in self.rows)]
         widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-        drawn = (
+        padded_lines = (
             "  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in lines
         )
-        return "\n".join([printable(self.sentence), *drawn])
+        return "\n".join([printable(self.sentence), *padded_lines])
 
     def _repr_html_(self) -> str:
         head = "".join(f"<th>{escape(cell)}</th>" for cell in self.headings)
@@ -305,17 +315,19 @@ class StatusTable(Table):
     def __init__(self, status: Status) -> None:
         self.status = status
         headings = ("node", "kind", "state", "in", "out", "errors", "late")
-        marked = marks(status)
+        marked = marks(status)  # by node, a word such as "bottleneck", which is shown in place of its state
         rows = [
             (n.name, n.kind, marked.get(n.name, n.state), *_counts(n), f"{n.errors:,}", f"{n.late:,}")
             for n in status.nodes
         ]
-        super().__init__("\n".join([sentence(status), *findings(status), *_shards(status)]), headings, rows, marked)
+        super().__init__(
+            "\n".join([sentence(status), *findings(status), *_shard_lines(status)]), headings, rows, marked
+        )
 
 
-def _shards(status: Status) -> list[str]:
+def _shard_lines(status: Status) -> list[str]:
     """Return a line that counts shards and workers, and one for each of their troubles; none without shards."""
-    return [shards_text(status), *(said for _, said, _ in shard_troubles(status))] if status.shards else []
+    return [shards_text(status), *(text for _, text, _ in shard_troubles(status))] if status.shards else []
 
 
 def _counts(node: NodeStatus) -> tuple[str, str]:
@@ -325,7 +337,7 @@ def _counts(node: NodeStatus) -> tuple[str, str]:
 
 
 def sentence(status: Status) -> str:
-    """Return how a run is, or how it ended."""
+    """Return one sentence with the state of a run, or with how it ended."""
     run = f"run {status.graph!r}"
     if status.state in ENDED:
         return f"{run} {ended_text(status)}"

@@ -1,4 +1,8 @@
-"""Make up for what ipykernel lacks before 7.4. Colab, VS Code and Binder may have such a version."""
+"""Work around two faults of ipykernel before 7.4, which Colab, VS Code and Binder may have.
+
+Such a kernel holds back messages to widgets while a cell awaits, and 7.0 cannot send from a background thread. The base
+class of our widgets calls both public functions here; with a newer kernel, or without one, they do nothing.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,7 @@ from typing import Any
 
 from streamweave_lab.engine.event_loop import in_kernel
 
-_HEARS_DURING_AWAIT = (7, 4)
+_DELIVERS_DURING_AWAIT = (7, 4)
 """The first version that hands on the messages of widgets while a cell awaits."""
 
 
@@ -26,26 +30,27 @@ def let_this_thread_send() -> None:
 
 
 @cache
-def hear_at_once(hear: Callable[[dict[str, Any]], None]) -> None:
-    """Call `hear` with each message to a widget as it arrives, on any thread. The kernel delivers it later as well.
+def deliver_messages_early(deliver_early: Callable[[dict[str, Any]], None]) -> None:
+    """Call `deliver_early` with each message to a widget as it arrives, on any thread. The kernel delivers it too.
 
     An old kernel holds these messages back until all cells before them have ended. So a chart would stay empty during
     `await run.done()`, and Drain could not end that cell.
+    This wraps the callback of the kernel's socket; `@cache` makes sure that it does so only once.
     """
     kernel = _old_kernel()
     if kernel is None:
         return
-    deliver = getattr(kernel.shell_stream, "_recv_callback", None)
-    if deliver is None:  # the console then says why a button gets no answer
+    original_callback = getattr(kernel.shell_stream, "_recv_callback", None)
+    if original_callback is None:  # the console then says why a button gets no answer
         return
 
     def receive(frames: list[Any]) -> Any:
         try:
             if (message := _message_to_widget(kernel.session, frames)) is not None:
-                hear(message)
+                deliver_early(message)
         except Exception:  # the kernel must get every message, and reports those that are not valid
             kernel.log.debug("streamweave_lab could not look at a message", exc_info=True)
-        return deliver(frames)
+        return original_callback(frames)
 
     kernel.shell_stream._recv_callback = receive  # `on_recv` may be called only on the thread of the stream
 
@@ -66,4 +71,4 @@ def _old_kernel() -> Any:
     from ipykernel._version import version_info
     from ipykernel.kernelapp import IPKernelApp
 
-    return IPKernelApp.instance().kernel if version_info[:2] < _HEARS_DURING_AWAIT else None
+    return IPKernelApp.instance().kernel if version_info[:2] < _DELIVERS_DURING_AWAIT else None

@@ -1,4 +1,8 @@
-"""OpenedRecord: a recorded run with the console, the Status, the explanation and the report of a live one."""
+"""Show a run that is over, or is in another process, from its *record*: the history that runs write to their store.
+
+`sw.open_record` returns an OpenedRecord. That has the reading methods of a live run (`status`, `explain`, `report`), so
+the console and the report take it in place of one. They get its history from a `Feed`, which is filled once.
+"""
 
 from __future__ import annotations
 
@@ -23,13 +27,14 @@ if TYPE_CHECKING:
     from streamweave_lab.state.store import Store
     from streamweave_lab.status.document import Status
 
-_MOMENTS = 1500
+_MAX_MOMENTS = 1500
+"""The most recorded snapshots that are read for the console's history."""
 
 
 def open_record(
     store: Store | Record | str | os.PathLike[str], graph: str | None = None, *, run: int | None = None
 ) -> OpenedRecord:
-    """See `streamweave_lab.open_record`."""
+    """Open run number `run`, or the newest, of a store's record. `sw.open_record` calls this, and has the details."""
     record = store if isinstance(store, Record) else read_record(store, graph)
     if graph not in (None, record.graph):
         raise StateError(f"this is the record of graph {record.graph!r}, not of {graph!r}; leave graph= out")
@@ -43,20 +48,24 @@ class OpenedRecord:
         self.name = record.graph
         self.runs: tuple[RecordedRun, ...] = record.runs
         """All runs of the record, oldest first. The `end` of each says how it ended."""
-        self.ends = record.ends
+        self.bad_ends = record.bad_ends
         """How each run ended, and each later start whose run did not begin."""
-        self._record, self._feed = record, Feed()
-        past, end = past_in(record.runs[: index + 1], _MOMENTS), record.runs[index].end
+        self._record = record
+        self._feed = Feed()
+        past = past_in(record.runs[: index + 1], _MAX_MOMENTS)
+        end = record.runs[index].end
         if not past.runs or past.runs[-1].end != end:
             raise StateError(f"the figures of run {end.number} cannot be read; choose another with run=. {record}")
-        self._end, last = end, self._feed.take_record(past)
-        if last.ended_at is None:
-            age, said = max(0.0, SYSTEM_CLOCK.wall() - last.taken_at), f"no news: this is a record; the run {end}"
+        self._end = end
+        last = self._feed.take_record(past)
+        if last.ended_at is None:  # the run may still go on, so its Status is marked as out of date
+            age = max(0.0, SYSTEM_CLOCK.wall() - last.taken_at)
+            reason = f"no news: this is a record; the run {end}"
             last = last.model_copy(
-                update={"stale_seconds": age, "ready": False, "reasons": (said,), "causes": ("no_news",)}
+                update={"stale_seconds": age, "ready": False, "reasons": (reason,), "causes": ("no_news",)}
             )
         self._status = last
-        FEEDS[cast("Run", self)] = self._feed  # it has what consoles and reports need of a run that has ended
+        FEEDS[cast("Run", self)] = self._feed  # there the report finds the history
 
     def __repr__(self) -> str:
         return repr(self._record)
@@ -71,21 +80,21 @@ class OpenedRecord:
 
     def explain(self) -> Explained:
         """Explain the last moment of the run and its end, and how earlier runs ended if that was badly."""
-        found, before = explain(self._status), self._status.previous_run
-        ends = (run.end for run in reversed(self._feed.earlier) if run.end and run.end.is_bad)
+        explained, previous = explain(self._status), self._status.previous_run
+        bad_ends = (run.end for run in reversed(self._feed.earlier) if run.end and run.end.is_bad)
         earlier = (
             Explanation("previous", f"run {end.number} {end.sentence}", {"cause": end.how, "run": end.number})
-            for end in ends
-            if before is None or end.number != before.number
+            for end in bad_ends
+            if previous is None or end.number != previous.number  # the Status itself explains the run just before
         )
-        told = (
+        explanations = (
             replace(each, sentence=f"the run {self._end.sentence}") if self._is_failure(each) else each
-            for each in found.explanations
+            for each in explained.explanations
         )
-        return Explained(found.graph, (*told, *earlier))
+        return Explained(explained.graph, (*explanations, *earlier))
 
     def _is_failure(self, explanation: Explanation) -> bool:
-        """Return whether it tells of the failure, of which the record also knows the time, the line and the item."""
+        """Return whether it is about the run's failure, of which the record knows more: the time, line and item."""
         return self._end.how == "failed" and explanation.question == "ready"
 
     def report(self, path: str | os.PathLike[str]) -> Path:

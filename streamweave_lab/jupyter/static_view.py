@@ -1,4 +1,9 @@
-"""Show a run as plain HTML, for saved notebooks and pages without a kernel."""
+"""Show a run as plain HTML, for readers of a notebook who have no kernel and so no live console.
+
+`static_view` goes into the cell's output. It has nothing that depends on timing, so a notebook gives the same output
+each time. `picture` is what JupyterLab adds when it saves the notebook, and has the numbers of that moment. Both draw
+the graph from the run's Status; a *look* is the colour (tone) and the caption of a node in that drawing.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +29,7 @@ if TYPE_CHECKING:
 
 
 WIDGET = "application/vnd.jupyter.widget-view+json"
+"""The MIME type by which a cell's output refers to a widget."""
 
 # Inline styles, because a page that does not trust a notebook removes all others. They suit light and dark pages.
 _BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"
@@ -33,6 +39,7 @@ _LEFT = "text-align:left;padding:3px 16px 3px 0;border-bottom:1px solid rgba(128
 _RIGHT = _LEFT.replace("left", "right", 1) + ";font-variant-numeric:tabular-nums"
 _QUIET = "opacity:.75"
 _SIGNS = {"ok": "✓", "ended": "■", "paused": "❚❚", "short": "▲", "failed": "✕"}
+"""By the tone of a run's end; "short" means that something was left undone or dropped."""
 
 
 def static_view(status: Status) -> str:
@@ -49,14 +56,14 @@ def picture(status: Status) -> str:
     """Return a run as HTML without scripts, with its numbers, their time and its diagnosis even if it has not ended."""
     if end := ending(status):
         return _view(status, _title(status, end), calm_drawing(status), numbers=True)
-    said = f"was {status.state} at {instant(status.taken_at)}, up {duration(status.uptime)}"
+    text = f"was {status.state} at {instant(status.taken_at)}, up {duration(status.uptime)}"
     if status.state == "running" and not status.ready:
-        said += f", and not ready: {'; '.join(status.reasons)}"
+        text += f", and not ready: {'; '.join(status.reasons)}"
     if losses := status.losses:
-        said += f"; {with_advice(losses)}"
+        text += f"; {with_advice(losses)}"
     sentences = [*findings(status), *(sentence for sentence, _ in server_findings(status))]
-    found = "".join(f"<div>{escape(sentence)}</div>" for sentence in sentences)
-    title = f"<strong>{escape(status.graph)}</strong> {escape(said)}{found}"
+    findings_html = "".join(f"<div>{escape(sentence)}</div>" for sentence in sentences)
+    title = f"<strong>{escape(status.graph)}</strong> {escape(text)}{findings_html}"
     return _view(status, title, calm_drawing(status), numbers=True)
 
 
@@ -64,10 +71,10 @@ def _view(status: Status, title: str, image: str, *, numbers: bool) -> str:
     parts = [title, f'<div style="margin:8px 0">{image}</div>']
     if status.shards:
         parts.insert(1, f'<div style="{_QUIET}">{shards_text(status, states=numbers)}</div>')
-    parts += [f'<div style="{_QUIET}">Guarantee of {escape(said)}</div>' for said in guarantee_findings(status)]
-    parts += [f"<div>{escape(said)}</div>" for said in dict.fromkeys(edit_findings(status).values())]
+    parts += [f'<div style="{_QUIET}">Guarantee of {escape(text)}</div>' for text in guarantee_findings(status)]
+    parts += [f"<div>{escape(text)}</div>" for text in dict.fromkeys(edit_findings(status).values())]
     if numbers:
-        parts.append(f'<div style="{_TABLES}">{_ports(status)}{_edges(status)}</div>')
+        parts.append(f'<div style="{_TABLES}">{_ports_table(status)}{_edges_table(status)}</div>')
     return f'<div style="{_BOX}">{"".join(parts)}</div>'
 
 
@@ -79,7 +86,7 @@ def drawing(status: Status, *, counts: bool = True) -> str:
 
 def calm_drawing(status: Status) -> str:
     """Return the graph with its counts as an HTML image in which, as in the console, only trouble has a colour."""
-    marked = marks(status)
+    marked = marks(status)  # by node, a word such as "bottleneck"
     looks = {node.name: _calm_look(node, marked.get(node.name)) for node in status.nodes}
     return draw_html_image(_shape(status), GraphLook(_with_edits(looks, status), calm=True))
 
@@ -116,29 +123,31 @@ def _caption(node: NodeStatus) -> str:
 def _title(status: Status, end: Ending | None) -> str:
     name = f"<strong>{escape(status.graph)}</strong>"
     if end is None:
-        said = "was running when this was shown"
+        text = "was running when this was shown"
         if status.stale_seconds is not None:
-            said = f"was {status.state} when it was last heard of, {status.stale_seconds:,.0f} s before this was shown"
-        return f'{name} <span style="{_QUIET}">{said}; this is its graph.</span>'
-    is_known = all(event.event != KILLED for event in status.events)  # a killed run has not counted its losses
-    nothing = ", nothing dropped" if is_known and not status.losses else ""
-    said = f"{end.word}{nothing}" + (f". {end.sentence}" if end.sentence else "")
-    return f"{name} {_SIGNS[end.tone]} {escape(said)}"
+            text = f"was {status.state} when it was last heard of, {status.stale_seconds:,.0f} s before this was shown"
+        return f'{name} <span style="{_QUIET}">{text}; this is its graph.</span>'
+    are_losses_known = all(event.event != KILLED for event in status.events)  # a killed run has not counted its losses
+    no_losses = ", nothing dropped" if are_losses_known and not status.losses else ""
+    text = f"{end.word}{no_losses}" + (f". {end.sentence}" if end.sentence else "")
+    return f"{name} {_SIGNS[end.tone]} {escape(text)}"
 
 
-def _ports(status: Status) -> str:
-    rows, wired = [], {edge.source for edge in status.edges}
+def _ports_table(status: Status) -> str:
+    """Return a table with a row for each port. An output that is neither connected nor used is left out."""
+    rows, connected = [], {edge.source for edge in status.edges}
     for node in status.nodes:
         ports = [(port, "in", n) for port, n in node.items_in.items()]
-        ports += [(port, "out", n) for port, n in node.items_out.items() if n or f"{node.name}.{port}" in wired]
-        for i, (port, way, items) in enumerate(ports):
-            once = [node.name, node.kind] if i == 0 else ["", ""]
-            counts = [f"{node.errors:,}", f"{node.late:,}", f"{node.dropped:,}"] if i == 0 else ["", "", ""]
-            rows.append([*once, f"→ {port}" if way == "in" else f"{port} →", f"{items:,}", *counts])
+        ports += [(port, "out", n) for port, n in node.items_out.items() if n or f"{node.name}.{port}" in connected]
+        for i, (port, direction, items) in enumerate(ports):
+            is_first_row = i == 0  # only that has the node's own name and counts
+            names = [node.name, node.kind] if is_first_row else ["", ""]
+            counts = [f"{node.errors:,}", f"{node.late:,}", f"{node.dropped:,}"] if is_first_row else ["", "", ""]
+            rows.append([*names, f"→ {port}" if direction == "in" else f"{port} →", f"{items:,}", *counts])
     return _table(["node", "kind", "port", "items", "errors", "late", "dropped"], rows, numbers_from=3)
 
 
-def _edges(status: Status) -> str:
+def _edges_table(status: Status) -> str:
     rows = [[f"{e.source} → {e.target}", f"{e.sent:,}", f"{e.received:,}", f"{e.dropped:,}"] for e in status.edges]
     return _table(["edge", "sent", "received", "dropped"], rows, numbers_from=1)
 

@@ -1,4 +1,10 @@
-"""Split an item into named values, and order and write these values."""
+"""Turn any item into the cells of a table row: split it into columns, and sort and format single values.
+
+Live tables and charts both use this, so a column has the same name in each. For example, `{"temp": 20}` has the column
+`temp`, the tuple `(1, 2)` has the columns `0` and `1`, and a plain number has the one column `value`.
+
+Texts are cut twice: to `LONGEST_ERROR` characters before secrets are searched, and to the shorter `LONGEST` for a cell.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +26,13 @@ from streamweave_lab.operators.windows.window_state import Pane
 from streamweave_lab.showing import LONGEST, LONGEST_ERROR, instant, printable_line, show, show_text
 
 MOST_COLUMNS = 40
+"""The most columns that a table shows. A wider item is split into one more, so that the table can say it was cut."""
 
 Values = dict[str, Any]
+"""The values of one row, by the name of their column."""
+
+_NUMBER, _TEXT = 0, 1
+"""The first part of a sort key, which puts numbers before text."""
 
 
 class EventTime(float):
@@ -34,23 +45,24 @@ class EventTime(float):
 def values_of(item: Any) -> Values:
     """Return the values of an item by column. An item without readable fields has the one column `value`."""
     try:
-        return _splitter(item.__class__)(item) or _whole(item)
+        values = _splitter(item.__class__)(item)
     except Exception:  # such as a field that was never set
-        return _whole(item)
+        return _as_one_column(item)
+    return values if values else _as_one_column(item)
 
 
 def value_of(item: Any, column: str) -> Any:
     """Return one value of an item, or None. For the most common items this is faster than `values_of`."""
     if type(item) is dict and column in item:
         return item[column]
-    if _splitter(item.__class__) is _of_named_tuple and column in item._fields:
+    if _splitter(item.__class__) is _split_named_tuple and column in item._fields:
         return getattr(item, column)
     return values_of(item).get(column)
 
 
 def is_split(item: Any) -> bool:
     """Return whether a table may show the fields of an item."""
-    return _splitter(item.__class__) is not _whole
+    return _splitter(item.__class__) is not _as_one_column
 
 
 @lru_cache(maxsize=256)
@@ -59,15 +71,16 @@ def _splitter(kind: Any) -> Callable[[Any], Values]:
 
     A class with a `__repr__` of its own is not split, because that method may leave out a password.
     """
-    written_in = getattr(kind.__repr__, "__module__", None)
+    # The module of `__repr__` tells who wrote it: None for a plain dict, "collections" for a named tuple and the like.
+    repr_module = getattr(kind.__repr__, "__module__", None)
     if kind in (Pane, WindowResult):
-        return _of_window
+        return _split_window
     if kind is Failure:
-        return _of_failure
-    if issubclass(kind, Mapping) and written_in in (None, "collections"):
-        return _of_mapping
-    if issubclass(kind, tuple) and written_in == "collections":
-        return _of_named_tuple
+        return _split_failure
+    if issubclass(kind, Mapping) and repr_module in (None, "collections"):
+        return _split_mapping
+    if issubclass(kind, tuple) and repr_module == "collections":
+        return _split_named_tuple
     if kind is tuple:
         return lambda item: {str(place): value for place, value in enumerate(item[: MOST_COLUMNS + 1])}
     if kind.__repr__ is BaseModel.__repr__:
@@ -75,28 +88,29 @@ def _splitter(kind: Any) -> Callable[[Any], Values]:
     if is_dataclass(kind) and hasattr(kind.__repr__, "__wrapped__"):  # the one that @dataclass writes is wrapped
         names = [field.name for field in fields(kind) if field.repr]
         return lambda item: {name: getattr(item, name) for name in names}
-    return _whole
+    return _as_one_column
 
 
-def _whole(item: Any) -> Values:
+def _as_one_column(item: Any) -> Values:
     return {"value": item}
 
 
-def _of_named_tuple(item: Any) -> Values:
+def _split_named_tuple(item: Any) -> Values:
     return dict(zip(item._fields, item, strict=True))
 
 
-def _of_mapping(item: Mapping[Any, Any]) -> Values:
+def _split_mapping(item: Mapping[Any, Any]) -> Values:
     return {key if type(key) is str else show(key): value for key, value in islice(item.items(), MOST_COLUMNS + 1)}
 
 
-def _of_window(item: Any) -> Values:
+def _split_window(item: Any) -> Values:
+    """Split the result of a window. A Pane has all items of one key in the window, a WindowResult one value."""
     key = {} if item.key is None else {"key": item.key}
     result = {"count": len(item.items), "items": item.items} if isinstance(item, Pane) else {"value": item.value}
     return {**key, "start": EventTime(item.start), "end": EventTime(item.end), **result}
 
 
-def _of_failure(failure: Failure[Any]) -> Values:
+def _split_failure(failure: Failure[Any]) -> Values:
     when = {} if failure.time is None else {"time": EventTime(failure.time)}
     return {"node": failure.node, **when, "error": failure.error, "item": failure.item}
 
@@ -120,16 +134,17 @@ def amount(value: Any) -> float | None:
 def order_of(value: Any) -> tuple[int, Any] | None:
     """Return a key by which any two values can be compared, numbers before text; None for None and NaN."""
     if isinstance(value, (int, float)):
-        return (0, value) if value == value else None
+        return (_NUMBER, value) if value == value else None  # only NaN differs from itself
     if isinstance(value, str):
-        return 1, value[:LONGEST].casefold()
+        return _TEXT, value[:LONGEST].casefold()
     if isinstance(value, timedelta):
-        return 0, value.total_seconds()
+        return _NUMBER, value.total_seconds()
     if isinstance(value, datetime) and value.tzinfo:
-        return 0, value.timestamp()
+        return _NUMBER, value.timestamp()
     if value is None or is_number(value):
-        return None if (number := amount(value)) is None else (0, number)
-    return 1, text_of(value, str)
+        number = amount(value)
+        return None if number is None else (_NUMBER, number)
+    return _TEXT, text_of(value, hide=str)  # a sort key is never shown, so nothing is hidden
 
 
 def text_of(value: Any, hide: Callable[[str], str]) -> str:
@@ -150,13 +165,13 @@ def rounded(column: Sequence[Any]) -> list[str | None]:
     """Return the numbers of a column with the same decimals, and None for other values."""
     amounts = [amount(value) for value in column]
     greatest = max((abs(each) for each in amounts if each is not None), default=0.0)
-    comma = "," if greatest >= 10_000 else ""  # a year has none
+    comma = "," if greatest >= 10_000 else ""  # smaller numbers may be years, which have no thousands separator
     decimals = 2 if greatest >= 1 else 4
 
-    def written(value: Any, number: float) -> str:
+    def format_number(value: Any, number: float) -> str:
         if isinstance(value, Integral):
             return format(int(value), comma)
         fits = number == 0 or 10**-decimals <= abs(number) < 1e15
         return format(number, f"{comma}.{decimals}f" if fits else ".2g")
 
-    return [None if each is None else written(value, each) for value, each in zip(column, amounts, strict=True)]
+    return [None if each is None else format_number(value, each) for value, each in zip(column, amounts, strict=True)]

@@ -1,4 +1,14 @@
-"""Read one page of rows from a sink or a keyed node, while its run goes on in another thread."""
+"""Read one page of table rows from a node of a run. The live table in Jupyter and GET /table both call `read_page`.
+
+These nodes have rows: `Collect` (a list of items), `Latest` (the last item of each key), `TopK` (the best items of each
+key), `Count` (one number), and any node that keeps state by key (`shows_state_views`). The run goes on in another
+thread, so nothing here changes a node or locks it. The private attributes of the sinks are read directly, because
+they may still be unset while the run starts.
+
+A node's `Origin` has the rules for showing its items: `redact`, the user's function that hides private data
+(`show_item` if there is none), and `secrets.hide`, which masks configured secrets in a text. If `origin.remote` is set,
+the node is in another process, which is asked over HTTP.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +19,7 @@ from heapq import nlargest, nsmallest
 from itertools import islice
 from operator import itemgetter
 from secrets import token_hex
-from typing import Any, TypedDict
+from typing import Any, NamedTuple, TypedDict
 
 from msgspec import convert
 
@@ -41,6 +51,9 @@ MOST_ROWS = 200
 _SALT = token_hex(16)
 """Goes into the id of each row, so that the id does not give away a redacted key."""
 
+_CHECKED_ROWS = 500
+"""How many rows at each end of a node the arguments of a query are checked against."""
+
 
 @dataclass(frozen=True)
 class Query:
@@ -49,8 +62,10 @@ class Query:
     sort: str | None = None
     descending: bool = False
     bars: str | None = None
+    """The column whose numbers are also drawn as bars."""
     rows: int = ROWS
     start: int = 0
+    """How many rows are skipped before the page."""
 
 
 class Column(TypedDict):
@@ -65,6 +80,7 @@ class Row(TypedDict):
 
     id: str
     place: int
+    """The row number that is shown, from 1."""
     cells: list[str]
     exact: list[str | None]
     """The numbers that are rounded in `cells`."""
@@ -82,7 +98,12 @@ class Page(TypedDict):
 
 
 Entry = tuple[Any, Any, Any, int | None]
-"""What identifies a row, its key, its item and its rank. A named tuple would take longer to make than to sort."""
+"""A row before it is split into columns: (identity, key, item, rank in a TopK). Key and rank may be None.
+
+It is a plain tuple, because a named one would take longer to make than to sort.
+"""
+_ITEM = 2
+"""The index of the item in an Entry."""
 
 
 def read_page(node: Any, origin: Origin, query: Query) -> Page:
@@ -91,30 +112,24 @@ def read_page(node: Any, origin: Origin, query: Query) -> Page:
         page = convert(origin.remote.ask("/table", asdict(query)), Page)
         page["note"] = origin.remote.noted(page["note"])
         return page
-    values, hide, end = reader_of(node, origin), origin.secrets.hide, query.start + query.rows
+    read_values, hide = reader_of(node, origin), origin.secrets.hide
+    total = row_count(node)
     if query.sort is None:
-        total, chosen = _count(node), list(islice(_entries(node, query.descending, query.start), query.rows))
+        chosen = list(islice(entries_of(node, backwards=query.descending, start=query.start), query.rows))
     else:
-        total, entries = entries_of(node, False, None)
-        sort, missing = query.sort, (-1 if query.descending else 2, 0)  # rows without a value always come last
-        best = nlargest if query.descending else nsmallest
-        if origin.redact is show_item and sort not in ("key", "rank"):
-            entries = best(end, entries, key=lambda entry: order_of(value_of(entry[2], sort)) or missing)
-        else:
-            entries = best(end, entries, key=lambda entry: order_of(values(entry).get(sort)) or missing)
-        chosen = list(islice(entries, query.start, end))
-    records = [values(entry) for entry in chosen]
-    names = _names(records, query)
+        chosen = _sorted_entries(node, origin, query, query.sort)
+    records = [read_values(entry) for entry in chosen]
+    names = _shown_column_names(records, query)
     columns = {name: [record.get(name) for record in records] for name in names[:MOST_COLUMNS]}
-    written = [_written(column, hide) for column in columns.values()]
+    cell_columns = [_format_cells(column, hide) for column in columns.values()]
     bars = _bars([None if query.bars is None else record.get(query.bars) for record in records])
     backwards = query.sort is None and query.descending
     rows = [
         Row(
             id=identity,
             place=total - query.start - index if backwards else query.start + index + 1,
-            cells=[column[index][0] for column in written],
-            exact=[column[index][1] for column in written],
+            cells=[column[index].text for column in cell_columns],
+            exact=[column[index].exact for column in cell_columns],
             bar=bars[index],
         )
         for index, identity in enumerate(_ids(chosen))
@@ -123,16 +138,32 @@ def read_page(node: Any, origin: Origin, query: Query) -> Page:
     note = f"Only the first {MOST_COLUMNS} columns are shown." if len(names) > MOST_COLUMNS else ""
     if not total and shows_state_views(node):
         note = "The table has what the node holds now. Results that it has sent are in the nodes after it."
-    return Page(columns=heads, rows=rows, total=total, note=hide(_misfit(records, query)) or note)
+    if problem := hide(_misfit(records, query)):
+        note = problem
+    return Page(columns=heads, rows=rows, total=total, note=note)
+
+
+def _sorted_entries(node: Any, origin: Origin, query: Query, column: str) -> list[Entry]:
+    """Return the entries of the page when all rows are sorted by `column`."""
+    entries, end = entries_of(node), query.start + query.rows
+    first_n = nlargest if query.descending else nsmallest
+    # Sort keys begin with 0 or 1, so rows without a value come last in both directions.
+    missing = (-1, 0) if query.descending else (2, 0)
+    if origin.redact is show_item and column not in ("key", "rank"):  # the item need not be split, which is faster
+        best = first_n(end, entries, key=lambda entry: order_of(value_of(entry[_ITEM], column)) or missing)
+    else:
+        read_values = reader_of(node, origin)
+        best = first_n(end, entries, key=lambda entry: order_of(read_values(entry).get(column)) or missing)
+    return best[query.start :]
 
 
 def misfit(node: Any, origin: Origin, query: Query) -> str:
-    """Return why `sort` or `bars` fits none of the first and last 500 items, or "" if they fit."""
+    """Return why `sort` or `bars` names no suitable column in the first and last rows, or "" if both are fine."""
     if query.sort is None and query.bars is None:
         return ""
     if origin.remote is not None:
         return origin.remote.misfit({"table": asdict(query)})
-    sample = [entry for backwards in (False, True) for entry in islice(_entries(node, backwards), 500)]
+    sample = [*islice(entries_of(node), _CHECKED_ROWS), *islice(entries_of(node, backwards=True), _CHECKED_ROWS)]
     return origin.secrets.hide(_misfit(list(map(reader_of(node, origin), sample)), query))
 
 
@@ -147,41 +178,45 @@ def _misfit(records: list[Values], query: Query) -> str:
     return ""
 
 
-def entries_of(node: Any, backwards: bool, most: int | None) -> tuple[int, Iterable[Entry]]:
-    """Return how many rows a node has, and the first `most` of them. A node that is still opening has none."""
-    return _count(node), islice(_entries(node, backwards), most)
-
-
-def _count(node: Any) -> int:
+def row_count(node: Any) -> int:
+    """Return how many rows a node has. A node that is still opening has none."""
     if isinstance(node, Collect | Latest):
         return len(node._items or ())
     if isinstance(node, TopK):
-        return sum(len(items) for _, (_, items) in _pairs(vars(node).get("_best", {}), False))
-    return count_rows(node) if shows_state_views(node) else 1
+        return sum(len(items) for _key, (_scores, items) in _rankings(node, backwards=False))
+    if shows_state_views(node):
+        return count_rows(node)
+    return 1  # a Count
 
 
-def _entries(node: Any, backwards: bool, start: int = 0) -> Iterator[Entry]:
+def entries_of(node: Any, *, backwards: bool = False, start: int = 0) -> Iterator[Entry]:
     """Return the rows from `start` on. They are read a few at a time, so that the run's thread never waits long."""
     if shows_state_views(node):
-        shown = Shown(node.name, node._table_origin.redact)
+        shown = Shown(node.name, node._table_origin.redact)  # redacts keys and values
         return (_keyed_entry(shown, *row) for row in islice(rows_of(node, backwards=backwards), start, None))
-    way: Any = reversed if backwards else iter
+    in_order: Any = reversed if backwards else iter
     entries: Iterable[Entry]
     if isinstance(node, Collect):
         items = node._items or []
-        entries = ((place, None, items[place], None) for place in way(range(len(items))))
+        entries = ((index, None, items[index], None) for index in in_order(range(len(items))))
     elif isinstance(node, Latest):
         entries = ((key, key, item, None) for key, item in _pairs(node._items or {}, backwards))
     elif isinstance(node, TopK):
-        rankings = _pairs(vars(node).get("_best", {}), backwards)
-        entries = (entry for key, best in rankings for entry in way(_ranked(key, *best)))
+        rankings = _rankings(node, backwards=backwards)
+        entries = (entry for key, best in rankings for entry in in_order(_ranked_entries(key, *best)))
     else:
         entries = [(None, None, node._count or 0, None)]
     return islice(entries, start, None)
 
 
-def _pairs(held: dict[Any, Any], backwards: bool) -> Iterator[tuple[Any, Any]]:
-    return (pair for pairs in slices_of(held, backwards=backwards) for pair in pairs)
+def _rankings(node: Any, *, backwards: bool) -> Iterator[tuple[Any, Any]]:
+    """Return each key of a TopK with its (scores, items), in both of which the best is last."""
+    return _pairs(vars(node).get("_best", {}), backwards)
+
+
+def _pairs(by_key: dict[Any, Any], backwards: bool) -> Iterator[tuple[Any, Any]]:
+    """Return the keys and values of a dict that the run may change meanwhile."""
+    return (pair for pairs in slices_of(by_key, backwards=backwards) for pair in pairs)
 
 
 def _keyed_entry(shown: Shown, view: StateView, key: Any, stored: Any) -> Entry:
@@ -192,12 +227,14 @@ def _keyed_entry(shown: Shown, view: StateView, key: Any, stored: Any) -> Entry:
         row["start"], row["end"] = map(EventTime, held.window)
     identity = key, row.get("start")
     for name, value in values_of(shown.value(held.value)).items():
-        is_hidden = isinstance(value, BaseException) and not shown.is_open
-        row[f"{name}_" if name in row else name] = redact_error(shown.redact, value) if is_hidden else value
+        is_hidden = isinstance(value, BaseException) and not shown.is_open  # open: the graph has no `redact`
+        column = f"{name}_" if name in row else name  # a field may itself be called key, start or end
+        row[column] = redact_error(shown.redact, value) if is_hidden else value
     return identity, None, row, None
 
 
-def _ranked(key: Any, scores: tuple[Any, ...], items: tuple[Any, ...]) -> list[Entry]:
+def _ranked_entries(key: Any, scores: tuple[Any, ...], items: tuple[Any, ...]) -> list[Entry]:
+    """Return the rows of one key of a TopK, the best first. Without keys, the row number is the rank."""
     pairs = enumerate(zip(scores[::-1], items[::-1], strict=True), 1)
     return [((key, score), key, item, None if key is None else rank) for rank, (score, item) in pairs]
 
@@ -205,9 +242,9 @@ def _ranked(key: Any, scores: tuple[Any, ...], items: tuple[Any, ...]) -> list[E
 def reader_of(node: Any, origin: Origin) -> Callable[[Entry], Values]:
     """Return the function that gives the values of a row, as far as the graph's `redact` allows."""
     if isinstance(node, Count):
-        return lambda entry: {"count": entry[2]}
+        return lambda entry: {"count": entry[_ITEM]}
     if shows_state_views(node):
-        return itemgetter(2)
+        return itemgetter(_ITEM)
     redact, port = origin.redact, f"{node.name}.in"
 
     def read(entry: Entry) -> Values:
@@ -215,7 +252,7 @@ def reader_of(node: Any, origin: Origin) -> Callable[[Entry], Values]:
         if redact is show_item:
             values = values_of(item)
         else:
-            key = None  # it was computed from the whole item
+            key = None  # it was computed from the unredacted item, so it is not shown
             values = {
                 name: redact_error(redact, value) if isinstance(value, BaseException) else value
                 for name, value in values_of(redact_item(redact, port, item)).items()
@@ -227,7 +264,7 @@ def reader_of(node: Any, origin: Origin) -> Callable[[Entry], Values]:
     return read
 
 
-def _names(records: list[Values], query: Query) -> list[str]:
+def _shown_column_names(records: list[Values], query: Query) -> list[str]:
     """Return the columns of these rows, without `key` if another column says the same."""
     names = list(dict.fromkeys(name for record in records for name in record))
     if names[:1] == ["key"] and "key" not in (query.sort, query.bars):
@@ -242,15 +279,21 @@ def _are_numbers(column: list[Any]) -> bool:
     return bool(present) and all(map(is_number, present))
 
 
-def _written(column: list[Any], hide: Callable[[str], str]) -> list[tuple[str, str | None]]:
-    """Return the text of each cell, with the exact number where that differs."""
-    cells: list[tuple[str, str | None]] = []
+class _Cell(NamedTuple):
+    text: str
+    exact: str | None = None
+    """The whole number, if `text` has it rounded."""
+
+
+def _format_cells(column: list[Any], hide: Callable[[str], str]) -> list[_Cell]:
+    cells: list[_Cell] = []
     for value, short in zip(column, rounded(column), strict=True):
         text = text_of(value, hide)
-        if short is None or short == text or text != text_of(value, str):  # a secret may be a number
-            cells.append((text, None))
+        # The last test finds a number that is a secret: it was masked, and must not be shown rounded either.
+        if short is None or short == text or text != text_of(value, hide=str):
+            cells.append(_Cell(text))
         else:
-            cells.append((short, text))
+            cells.append(_Cell(short, exact=text))
     return cells
 
 
@@ -258,15 +301,18 @@ def _bars(column: list[Any]) -> list[tuple[float, float] | None]:
     """Return bars that all begin at zero, those of negative numbers to the left."""
     amounts = [amount(value) for value in column]
     known = [0.0, *(each for each in amounts if each is not None)]
-    percent = max(known) / 100 - min(known) / 100 or 1.0
-    zero = abs(min(known)) / percent
+    one_percent = max(known) / 100 - min(known) / 100  # divided first, so that huge numbers do not overflow
+    if not one_percent:
+        one_percent = 1.0
+    zero = abs(min(known)) / one_percent
     return [
-        None if each is None else (round(zero + min(each, 0) / percent, 1), round(abs(each) / percent, 1))
+        None if each is None else (round(zero + min(each, 0) / one_percent, 1), round(abs(each) / one_percent, 1))
         for each in amounts
     ]
 
 
 def _ids(entries: list[Entry]) -> Iterator[str]:
+    """Yield a hash of the identity of each row, with a counter that tells equal hashes apart."""
     seen: Counter[int] = Counter()
     for identity, *_ in entries:
         number = hash(_SALT + show(identity)) & 0xFFFFFFFF

@@ -86,7 +86,7 @@ def answer_of(table: Any, query: Query | None = None) -> dict[str, Any]:
 
 def looking(chart: Any, zoom: list[float] | None = None, page: Page | None = None) -> Page:
     page = page or Page(chart)
-    page._view.query = chart._query_of({"zoom": zoom, "asked": 0})
+    page._view.query = chart._parse_query({"zoom": zoom, "asked": 0})
     until(lambda: chart._answer({"v": page._view}, False) >= 0 and page.said[-1]["of"] is None)
     return page
 

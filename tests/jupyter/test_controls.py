@@ -6,7 +6,7 @@ import asyncio
 import threading
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.jupyter.console import Controls
+from streamweave_lab.jupyter.controls import Controls
 from tests.jupyter.runs import Limits, waiting
 from tests.messages import wording
 

@@ -67,7 +67,7 @@ class Views:
         await until(are_shown)
 
     def rest(self) -> bool:
-        return self.table.rests() and self.chart.chart._reader is None
+        return self.table.rests() and self.chart.chart._thread is None
 
     def _to_chart(self, message: dict[str, Any], buffers: Any = None) -> None:
         if message.get("stale"):
@@ -85,7 +85,7 @@ class Views:
 @pytest.fixture(autouse=True)
 def _short_rests(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (chart, widget):
-        monkeypatch.setattr(module, "_SHORTEST_REST", 0.01)
+        monkeypatch.setattr(module, "_MIN_PAUSE_SECONDS", 0.01)
 
 
 @pytest.mark.one_case_in(3)

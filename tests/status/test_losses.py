@@ -13,7 +13,7 @@ from streamweave_lab.cli.exit_codes import exit_code, sentence
 from streamweave_lab.connectors import Lines
 from streamweave_lab.engine.readings.summary import summary_of
 from streamweave_lab.http.client import decoding
-from streamweave_lab.jupyter.console import to_jsonable
+from streamweave_lab.jupyter.controls import to_jsonable
 from streamweave_lab.jupyter.frames import summary_message
 from streamweave_lab.jupyter.static_view import static_view
 from streamweave_lab.status import metrics

@@ -161,9 +161,9 @@ def test_the_drawer_gets_the_lags_of_all_partitions_at_most_once_a_second() -> N
         drawer.handle(OPEN)
         assert [name for name, *_ in sent[0]["news"]["lags"]] == [f"p{number}" for number in range(29, -1, -1)]
         await asyncio.sleep(0.5)
-        assert "lags" not in drawer.news()["drawer"]["v"]
+        assert "lags" not in drawer.updates()["drawer"]["v"]
         await asyncio.sleep(0.6)
-        assert "lags" in drawer.news()["drawer"]["v"]
+        assert "lags" in drawer.updates()["drawer"]["v"]
         await run.stop()
 
     run_virtual(main())

@@ -243,16 +243,16 @@ def test_a_page_gets_the_list_only_while_its_drawer_is_open_and_only_when_it_cha
         service = DrawerService(run, asyncio.get_running_loop(), sent.append)
         always = summary_message(read_summary(run.execution))
         assert (always["in_splits"], always["split"]["split"]) == (["logs"], "old.log")
-        assert "new.log" not in json.dumps([always, service.news()])
+        assert "new.log" not in json.dumps([always, service.updates()])
         service.handle(OPEN)
         assert [each["holds"] for each in sent[0]["news"]["splits"]["listed"]] == [True, False]
-        assert service.news() == {}
+        assert service.updates() == {}
         board["old.log"].append(101)
         await asyncio.sleep(1)
-        assert service.news()["drawer"]["v"]["splits"]["counts"] == {"reading": 1, "quiet": 1}
+        assert service.updates()["drawer"]["v"]["splits"]["counts"] == {"reading": 1, "quiet": 1}
         service.handle(OPEN | {"turn": 2, "splits": ""})
         await asyncio.sleep(3)
-        assert service.news() == {}
+        assert service.updates() == {}
         await run.stop()
         service.end()
         service.handle(OPEN | {"turn": 3})

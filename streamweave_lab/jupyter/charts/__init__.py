@@ -1,1 +1,4 @@
-"""Live charts of what sinks hold."""
+"""Live Bokeh charts of what a node holds. The package `tables.charts` computes their points.
+
+Read `chart.py` first.
+"""

@@ -1,4 +1,12 @@
-"""Chart: what a node holds, as a live Bokeh figure in a widget."""
+"""Chart: the widget that `run["name"].plot()` returns, a Bokeh figure that follows the rows of a node.
+
+A Reader reads the rows in *passes* (a RemoteReader if the run is in another process), and its `maker` turns them into a
+`Drawing`: the *marks* (points or bars) with their texts. `Figure` has only axes, legend and style; the marks go to the
+browser as binary differences. A *view* is one place in a browser page that shows the chart, with a zoom of its own.
+
+The base class, SinkWidget, tracks the visible views and calls `_answer` again and again in its thread. From it come
+`_origin` (the node's run, and whether that has ended), `_present_node()` and `_views`.
+"""
 
 from __future__ import annotations
 
@@ -25,26 +33,29 @@ from streamweave_lab.jupyter.charts.figure import Figure
 from streamweave_lab.jupyter.charts.picture import picture
 from streamweave_lab.jupyter.charts.remote_reader import RemoteReader
 from streamweave_lab.jupyter.charts.saving import page_of
-from streamweave_lab.jupyter.tables.live import LONG_REST, REST_PER_SECOND, SinkWidget, View
-from streamweave_lab.jupyter.tables.table import sentence, trouble_html
+from streamweave_lab.jupyter.tables.live import LONG_PAUSE_SECONDS, PAUSE_PER_READ_SECOND, SinkWidget, View
+from streamweave_lab.jupyter.tables.table import captioned_html, trouble_html
 from streamweave_lab.operators.values.tabular import Origin
-from streamweave_lab.tables.charts.changes import Shown
+from streamweave_lab.tables.charts.changes import SentMarks
 from streamweave_lab.tables.charts.drawing import Drawing
-from streamweave_lab.tables.charts.plan import Asked, MisfitError, checked
+from streamweave_lab.tables.charts.plan import MisfitError, PlotArguments, checked_arguments
 from streamweave_lab.tables.charts.reading import Reader, plan_for
 from streamweave_lab.tables.charts.thinning import Zoom
-from streamweave_lab.tables.rows import entries_of
+from streamweave_lab.tables.rows import row_count
 
-_SHORTEST_REST = 0.25
+_MIN_PAUSE_SECONDS = 0.25
+"""The least time between two updates, once all rows are read."""
 _READ_SECONDS = 0.4
 """How long new items are read before the views get what there is so far."""
 _MOST_READ_AT_ONCE = 50_000
 """The most rows that a cell waits for, to leave a picture in its output."""
-_OLD = "The run's process did not answer, so newer rows may be missing."
+_UNREACHABLE_NOTE = "The run's process did not answer, so newer rows may be missing."
 
 
 @dataclass(frozen=True)
 class _Query:
+    """The request of a view."""
+
     zoom: Zoom | None
     asked: int
     """A view counts this up when it wants everything again."""
@@ -52,12 +63,15 @@ class _Query:
 
 @dataclass
 class _Sent:
-    """What a view has."""
+    """Everything that one view was sent."""
 
     asked: int
+    """The `asked` of the query for which it was sent."""
     number: int = 0
+    """The number of the next message."""
     figure: int = -1
-    marks: Shown = field(default_factory=Shown)
+    """The version of the figure; -1 if the view has none."""
+    marks: SentMarks = field(default_factory=SentMarks)
     facts: dict[str, Any] = field(default_factory=dict)
 
 
@@ -72,11 +86,11 @@ class Chart(SinkWidget):
 
     _about = traitlets.Dict().tag(sync=True)
 
-    def __init__(self, node: Any, origin: Origin, asked: Asked, options: dict[str, Any]) -> None:
+    def __init__(self, node: Any, origin: Origin, asked: PlotArguments, options: dict[str, Any]) -> None:
         self._text = f"<chart of {node!r}>"
-        self._figure = Figure(options, self._restyled)
-        self._asked = asked
-        self._busy = RLock()
+        self._figure = Figure(options, self._on_figure_change)
+        self._arguments = asked
+        self._drawing_lock = RLock()
         """Held while the points or the figure are used: a picture is drawn in another thread."""
         self._begin_to_read(node, origin)
         about = {"name": node.name, "kind": node.kind, "bokeh": bokeh.__version__, "height": self.figure.height}
@@ -84,25 +98,35 @@ class Chart(SinkWidget):
 
     def _begin_to_read(self, node: Any, origin: Origin) -> None:
         self._reading: Reader | RemoteReader | None = (
-            Reader(node, origin, self._asked) if origin.remote is None else RemoteReader(origin.remote, self._asked)
+            Reader(node, origin, self._arguments)
+            if origin.remote is None
+            else RemoteReader(origin.remote, self._arguments)
         )
+        """None once the node's items were released."""
         self._drawing = Drawing()
         """The newest drawing of all rows."""
-        self._is_final = self._awaits_views = False
-        self._is_old = False
+        self._is_final = False
+        """Whether the run has ended and all its rows are in the drawing."""
+        self._views_are_idle = False
+        """Whether the views were told of the end, and so no longer ask for updates."""
+        self._is_unreachable = False
         """Whether the only problem of the drawing is that the process of its run does not answer."""
-        self._period = self._waited = 0.0
-        """The seconds between the last two drawings of a node that is read as a whole, and those since the last."""
+        self._refresh_seconds = 0.0
+        """The seconds between the last two drawings of a node that is read again and again as a whole."""
+        self._seconds_since_refresh = 0.0
+        """The seconds since the last such drawing."""
         if (run := origin.run()) is not None:
-            finalize(run if origin.copied else node, self._drop_points_of, origin).atexit = False
+            # A widget lives as long as its kernel, so its points are dropped when the owner of the items is.
+            owner = run if origin.copied else node
+            finalize(owner, self._drop_points_of, origin).atexit = False
 
     def _drop_points_of(self, released: Origin) -> None:
-        if self._origin is released:
+        if self._origin is released:  # else the chart has gone on with a resumed run
             self._reading = None
 
-    def _go_on_with(self, node: Any) -> None:
-        with self._busy:
-            super()._go_on_with(node)
+    def _switch_to(self, node: Any) -> None:
+        with self._drawing_lock:
+            super()._switch_to(node)
             self._begin_to_read(node, self._origin)
 
     @property
@@ -120,11 +144,12 @@ class Chart(SinkWidget):
         file = Path(path).expanduser()
         if file.suffix.lower() not in (".html", ".htm"):
             raise ValueError(f"a chart is saved as HTML, so the name {file.name!r} must end in .html")
-        with self._busy:
+        with self._drawing_lock:
             self._read_anew(inf)
-            drawing, described = self._drawing, self._figure.described()[1]
-        if self._is_old and drawing.plan is not None:
-            drawing = replace(drawing, note=f"{_OLD} {drawing.note}")
+            drawing = self._drawing
+            _, described = self._figure.to_json()
+        if self._is_unreachable and drawing.plan is not None:
+            drawing = replace(drawing, note=f"{_UNREACHABLE_NOTE} {drawing.note}")
         elif drawing.problem:
             raise ValueError(f"the chart of {self._name!r} cannot be saved: {drawing.problem}")
         file.write_text(page_of(self._name, described, drawing, trouble_html(self._origin)), encoding="utf-8")
@@ -135,7 +160,7 @@ class Chart(SinkWidget):
 
     def picture(self) -> str:
         """Return what the chart shows now as HTML without scripts. Can be called from any thread."""
-        with self._busy:
+        with self._drawing_lock:
             self._read_anew(1.0)
             return self._picture()
 
@@ -147,28 +172,30 @@ class Chart(SinkWidget):
         return trouble_html(self._origin) + drawn
 
     def _html(self) -> str:
+        """Return the HTML that is saved in the cell's output. It has a picture only if the run has ended."""
         live = "Run the notebook to see its live chart."
         if not self._origin.ended:
-            return sentence(self._name, f"was still receiving items when this was shown. {live}")
+            return captioned_html(self._name, f"was still receiving items when this was shown. {live}")
         if self._origin.remote is not None and not self._is_final:  # a cell does not wait for another process
-            return trouble_html(self._origin) + sentence(self._name, f"is in another process. {live}")
+            return trouble_html(self._origin) + captioned_html(self._name, f"is in another process. {live}")
         node = None if self._is_final else self._present_node()
-        if (rows := self._drawing.rows if node is None else entries_of(node, False, 0)[0]) > _MOST_READ_AT_ONCE:
-            return trouble_html(self._origin) + sentence(self._name, f"has {rows:,} rows. {live}")
-        with self._busy:
+        rows = self._drawing.rows if node is None else row_count(node)
+        if rows > _MOST_READ_AT_ONCE:
+            return trouble_html(self._origin) + captioned_html(self._name, f"has {rows:,} rows. {live}")
+        with self._drawing_lock:
             self._read(inf)
             return self._picture()
 
     # --- Messages from pages ---
 
     def _on_message(self, widget: Any, message: dict[str, Any], buffers: Any) -> None:
-        if message.get("do") == "library":
+        if message.get("do") == "library":  # the page gets BokehJS from the kernel, so it needs no network
             library = files("bokeh").joinpath("server", "static", "js", "bokeh.min.js").read_bytes()
             self.send({"library": bokeh.__version__}, [library])
         else:
             super()._on_message(widget, message, buffers)
 
-    def _query_of(self, asked: Any) -> _Query | None:
+    def _parse_query(self, asked: Any) -> _Query | None:
         match asked:
             case {"zoom": None, "asked": int(number)}:
                 return _Query(None, number)
@@ -176,33 +203,38 @@ class Chart(SinkWidget):
                 return _Query((low, high) if isfinite(low) and isfinite(high) else None, number)
         return None
 
-    def _restyled(self) -> None:
+    def _on_figure_change(self) -> None:
         """Tell the views of an ended run that the figure has changed, because they no longer ask."""
-        if self._awaits_views and current_thread() is not self._reader:
-            self._awaits_views = False
+        if self._views_are_idle and current_thread() is not self._thread:  # the widget's own thread sends it anyway
+            self._views_are_idle = False
             self.send({"stale": True})
 
     # --- Reading and answering ---
 
     def _answer(self, views: dict[str, View], ended: bool) -> float:
-        with self._busy:
+        """Read some more rows, update the views, and return the seconds to pause before the next call."""
+        with self._drawing_lock:
             reading = self._reading
-            if reading is not None and reading.drawer is not None:
-                reading.drawer.forget_zooms_except({view.query.zoom for view in views.values()})
+            if reading is not None and reading.maker is not None:
+                reading.maker.forget_zooms_except({view.query.zoom for view in views.values()})
             if reading is not None and reading.is_repeating and not ended:
-                is_all, rest = True, self._read_a_step(reading)
+                is_complete = True  # the views have the whole drawing of the pass before
+                pause = self._read_a_step(reading)
             else:
-                is_all = self._read(_READ_SECONDS)
-                rest = _SHORTEST_REST if is_all else 0.0
-            if ended and is_all:
-                self._held, self._awaits_views = None, True
+                is_complete = self._read(_READ_SECONDS)
+                pause = _MIN_PAUSE_SECONDS if is_complete else 0.0
+            if ended and is_complete:
+                self._keep_alive = None  # the run may now be freed
+                self._views_are_idle = True
             elif ended:
-                with self._guard:  # these views need another answer
+                with self._lock:  # these views need another answer
                     self._views = views | self._views
             state = {
-                "ended": ended and is_all,
-                "of": None if is_all or reading is None else reading.total,
-                "rest": round(self._period) if self._period > LONG_REST else None,
+                "ended": ended and is_complete,
+                "of": None if is_complete or reading is None else reading.total,  # as in "5,000 of 80,000 rows"
+                "rest": round(self._refresh_seconds)
+                if self._refresh_seconds > LONG_PAUSE_SECONDS
+                else None,  # seconds between updates
                 "trouble": self._origin.trouble.sentences(),
             }
             for name, view in views.items():
@@ -210,49 +242,53 @@ class Chart(SinkWidget):
                     self._update(name, view, state)
                 except Exception as error:  # such as a figure that cannot be sent; the thread must go on
                     view.sent = None
-                    self.send({"view": name, "problem": f"The chart cannot be drawn: {self._shown(error)}"})
-        return rest
+                    self.send({"view": name, "problem": f"The chart cannot be drawn: {self._safe_error_text(error)}"})
+        return pause
 
     def _read_anew(self, seconds: float) -> None:
+        """Like `_read`, but begin a new pass, so that the drawing has the rows as they are now."""
         if (reading := self._reading) is not None:
-            reading.forget_round()
+            reading.restart_pass()
         self._read(seconds)
 
     def _read_a_step(self, reading: Reader | RemoteReader) -> float:
-        """Read a little of a node that is read as a whole, and return the seconds to rest."""
-        began, used = SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used_by_thread()
+        """Read one step of a repeated pass, and return a pause in proportion to the CPU time that it took."""
+        began, cpu_before = SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used_by_thread()
         is_drawn = self._read(0.0)
-        rest = REST_PER_SECOND * (SYSTEM_CLOCK.used_by_thread() - used + reading.used_elsewhere)
-        self._waited += SYSTEM_CLOCK.now() - began + rest
+        pause = PAUSE_PER_READ_SECOND * (SYSTEM_CLOCK.used_by_thread() - cpu_before + reading.remote_cpu_seconds)
+        self._seconds_since_refresh += SYSTEM_CLOCK.now() - began + pause
         if is_drawn:
-            self._period, self._waited = self._waited, 0.0
-        return max(rest, _SHORTEST_REST) if is_drawn else rest
+            self._refresh_seconds, self._seconds_since_refresh = self._seconds_since_refresh, 0.0
+        return max(pause, _MIN_PAUSE_SECONDS) if is_drawn else pause
 
     def _read(self, seconds: float) -> bool:
-        """Bring the drawing and the figure up to date, and return whether that is done."""
-        reading, ended, is_all = self._reading, self._origin.ended, True
+        """Read for about `seconds`, and update the drawing and the figure. Return whether the pass is over."""
+        reading, ended = self._reading, self._origin.ended
+        is_complete = True
         if self._is_final or reading is None:
             return True
-        self._is_old = False
+        self._is_unreachable = False
         try:
-            is_all = reading.read(self._present_node, seconds)
-            if reading.drawer is not None and (is_all or not reading.is_repeating):
-                self._drawing = reading.drawer.draw(None)
+            is_complete = reading.read(self._present_node, seconds)
+            if reading.maker is not None and (is_complete or not reading.is_repeating):
+                self._drawing = reading.maker.draw(None)
                 self._figure.follow(self._drawing)
         except MisfitError as error:
             self._drawing = replace(self._drawing, rows=reading.total, problem=self._origin.secrets.hide(str(error)))
         except Exception as error:  # such as the store of a cluster; the next attempt may succeed
-            self._drawing = replace(self._drawing, problem=self._unread(error))
-            self._is_old = isinstance(error, UnreachableError)
-        self._is_final = ended and is_all
-        return is_all
+            self._drawing = replace(self._drawing, problem=self._explain_read_error(error))
+            self._is_unreachable = isinstance(error, UnreachableError)
+        self._is_final = ended and is_complete
+        return is_complete
 
     def _update(self, name: str, view: View, state: dict[str, Any]) -> None:
         """Send a view what it lacks, if anything."""
         query, drawing, reading = view.query, self._drawing, self._reading
-        drawer = reading.drawer if reading is not None and drawing.thinned and not drawing.problem else None
-        if drawer is not None and query.zoom is not None:
-            drawing = drawer.draw(query.zoom)
+        # Only a drawing that leaves out points has more detail for a zoom.
+        has_detail = drawing.thinned and not drawing.problem
+        maker = reading.maker if reading is not None and has_detail else None
+        if maker is not None and query.zoom is not None:
+            drawing = maker.draw(query.zoom)
         if view.sent is None or view.sent.asked != query.asked:
             view.sent = _Sent(query.asked)
         sent = view.sent
@@ -261,27 +297,28 @@ class Chart(SinkWidget):
             "labels": drawing.labels,
             "note": drawing.note,
             "problem": drawing.problem,
-            "detail": drawer is not None,
+            "detail": maker is not None,
         }
         removed, added = sent.marks.change_to(drawing.marks)
-        version, figure = self._figure.described()
+        version, figure = self._figure.to_json()
         if facts != sent.facts or version != sent.figure or len(removed) or len(added):
             message = {"view": name, "number": sent.number, **facts}
             if version != sent.figure:
                 message["figure"] = {"version": version, **figure}
-            sent.number, sent.figure, sent.facts = sent.number + 1, version, facts
+            sent.number += 1
+            sent.figure, sent.facts = version, facts
             self.send(message, [removed.tobytes(), added.tobytes()])
 
 
 def chart_of(node: Any, *, x: Any, y: Any, by: Any, kind: Any, bins: Any, options: dict[str, Any]) -> Chart:
-    """Return the chart of a node. Raises: NotRunningError on a drawing; ValueError for an unfit argument."""
+    """Return the chart of a node. Raises: NotRunningError if it is not from a run; ValueError for a bad argument."""
     origin: Origin | None = node._table_origin
     if origin is None:
         raise NotRunningError(node.name, "plot")
     try:
-        asked = checked(x, y, by, kind, bins)
+        asked = checked_arguments(x, y, by, kind, bins)
         if origin.remote is None:
-            plan_for(node, origin, asked)
+            plan_for(node, origin, asked)  # raises if the arguments do not fit the rows so far
         elif problem := origin.remote.misfit({"chart": asdict(asked)}):
             raise MisfitError(problem)
         return Chart(node, origin, asked, options)

@@ -1,4 +1,7 @@
-"""Find out whether a caller throws away the result of its call."""
+"""Find out from its bytecode whether a caller throws away the result of its call.
+
+`plot()` uses this to show its chart when it stands alone on a line in the middle of a notebook cell.
+"""
 
 from __future__ import annotations
 
@@ -11,5 +14,7 @@ def discards_result(caller: FrameType) -> bool:
 
     The last line of a cell is not one, because IPython passes its value on to be shown.
     """
-    following = caller.f_code.co_code[caller.f_lasti + 2 :: 2]  # each instruction has two bytes
-    return next((code for code in following if code != opmap["CACHE"]), None) == opmap["POP_TOP"]
+    # An instruction has two bytes, the opcode first. CACHE entries are padding, and POP_TOP drops a result.
+    following = caller.f_code.co_code[caller.f_lasti + 2 :: 2]
+    next_opcode = next((code for code in following if code != opmap["CACHE"]), None)
+    return next_opcode == opmap["POP_TOP"]

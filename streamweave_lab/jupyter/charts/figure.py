@@ -1,10 +1,18 @@
-"""The Bokeh figure of a chart. It has a renderer for each series; the points go straight to the page."""
+"""The Bokeh figure of a live chart: its axes, legend, hover tool, and renderers for each series.
+
+The figure has no points. The chart widget sends it to the browser as JSON (`to_json`), and sends the points separately;
+the browser puts them into the data sources. `follow` adapts the figure to each new `Drawing`, whose `plan` names the
+kind of chart and its columns: `x`, `y`, and `by`, whose values split the rows into series.
+
+Users may change the figure as `chart.figure`. A property that they have set is never overwritten.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from difflib import get_close_matches
 from itertools import chain, cycle
+from math import ceil
 from typing import Any
 
 from bokeh.core.property.color import Color
@@ -42,11 +50,24 @@ COLOURS = (
 """One for each series. All can be seen on white and on black."""
 
 _LEGEND: dict[str, Any] = {
-    "click_policy": "hide", "location": "top_left", "border_line_alpha": 0, "background_fill_alpha": 0, "padding": 0,
-    "margin": 6, "spacing": 1, "label_height": 18, "glyph_height": 18, "label_text_font_size": "12px",
-    "title_text_font_style": "normal", "title_text_font_size": "12px", "title_standoff": 2,
-}  # fmt: skip
+    "click_policy": "hide",
+    "location": "top_left",
+    "border_line_alpha": 0,
+    "background_fill_alpha": 0,
+    "padding": 0,
+    "margin": 6,
+    "spacing": 1,
+    "label_height": 18,
+    "glyph_height": 18,
+    "label_text_font_size": "12px",
+    "title_text_font_style": "normal",
+    "title_text_font_size": "12px",
+    "title_standoff": 2,
+}
 _LEGEND_ROW = 19
+"""The height of a row of the legend, in pixels."""
+_BESIDE_LEGEND = 90
+"""The pixels of a figure's height that the legend cannot use."""
 _HINT = 'chart.figure has no points. Show the chart itself, or write chart.save("chart.html").'
 _HVPLOT_NAMES = {"xlabel": "x_axis_label", "ylabel": "y_axis_label", "xlim": "x_range", "ylim": "y_range"}
 
@@ -56,7 +77,7 @@ class Figure:
 
     def __init__(self, options: dict[str, Any], on_change: Callable[[], None]) -> None:
         self._palette = _palette(options.get("color", COLOURS))
-        self.plot = _plot({name: value for name, value in options.items() if name != "color"})
+        self.plot = _new_plot({name: value for name, value in options.items() if name != "color"})
         self.version = 0
         """Grows with each change of the figure, by whomever."""
         self._on_change = on_change
@@ -69,11 +90,14 @@ class Figure:
         self.plot.add_layout(self._hint, "below")
         self._plan: Plan | None = None
         self._renderers: dict[str, list[Any]] = {}
-        self._chosen: dict[tuple[str, str], Any] = {}
+        """By the name of a series. The first renderer of each has its colour and its data source."""
+        self._own_values: dict[tuple[str, str], Any] = {}
+        """The values that this class has set, by the id of the model and the name of the property."""
         self._document = Document()
         self._document.add_root(self.plot)
         self._document.on_change(self._changed)
-        self._described: tuple[int, dict[str, Any]] = (-1, {})
+        self._cached_json: tuple[int, dict[str, Any]] = (-1, {})
+        """The last result of `to_json`."""
 
     def follow(self, drawing: Drawing) -> None:
         """Give the figure the axes and the series of a drawing."""
@@ -83,13 +107,17 @@ class Figure:
                 self._rebuild(plan, drawing)
 
     def _rebuild(self, plan: Plan, drawing: Drawing) -> None:
+        """Make renderers for new series. A series keeps its renderers and colour unless the kind of chart changes."""
         kept = self._renderers if self._plan is not None and self._plan.kind == plan.kind else {}
         old = [renderer for each in self._renderers.values() for renderer in each]
         taken = {kept[name][0].glyph.line_color for name in drawing.series if name in kept}
         free = chain((colour for colour in self._palette if colour not in taken), cycle(self._palette))
-        self._renderers = {name: kept.get(name) or self._add(plan, name, next(free)) for name in drawing.series}
+        self._renderers = {
+            name: kept.get(name) or self._new_renderers(plan, name, next(free)) for name in drawing.series
+        }
         own = [renderer for each in self._renderers.values() for renderer in each]
-        self.plot.renderers = own + [each for each in self.plot.renderers if each not in old and each not in own]
+        added_by_user = [each for each in self.plot.renderers if each not in old and each not in own]
+        self.plot.renderers = own + added_by_user
         self._hover.renderers = own
         self._set_legend(plan)
         if plan != self._plan:
@@ -98,12 +126,12 @@ class Figure:
 
     def colours(self) -> list[str]:
         """Return the colour of each series."""
-        found = [each[0].glyph.line_color for each in self._renderers.values()]
-        return [own if isinstance(own, str) else COLOURS[place] for place, own in enumerate(found)]
+        line_colours = [each[0].glyph.line_color for each in self._renderers.values()]
+        return [own if isinstance(own, str) else COLOURS[place] for place, own in enumerate(line_colours)]
 
-    def described(self) -> tuple[int, dict[str, Any]]:
+    def to_json(self) -> tuple[int, dict[str, Any]]:
         """Return the version, and the figure for BokehJS with the id of each series' data source."""
-        if self._described[0] != (version := self.version):
+        if self._cached_json[0] != (version := self.version):
             self._hint.visible = False
             try:
                 item = {"doc": self._document.to_json(deferred=False), "root_id": self.plot.id}
@@ -111,15 +139,15 @@ class Figure:
                 self._hint.visible = True
             sources = [each[0].data_source.id for each in self._renderers.values()]
             plan = self._plan
-            self._described = version, {"item": item, "sources": sources, "kind": plan and plan.kind}
-        return self._described
+            self._cached_json = version, {"item": item, "sources": sources, "kind": plan and plan.kind}
+        return self._cached_json
 
     def _changed(self, event: Any) -> None:
         if getattr(event, "model", None) is not self._hint:
             self.version += 1
             self._on_change()
 
-    def _add(self, plan: Plan, name: str, colour: str) -> list[Any]:
+    def _new_renderers(self, plan: Plan, name: str, colour: str) -> list[Any]:
         source = ColumnDataSource({column: [] for column in ("x", "y", "width", "size", "label", "text")})
         look: dict[str, Any] = {"x": "x", "line_color": colour, "fill_color": colour}
         if plan.kind == "line":  # a point between two gaps has no line, so it gets a dot
@@ -138,41 +166,55 @@ class Figure:
             names = []
         # A label that is a plain text would be read as the name of a column, if there is such a column.
         self._legend.items = [LegendItem(label={"value": name}, renderers=self._renderers[name]) for name in names]
-        rows = max(1, ((self.plot.height or 300) - 90) // _LEGEND_ROW)
-        self._choose(self._legend, ncols=-(-len(names) // rows) or 1)
+        rows = max(1, ((self.plot.height or 300) - _BESIDE_LEGEND) // _LEGEND_ROW)
+        self._set_unless_user_did(self._legend, ncols=max(1, ceil(len(names) / rows)))
 
     def _set_axes(self, plan: Plan, drawing: Drawing) -> None:
-        plot = self.plot
+        plot = self.plot  # `[:1]` below is the first axis or grid, if the user has not removed it
         for axis in plot.xaxis[:1]:
-            self._choose(axis, axis_label=PlainText(text=drawing.x_label))  # else Bokeh reads $$ as mathematics
+            self._set_unless_user_did(
+                axis, axis_label=PlainText(text=drawing.x_label)
+            )  # else Bokeh reads $$ as mathematics
             if "Log" not in type(axis).__name__:
                 ticker, formatter = _ticks(plan)
-                self._choose(axis, ticker=ticker, formatter=formatter)
+                self._set_unless_user_did(axis, ticker=ticker, formatter=formatter)
         for axis in plot.yaxis[:1]:
-            self._choose(axis, axis_label=PlainText(text=drawing.y_label))
-        self._choose(self._legend, title=drawing.by_label or None)
+            self._set_unless_user_did(axis, axis_label=PlainText(text=drawing.y_label))
+        self._set_unless_user_did(self._legend, title=drawing.by_label or None)
         for grid in plot.xgrid[:1]:
-            self._choose(grid, visible=plan.kind in ("line", "points"))
-        x = "@x{%F %T}" if plan.scale == "time" else "@label"
-        series = [(drawing.by_label if len(plan.y) < 2 else "series", "$name")] if plan.by or len(plan.y) > 1 else []
-        y = drawing.y_label if len(plan.y) < 2 or plan.kind == "hist" else "value"
-        self._choose(self._hover, tooltips=[*series, (drawing.x_label, x), (y, "@text")])
+            self._set_unless_user_did(grid, visible=plan.kind in ("line", "points"))
+        self._set_unless_user_did(self._hover, tooltips=_tooltips(plan, drawing))
 
-    def _choose(self, model: Any, **values: Any) -> None:
+    def _set_unless_user_did(self, model: Any, **values: Any) -> None:
         """Set those properties that the user has not set."""
         for name, value in values.items():
-            now, key = getattr(model, name), (model.id, name)
-            if key in self._chosen:
-                is_ours = now is self._chosen[key] or now == self._chosen[key]
-            elif name in ("ticker", "formatter"):
-                is_ours = type(now) in (BasicTicker, BasicTickFormatter) and not now.properties_with_values(
-                    include_defaults=False
-                ).keys() - {"mantissas"}
-            else:
-                is_ours = name not in model.properties_with_values(include_defaults=False)
-            if is_ours:
+            if not self._is_set_by_user(model, name):
                 setattr(model, name, value)
-                self._chosen[key] = getattr(model, name)
+                self._own_values[model.id, name] = getattr(model, name)
+
+    def _is_set_by_user(self, model: Any, name: str) -> bool:
+        current, key = getattr(model, name), (model.id, name)
+        if key in self._own_values:
+            return not (current is self._own_values[key] or current == self._own_values[key])
+        if name not in ("ticker", "formatter"):
+            return name in model.properties_with_values(include_defaults=False)
+        # Bokeh gives each axis a basic ticker and formatter, and may itself set the ticker's `mantissas`.
+        if type(current) not in (BasicTicker, BasicTickFormatter):
+            return True
+        return bool(current.properties_with_values(include_defaults=False).keys() - {"mantissas"})
+
+
+def _tooltips(plan: Plan, drawing: Drawing) -> list[tuple[str, str]]:
+    """Return the lines of the hover tool. In Bokeh, `@` names a column of the data source, and `$name` the series."""
+    has_several_y = len(plan.y) > 1
+    lines = []
+    if has_several_y:
+        lines.append(("series", "$name"))
+    elif plan.by:
+        lines.append((drawing.by_label, "$name"))
+    lines.append((drawing.x_label, "@x{%F %T}" if plan.scale == "time" else "@label"))
+    lines.append(("value" if has_several_y and plan.kind != "hist" else drawing.y_label, "@text"))
+    return lines
 
 
 def _palette(given: Any) -> list[str]:
@@ -182,9 +224,10 @@ def _palette(given: Any) -> list[str]:
     return colours
 
 
-def _plot(options: dict[str, Any]) -> Any:
+def _new_plot(options: dict[str, Any]) -> Any:
+    """Return an empty Bokeh figure with the user's options. Raises: MisfitError if Bokeh refuses one."""
     options = {_HVPLOT_NAMES.get(name, name): value for name, value in options.items()}
-    usual: dict[str, Any] = {
+    defaults: dict[str, Any] = {
         "height": 320,
         "sizing_mode": "fixed" if "width" in options else "stretch_width",
         "tools": "pan,box_zoom,wheel_zoom,save,reset",
@@ -192,9 +235,9 @@ def _plot(options: dict[str, Any]) -> Any:
         "outline_line_color": None,
     }
     try:
-        plot: Any = figure(**usual | options)
+        plot: Any = figure(**defaults | options)
     except (AttributeError, ValueError, TypeError) as error:
-        raise MisfitError(_refusal(options, error)) from None
+        raise MisfitError(_explain_bad_option(options, error)) from None
     plot.toolbar.logo = None
     if "active_drag" not in options and (zooms := plot.select(BoxZoomTool)):
         plot.toolbar.active_drag = zooms[0]
@@ -206,7 +249,8 @@ def _plot(options: dict[str, Any]) -> Any:
     return plot
 
 
-def _refusal(options: dict[str, Any], error: Exception) -> str:
+def _explain_bad_option(options: dict[str, Any], error: Exception) -> str:
+    """Return the message for options that Bokeh has refused, with a guess if a name is misspelt."""
     known = [
         *figure.properties(),
         "x_axis_label",
@@ -227,15 +271,17 @@ def _refusal(options: dict[str, Any], error: Exception) -> str:
 
 
 def _ticks(plan: Plan) -> tuple[Any, Any]:
+    """Return the ticker and the formatter of the x axis."""
     if plan.scale == "label":  # the page gives them the labels of each drawing
         formatter = CustomJSTickFormatter(name="labels", args={"labels": []}, code='return labels[tick] ?? ""')
         return FixedTicker(name="places"), formatter
     if plan.scale == "number":
         return BasicTicker(), BasicTickFormatter(power_limit_high=9)
-    above: dict[str, Any] = dict.fromkeys(("seconds", "minsec", "minutes", "hourmin", "hours"), "%F")
-    above["boundary_scaling"] = False  # else midnight would be named by its year alone
+    # A time axis names the day, or the year, once at its first tick.
+    day_formats: dict[str, Any] = dict.fromkeys(("seconds", "minsec", "minutes", "hourmin", "hours"), "%F")
+    day_formats["boundary_scaling"] = False  # else midnight would be named by its year alone
     day = DatetimeTickFormatter(
-        microseconds="%F %H:%M", milliseconds="%F %H:%M", days="%Y", months="", years="", **above
+        microseconds="%F %H:%M", milliseconds="%F %H:%M", days="%Y", months="", years="", **day_formats
     )
     return DatetimeTicker(desired_num_ticks=8), DatetimeTickFormatter(
         microseconds="%S.%f",

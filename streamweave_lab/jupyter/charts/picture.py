@@ -1,4 +1,8 @@
-"""Draw a chart as HTML without scripts, for saved notebooks and for pages without a kernel."""
+"""Draw a chart as HTML with an SVG image and no scripts, for saved notebooks and for pages without a kernel.
+
+The input is a `Drawing`. Its `marks` are an array with four rows (series, x, y, width) and a column for each point or
+bar. A point has the width 0, a missing y is NaN, and times are milliseconds since 1970.
+"""
 
 from __future__ import annotations
 
@@ -10,25 +14,30 @@ from math import ceil, floor, log10
 
 import numpy as np
 
-from streamweave_lab.jupyter.tables.table import sentence
+from streamweave_lab.jupyter.tables.table import captioned_html
 from streamweave_lab.showing import how_many
 from streamweave_lab.tables.charts.drawing import Drawing
 from streamweave_lab.tables.charts.values import Floats
 
 _WIDTH, _HEIGHT = 820, 320
 _LEFT, _RIGHT, _TOP, _BOTTOM = 72, _WIDTH - 36, 10, _HEIGHT - 46
+"""The edges of the plot area within the image, in pixels."""
 _GREY = "#7c8490"
 """A picture cannot know the theme of its page, and this can be read on white and on black."""
 _TICKS = 7
+"""An axis has about this many ticks."""
 _CLOCK_STEPS = (1, 2, 5, 15, 30, 60, 120, 300, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200)
+"""The round distances between the ticks of a time axis, in seconds."""
 _DAY = 86_400
+_LETTER_PIXELS = 7
 
 
 def picture(name: str, title: str, drawing: Drawing, colours: Sequence[str]) -> str:
     """Return a drawing as an image with its legend. The same drawing always gives the same text."""
-    said = " ".join(filter(None, [f"{how_many(drawing.rows, 'row')}.", drawing.problem or drawing.note]))
-    if drawing.plan is None or np.isnan(drawing.marks[2]).all():
-        return sentence(name, said)
+    caption = " ".join(filter(None, [f"{how_many(drawing.rows, 'row')}.", drawing.problem or drawing.note]))
+    _, _, y, _ = drawing.marks
+    if drawing.plan is None or np.isnan(y).all():
+        return captioned_html(name, caption)
     image = b64encode(_svg(drawing, colours).encode()).decode()
     described = escape(f"{drawing.y_label} over {drawing.x_label}")
     parts = [
@@ -36,89 +45,117 @@ def picture(name: str, title: str, drawing: Drawing, colours: Sequence[str]) -> 
         f'<div><img alt="{described}" style="max-width:100%" src="data:image/svg+xml;base64,{image}"></div>',
     ]
     if drawing.plan.by or len(drawing.series) > 1:
-        keys = (
+        legend_entries = (
             f'<span style="color:{escape(colour)}">■</span>&nbsp;{escape(series)}'
             for series, colour in zip(drawing.series, colours, strict=True)
         )
-        parts.append(f"<div>{' &ensp; '.join(keys)}</div>")
-    return sentence(name, said, "".join(parts))
+        parts.append(f"<div>{' &ensp; '.join(legend_entries)}</div>")
+    return captioned_html(name, caption, "".join(parts))
 
 
 class _Axis:
+    """Maps the range of `values`, widened by the share `padding`, to the pixels from `begin` to `end`."""
+
     def __init__(self, values: Floats, begin: int, end: int, padding: float) -> None:
         low, high = float(np.nanmin(values)), float(np.nanmax(values))
-        room = (high - low) * padding or max(abs(low) * 1e-6, 1.0)
-        self.low, self.high, self._begin, self._end = low - room, high + room, begin, end
+        margin = (high - low) * padding
+        if not margin:  # all values are equal
+            margin = max(abs(low) * 1e-6, 1.0)
+        self.low, self.high = low - margin, high + margin
+        self._begin, self._end = begin, end
 
-    def at(self, value: float) -> float:
+    def pixel(self, value: float) -> float:
         return round(self._begin + (value - self.low) / (self.high - self.low) * (self._end - self._begin), 1)
 
     def _multiples(self, step: float) -> list[float]:
         return [each * step for each in range(ceil(self.low / step), floor(self.high / step) + 1)]
 
-    def numbers(self) -> list[tuple[float, str]]:
-        return [(each, f"{each:,.12g}") for each in self._multiples(_round((self.high - self.low) / _TICKS))]
+    def number_ticks(self) -> list[tuple[float, str]]:
+        """Return the value and the label of each tick."""
+        return [(each, f"{each:,.12g}") for each in self._multiples(_round_step((self.high - self.low) / _TICKS))]
 
-    def times(self) -> list[tuple[float, str]]:
-        least = (self.high - self.low) / _TICKS / 1000
-        step = (
-            _round(least) if least < 1 else next((s for s in _CLOCK_STEPS if s >= least), _DAY * _round(least / _DAY))
-        )
-        form = "%Y-%m-%d" if step >= _DAY else "%b %d %H:%M" if step >= 60 else "%H:%M:%S" + ".%f" * (step < 1)
+    def time_ticks(self) -> list[tuple[float, str]]:
+        """Return the value and the label of each tick of a time axis, as far as a datetime can hold it."""
+        step = _time_step((self.high - self.low) / _TICKS / 1000)
         epoch = datetime(1970, 1, 1, tzinfo=UTC)
         first, last = (
             (edge.replace(tzinfo=UTC) - epoch).total_seconds() * 1000 for edge in (datetime.min, datetime.max)
         )
         ticks = [each for each in self._multiples(1000 * step) if first < each < last]
-        return [(each, format(epoch + timedelta(milliseconds=each), form)) for each in ticks]
+        return [(each, format(epoch + timedelta(milliseconds=each), _time_format(step))) for each in ticks]
 
 
-def _round(least: float) -> float:
+def _time_step(min_seconds: float) -> float:
+    """Return a round number of seconds that is at least `min_seconds`."""
+    if min_seconds < 1:
+        return _round_step(min_seconds)
+    for step in _CLOCK_STEPS:
+        if step >= min_seconds:
+            return step
+    return _DAY * _round_step(min_seconds / _DAY)
+
+
+def _time_format(step_seconds: float) -> str:
+    if step_seconds >= _DAY:
+        return "%Y-%m-%d"
+    if step_seconds >= 60:
+        return "%b %d %H:%M"
+    return "%H:%M:%S" if step_seconds >= 1 else "%H:%M:%S.%f"
+
+
+def _round_step(least: float) -> float:
+    """Return the smallest number that is at least `least`, and 1, 2 or 5 times a power of ten."""
     power = 10.0 ** floor(log10(least))
     return next(step * power for step in (1, 2, 5, 10, 20) if step * power >= least)
 
 
 def _svg(drawing: Drawing, colours: Sequence[str]) -> str:
-    _, x, y, width = drawing.marks
-    across = _Axis(np.concatenate([x - width / 2, x + width / 2]), _LEFT, _RIGHT, 0.02)
-    up = _Axis(np.append(y, 0) if width.any() else y, _BOTTOM, _TOP, 0.04)
-    parts = list(_axes(drawing, across, up))
+    series_numbers, x, y, width = drawing.marks
+    x_axis = _Axis(np.concatenate([x - width / 2, x + width / 2]), _LEFT, _RIGHT, padding=0.02)
+    y_axis = _Axis(np.append(y, 0) if width.any() else y, _BOTTOM, _TOP, padding=0.04)  # bars begin at 0
+    parts = list(_axes(drawing, x_axis, y_axis))
     for series, colour in enumerate(colours):
-        own = drawing.marks[1:, drawing.marks[0] == series]
-        marks = own[:, np.argsort(own[0], kind="stable")].T.tolist()
-        parts.append(_series(drawing.plan.kind if drawing.plan else "", marks, escape(colour), across, up))
+        own = np.array([x, y, width])[:, series_numbers == series]
+        marks = own[:, np.argsort(own[0], kind="stable")].T.tolist()  # (x, y, width), from left to right
+        parts.append(_series_path(drawing.plan.kind if drawing.plan else "", marks, escape(colour), x_axis, y_axis))
     size = f'width="{_WIDTH}" height="{_HEIGHT}" viewBox="0 0 {_WIDTH} {_HEIGHT}"'
     text = f'font-family="sans-serif" font-size="12" fill="{_GREY}" text-anchor="middle"'
     return f'<svg xmlns="http://www.w3.org/2000/svg" {size} {text}>{"".join(parts)}</svg>'
 
 
-def _axes(drawing: Drawing, across: _Axis, up: _Axis) -> Iterator[str]:
-    for value, text in up.numbers():
-        yield f'<path d="M{_LEFT} {up.at(value)}H{_RIGHT}" stroke="{_GREY}" stroke-opacity="0.25"/>'
-        yield f'<text x="{_LEFT - 6}" y="{up.at(value) + 4:.1f}" text-anchor="end">{text}</text>'
+def _axes(drawing: Drawing, x_axis: _Axis, y_axis: _Axis) -> Iterator[str]:
+    for value, text in y_axis.number_ticks():
+        yield f'<path d="M{_LEFT} {y_axis.pixel(value)}H{_RIGHT}" stroke="{_GREY}" stroke-opacity="0.25"/>'
+        yield f'<text x="{_LEFT - 6}" y="{y_axis.pixel(value) + 4:.1f}" text-anchor="end">{text}</text>'
     if drawing.labels:
-        letters = max(3, (_RIGHT - _LEFT) // len(drawing.labels) // 7)
+        letters = max(3, (_RIGHT - _LEFT) // len(drawing.labels) // _LETTER_PIXELS)
         size = ' font-size="9"' if letters == 3 else ""
         for place, label in enumerate(drawing.labels):
             text = escape(label if len(label) <= letters else f"{label[: letters - 1]}…")
-            yield f'<text x="{across.at(place)}" y="{_BOTTOM + 16}"{size}>{text}</text>'
+            yield f'<text x="{x_axis.pixel(place)}" y="{_BOTTOM + 16}"{size}>{text}</text>'
     else:
-        for value, text in across.times() if drawing.plan and drawing.plan.scale == "time" else across.numbers():
-            yield f'<text x="{across.at(value)}" y="{_BOTTOM + 16}">{text}</text>'
+        is_time = drawing.plan is not None and drawing.plan.scale == "time"
+        ticks = x_axis.time_ticks() if is_time else x_axis.number_ticks()
+        for value, text in ticks:
+            yield f'<text x="{x_axis.pixel(value)}" y="{_BOTTOM + 16}">{text}</text>'
     yield f'<text x="{(_LEFT + _RIGHT) // 2}" y="{_HEIGHT - 8}">{escape(drawing.x_label)}</text>'
     yield f'<text transform="translate(12 {(_TOP + _BOTTOM) // 2}) rotate(-90)">{escape(drawing.y_label)}</text>'
 
 
-def _series(kind: str, marks: list[list[float]], colour: str, across: _Axis, up: _Axis) -> str:
-    steps, joined = [], False
+def _series_path(kind: str, marks: list[list[float]], colour: str, x_axis: _Axis, y_axis: _Axis) -> str:
+    """Return one series as an SVG path. A point is a line of length zero (`h0`), whose round cap makes a dot."""
+    steps, continues_line = [], False
     for x, y, width in marks:
         if np.isnan(y):
-            joined = False
-        elif width:
-            steps.append(f"M{across.at(x - width / 2)} {up.at(0)}V{up.at(y)}H{across.at(x + width / 2)}V{up.at(0)}z")
+            continues_line = False
+        elif width:  # a bar
+            left, right, base = x_axis.pixel(x - width / 2), x_axis.pixel(x + width / 2), y_axis.pixel(0)
+            steps.append(f"M{left} {base}V{y_axis.pixel(y)}H{right}V{base}z")
         else:
-            steps.append(f"L{across.at(x)} {up.at(y)}" if joined else f"M{across.at(x)} {up.at(y)}h0")
-            joined = kind == "line"
+            steps.append(
+                f"L{x_axis.pixel(x)} {y_axis.pixel(y)}" if continues_line else f"M{x_axis.pixel(x)} {y_axis.pixel(y)}h0"
+            )
+            continues_line = kind == "line"
     look = {
         "line": 'fill="none" stroke-width="1.75"',
         "points": 'fill="none" stroke-width="5" stroke-opacity="0.7"',

@@ -1,4 +1,10 @@
-"""Follow the drawings that the process of an attached run makes for a chart."""
+"""RemoteReader: gets the drawings of a live chart from a run in another process, by polling GET /chart.
+
+For a local run, the chart widget reads the node's rows itself. For a remote one, the run's process reads them, a little
+for each request, and sends only the *marks* (points or bars) that have changed. One *pass* over all rows may take many
+requests. This file applies the changes to local copies: one of the drawing of all rows (zoom None), and one for each
+range of x into which a user has zoomed.
+"""
 
 from __future__ import annotations
 
@@ -16,86 +22,122 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.errors import RemoteError
 from streamweave_lab.operators.values.tabular import Remote
 from streamweave_lab.tables.charts.drawing import Drawing
-from streamweave_lab.tables.charts.plan import Asked, MisfitError
+from streamweave_lab.tables.charts.plan import MisfitError, PlotArguments
 from streamweave_lab.tables.charts.thinning import Zoom
 from streamweave_lab.tables.charts.values import Floats
 from streamweave_lab.tables.remote.changes import LONGEST_READ, MOST_ZOOMS, Answer, Change, Request, Wanted
 
 _SHORTEST_READ = 0.02
-"""Seconds. With shorter turns, a large node would take too many requests."""
+"""The least seconds for which a request lets the server read. With less, a large node would take too many requests."""
+_WIRE_FLOAT = "<f8"
+_NUMBERS_PER_MARK = 5
+"""An added mark arrives as its id, series, x, y and width."""
 _NO_DETAIL = "The run's process has sent no detail for this zoom."
 
 
 @dataclass(frozen=True)
 class _Copy:
-    """A drawing as it has arrived so far."""
+    """The local copy of one drawing. Its `marks` have four rows (series, x, y, width), and a column for each mark."""
 
     version: str = ""
+    """The server's name for this state of the drawing; "" until something has arrived."""
     ids: Floats = field(default_factory=lambda: np.empty(0))
+    """The id of each mark, by which the server removes it."""
     drawing: Drawing = field(default_factory=Drawing)
 
-    def after(self, change: Change) -> _Copy:
+    def with_change(self, change: Change) -> _Copy:
+        """Return the copy after `change`. A change without `since` has the whole drawing, not a difference."""
         before = self if change.since else _Copy()
         ids, marks = before.ids, before.drawing.marks
         if change.removed or change.added:
-            kept = ~np.isin(ids, np.frombuffer(change.removed, "<f8"))
-            added = np.frombuffer(change.added, "<f8").reshape(-1, 5).T
-            ids, marks = np.append(ids[kept], added[0]), np.ascontiguousarray(np.hstack([marks[:, kept], added[1:]]))
+            removed_ids = np.frombuffer(change.removed, _WIRE_FLOAT)
+            added = np.frombuffer(change.added, _WIRE_FLOAT).reshape(-1, _NUMBERS_PER_MARK)
+            added_ids, added_marks = added[:, 0], added[:, 1:].T
+            stays = ~np.isin(ids, removed_ids)
+            ids = np.append(ids[stays], added_ids)
+            marks = np.ascontiguousarray(np.hstack([marks[:, stays], added_marks]))
         return _Copy(change.version, ids, Drawing(marks=marks, **vars(change.texts)))
 
 
 class RemoteReader:
-    """Does for a chart what a Reader and its Drawer do, by asking those in the run's process."""
+    """Has the interface of the local `Reader`: the chart calls `read` to update, then `maker.draw` for each zoom."""
 
-    def __init__(self, remote: Remote, asked: Asked) -> None:
-        self._remote, self._arguments, self._name = remote, asdict(asked), token_hex(16)
+    def __init__(self, remote: Remote, arguments: PlotArguments) -> None:
+        self._remote = remote
+        self._arguments = asdict(arguments)
+        self._chart_id = token_hex(16)
+        """By this the server finds what it has sent to this chart."""
         self._copies: dict[Zoom | None, _Copy] = {None: _Copy()}
-        self._anew = self.is_repeating = False
-        self.total, self.used_elsewhere = 0, 0.0
+        self._wants_new_pass = False
+        self.is_repeating = False
+        """Whether the server has read all rows once, and now only reads them again to refresh the chart."""
+        self.total = 0
+        """How many rows the node has."""
+        self.remote_cpu_seconds = 0.0
+        """The CPU seconds that the last `read` took on the server."""
 
     @property
-    def drawer(self) -> RemoteReader:
-        """What makes the drawings."""
+    def maker(self) -> RemoteReader:
+        """The object that has `draw`. A local Reader has a separate one; here it is the reader itself."""
         return self
 
-    def forget_round(self) -> None:
-        """See Reader."""
-        self._anew = True
+    def restart_pass(self) -> None:
+        """Make the next request begin a new pass, so that it sees the rows as they are then."""
+        self._wants_new_pass = True
 
     def forget_zooms_except(self, zooms: Collection[Zoom | None]) -> None:
-        """See Drawer."""
+        """Stop asking for the zoomed ranges that nobody looks at any more."""
         self._copies = {zoom: copy for zoom, copy in self._copies.items() if zoom is None or zoom in zooms}
 
-    def read(self, _: Callable[[], Any] | None, seconds: float) -> bool:
-        """See Reader. Raises: RemoteError too."""
-        until, self.used_elsewhere = SYSTEM_CLOCK.now() + seconds, 0.0
-        while not (is_all := self._ask(seconds)) and SYSTEM_CLOCK.now() < until:
-            pass
-        return is_all
+    def read(self, _present_node: Callable[[], Any] | None, seconds: float) -> bool:
+        """Poll until the pass is complete or `seconds` are over, but at least once. Return whether it is complete.
+
+        Only a local Reader needs the node. Raises: RemoteError; MisfitError if `plot`'s arguments do not fit the rows.
+        """
+        deadline = SYSTEM_CLOCK.now() + seconds
+        self.remote_cpu_seconds = 0.0
+        is_complete = self._poll(seconds)
+        while not is_complete and SYSTEM_CLOCK.now() < deadline:
+            is_complete = self._poll(seconds)
+        return is_complete
 
     def draw(self, zoom: Zoom | None) -> Drawing:
-        """See Drawer. A zoom for which no detail arrives gets the drawing of all rows."""
+        """Return the drawing for a zoom, which is fetched first if the zoom is new.
+
+        If it does not arrive, return the drawing of all rows, with a note that says so.
+        """
         if zoom not in self._copies and len(self._copies) <= MOST_ZOOMS:
             self._copies[zoom] = _Copy()
             with suppress(RemoteError, MisfitError):
-                self.read(None, 0.0 if self.is_repeating else inf)
-        if zoom is None or (zoom in self._copies and self._copies[zoom].version):
+                # After its first pass the server has all points, so one request is enough.
+                self.read(None, seconds=0.0 if self.is_repeating else inf)
+        has_arrived = zoom in self._copies and self._copies[zoom].version != ""
+        if zoom is None or has_arrived:
             drawing = self._copies[zoom].drawing
-            return replace(drawing, note=self._remote.noted(drawing.note))
-        whole = self.draw(None)
-        return replace(whole, note=f"{whole.note} {_NO_DETAIL}")
+            return replace(drawing, note=self._remote.noted(drawing.note))  # adds that the run has restarted or ended
+        unzoomed = self.draw(None)
+        return replace(unzoomed, note=f"{unzoomed.note} {_NO_DETAIL}")
 
-    def _ask(self, seconds: float) -> bool:
+    def _poll(self, seconds: float) -> bool:
+        """Send one request and apply its changes. Return whether the pass is complete."""
         wanted = [Wanted(zoom, copy.version) for zoom, copy in self._copies.items()]
-        turn = min(max(seconds, _SHORTEST_READ), LONGEST_READ)
-        request = asdict(Request(self._name, self._arguments, wanted, turn, self._anew))
-        answer = convert(self._remote.ask("/chart", request, patient=seconds == inf), Answer)
-        self._anew, self.total, self.is_repeating = False, answer.total, answer.is_repeating
-        self.used_elsewhere += answer.used
+        request = Request(
+            reader=self._chart_id,
+            chart=self._arguments,
+            wanted=wanted,
+            seconds=min(max(seconds, _SHORTEST_READ), LONGEST_READ),
+            anew=self._wants_new_pass,
+        )
+        # Unless it is `patient`, a request from an event loop's thread has a short time limit.
+        answer = convert(self._remote.ask("/chart", asdict(request), patient=seconds == inf), Answer)
+        self._wants_new_pass = False
+        self.total = answer.total
+        self.is_repeating = answer.is_repeating
+        self.remote_cpu_seconds += answer.used
         if answer.misfit:
             raise MisfitError(answer.misfit)
-        if answer.is_all and not answer.changes:  # such as after a restart without a store
+        if answer.is_all and not answer.changes:  # the node is empty, such as after a restart without a store
             self._copies = {None: _Copy()}
-        for each, change in zip(wanted, answer.changes, strict=False):
-            self._copies[each.zoom] = self._copies[each.zoom].after(change)
+        for each, change in zip(wanted, answer.changes, strict=False):  # there is a change for each, or for none
+            self._copies[each.zoom] = self._copies[each.zoom].with_change(change)
         return answer.is_all

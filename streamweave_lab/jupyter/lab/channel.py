@@ -2,6 +2,9 @@
 
 Jupyter's own protocol would not do: its messages and connections keep a kernel from being culled, and wait for a cell
 that blocks. So a kernel listens on loopback, and leaves its address in a folder that only the server's user can read.
+
+Each connection carries one question. The server sends its secret and a line of JSON; the kernel answers with its own
+secret and JSON, and closes. An address is a JSON text with the port and both secrets.
 """
 
 from __future__ import annotations
@@ -27,6 +30,9 @@ Message = dict[str, Any]
 
 _LONGEST_QUESTION = 1 << 20
 _CLIENT_SECONDS = 10.0
+"""How long the kernel waits for a question to arrive, or for its answer to be taken."""
+_POLL_SECONDS = 3600
+"""How often the listener checks whether it should stop. It never stops, so it need not wake an idle kernel."""
 
 
 class Listener:
@@ -45,7 +51,9 @@ class Listener:
 
         self._server = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler)
         self._server.daemon_threads = True
-        threading.Thread(target=self._server.serve_forever, args=(3600,), name="streamweave lab", daemon=True).start()
+        threading.Thread(
+            target=self._server.serve_forever, args=(_POLL_SECONDS,), name="streamweave lab", daemon=True
+        ).start()
 
     def announce(self, name: str) -> None:
         """Leave the address in the folder, under the name of the kernel or of one of its widgets. Raises: OSError."""
@@ -62,7 +70,7 @@ class Listener:
             answer = json.dumps(self._answer(json.loads(question)))
         except Exception as error:
             answer = json.dumps({"refused": str(error) if isinstance(error, StreamweaveError) else show_error(error)})
-        client.sendall(f"{self._secrets['kernel']}{answer}".encode())
+        client.sendall(f"{self._secrets['kernel_address']}{answer}".encode())
 
 
 def address(folder: Path, name: str) -> str | None:
@@ -73,13 +81,16 @@ def address(folder: Path, name: str) -> str | None:
         return None
 
 
-def ask(kernel: str, question: Message, seconds: float) -> Message | None:
+def ask(kernel_address: str, question: Message, seconds: float) -> Message | None:
     """Return the answer of the kernel with this address, or None if it has ended. Raises: TimeoutError."""
-    known = json.loads(kernel)
-    with suppress(ConnectionError), socket.create_connection(("127.0.0.1", known["port"]), seconds) as connection:
-        connection.sendall(f"{known['server']}{json.dumps(question)}\n".encode())
+    address_fields = json.loads(kernel_address)
+    with (
+        suppress(ConnectionError),
+        socket.create_connection(("127.0.0.1", address_fields["port"]), seconds) as connection,
+    ):
+        connection.sendall(f"{address_fields['server']}{json.dumps(question)}\n".encode())
         with connection.makefile("rb") as reply, suppress(ValueError):  # it ended in the middle of its answer
-            if secrets.compare_digest(reply.read(len(known["kernel"])), known["kernel"].encode()):
+            if secrets.compare_digest(reply.read(len(address_fields["kernel"])), address_fields["kernel"].encode()):
                 answer: Message = json.load(reply)
                 return answer
     return None

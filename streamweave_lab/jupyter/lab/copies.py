@@ -1,4 +1,8 @@
-"""Copy the package's notebooks for a user, with the pages that they link to."""
+"""Copy the notebooks that come with the package into a user's folder, with the manual's pages that they link to.
+
+The quickstart and the command `runbook` use this. A notebook may have a cell with the tag "parameters", whose lines of
+the form `name = ""` are filled in.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Answer the questions of Jupyter's server in a kernel. Nothing happens here unless it asks, or the kernel ends."""
+"""The kernel's side of the JupyterLab extension: answer the questions of Jupyter's server, in background threads.
+
+The server asks for the list of runs and passes on the buttons of the side panel. It also opens a run's console for a
+tab of its own, and asks for *pictures*: static HTML of our widgets, which it stores in saved notebooks. Pictures are
+handed over as files in a folder that the server names. A widget is known by its *model* id.
+"""
 
 from __future__ import annotations
 
@@ -24,13 +29,15 @@ _OPEN_SECONDS = 20.0
 _LAST_PICTURES_SECONDS = 1.0
 
 _WIDGETS: WeakValueDictionary[str, Any] = WeakValueDictionary()
+"""The widgets that have a picture, by model id."""
 _DRAW: WeakKeyDictionary[Any, Callable[[Any], str]] = WeakKeyDictionary()
+"""For each of them, the function that returns its picture."""
 
 
 @cache
 def listen() -> Listener | None:
     """Begin to answer, if this is a kernel whose server has the extension. Safe to call twice."""
-    if FOLDER not in os.environ or not in_kernel():
+    if FOLDER not in os.environ or not in_kernel():  # the server sets this variable for its kernels
         return None
     try:
         listener = Listener(Path(os.environ[FOLDER]), _answer)
@@ -52,17 +59,23 @@ def leave_pictures() -> None:
     """Leave the last picture of each widget with the server: the newest first, because a kernel has little time."""
     until = SYSTEM_CLOCK.now() + _LAST_PICTURES_SECONDS
     with suppress(OSError):  # the server has ended
-        _draw(model for model in reversed(list(_WIDGETS)) if SYSTEM_CLOCK.now() < until)
+        _write_pictures(model for model in reversed(list(_WIDGETS)) if SYSTEM_CLOCK.now() < until)
 
 
-def _draw(models: Iterable[str]) -> None:
+def _write_pictures(models: Iterable[str]) -> None:
+    """Write the picture of each of these widgets that still exists."""
     for model in models:
-        if (widget := _WIDGETS.get(model)) is not None and (listener := listen()):
-            try:
-                picture = _DRAW[widget](widget)
-            except Exception as error:
-                picture = f"<div>The picture could not be drawn: {escape(show_error(error))}</div>"
-            write(listener.folder / f"{model}.html", picture)
+        widget = _WIDGETS.get(model)
+        if widget is None:
+            continue
+        listener = listen()
+        if listener is None:
+            return
+        try:
+            picture = _DRAW[widget](widget)
+        except Exception as error:
+            picture = f"<div>The picture could not be drawn: {escape(show_error(error))}</div>"
+        write(listener.folder / f"{model}.html", picture)
 
 
 def _answer(question: Message) -> Message:
@@ -74,21 +87,21 @@ def _answer(question: Message) -> Message:
         case {"do": "dismiss", "run": str(key)}:
             runs.dismiss(key)
         case {"do": "draw", "models": list(models)}:
-            _draw(models)
+            _write_pictures(models)
         case {"do": "open", "run": str(key)}:
-            opened = asyncio.run_coroutine_threadsafe(_open(key), _application().kernel.io_loop.asyncio_loop)
+            opened = asyncio.run_coroutine_threadsafe(_open_console(key), _application().kernel.io_loop.asyncio_loop)
             try:
                 return opened.result(_OPEN_SECONDS)
             except TimeoutError:
                 return {"refused": "A cell blocks the kernel. The console opens when it has ended.", "again": True}
         case {"do": "send", "model": str(model), "content": dict(content)} if model in _WIDGETS:
-            _WIDGETS[model]._handle_custom_msg(content, [])
+            _WIDGETS[model]._handle_custom_msg(content, [])  # as if it had come through Jupyter's own protocol
         case _:
             raise StreamweaveError("The kernel does not know this request. Reload the page.")
     return {}
 
 
-async def _open(key: str) -> Message:
+async def _open_console(key: str) -> Message:
     """Return the console of a run with its state. It is made on the kernel's loop, as in a cell."""
     from streamweave_lab.jupyter.display import console
 

@@ -1,4 +1,7 @@
-"""Put the last picture of each console and table into a notebook that Jupyter's server saves.
+"""Put a *picture*, static HTML of its present state, of each console, table and chart into a notebook that is saved.
+
+This runs in Jupyter's server. A widget is known by its *model* id. Its kernel has left an address under that id in a
+shared folder, and when asked writes `<model>.html` there. The file stays after the kernel has ended.
 
 A picture goes into the metadata of its output. There nbval does not compare it, and clearing the outputs removes it.
 """
@@ -33,10 +36,10 @@ def add_pictures(folder: Path, notebook: dict[str, Any]) -> None:
         for output in cell.get("outputs", ())
         if re.fullmatch(MODEL, model := str(output.get("data", {}).get(_WIDGET, {}).get("model_id")))
     ]
-    found = pictures(folder, {model for model, _ in outputs})
+    html_by_model = pictures(folder, {model for model, _ in outputs})
     for model, output in outputs:
-        if model in found:
-            output.setdefault("metadata", {})[MARK] = {"picture": found[model]}
+        if model in html_by_model:
+            output.setdefault("metadata", {})[MARK] = {"picture": html_by_model[model]}
 
 
 def pictures(folder: Path, models: Collection[str]) -> dict[str, str]:
@@ -45,16 +48,16 @@ def pictures(folder: Path, models: Collection[str]) -> dict[str, str]:
     for model in models:
         if kernel := address(folder, model):
             by_kernel[kernel].append(model)
-    for kernel, own in by_kernel.items():
+    for kernel, its_models in by_kernel.items():
         with suppress(TimeoutError):
-            ask(kernel, {"do": "draw", "models": own}, _DRAW_SECONDS)
-    found = {}
+            ask(kernel, {"do": "draw", "models": its_models}, _DRAW_SECONDS)
+    html_by_model = {}
     for model in models:
         with suppress(FileNotFoundError):
-            found[model] = (folder / f"{model}.html").read_text(encoding="utf-8")
-    if found:
+            html_by_model[model] = (folder / f"{model}.html").read_text(encoding="utf-8")
+    if html_by_model:
         _forget_oldest(folder)
-    return found
+    return html_by_model
 
 
 def _forget_oldest(folder: Path) -> None:

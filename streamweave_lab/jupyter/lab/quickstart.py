@@ -1,4 +1,8 @@
-"""Find the quickstart notebook, and make the user's copy of it."""
+"""Find the quickstart notebook, and make the user's copy of it, for the command `quickstart` and JupyterLab's launcher.
+
+The copy lies directly in the user's folder. The other lessons and the manual are copied to a folder beside it, and the
+links of the copy are rewritten to lead there.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +22,7 @@ COURSE = "streamweave-course"
 """The folder next to the user's copy that has the other lessons, and the pages to which they link."""
 
 _LINK = re.compile(r"(?<=\]\()[\w./-]+\.(?:md|ipynb)")
+"""Matches the target of a relative Markdown link to a page or a notebook."""
 
 
 @dataclass(frozen=True)
@@ -35,10 +40,12 @@ def find(package: Path | None = None) -> Path:
     Raises: FileNotFoundError.
     """
     root = package or Path(__file__).parents[2]
-    places = [root / "notebooks" / "teach" / NAME, root.parent / "notebooks" / "teach" / NAME]
-    found = next((place for place in places if place.is_file()), None)
+    candidates = [root / "notebooks" / "teach" / NAME, root.parent / "notebooks" / "teach" / NAME]
+    found = next((place for place in candidates if place.is_file()), None)
     if found is None:
-        raise FileNotFoundError(f"{NAME} is missing from this installation; it should be {places[0]} or {places[1]}")
+        raise FileNotFoundError(
+            f"{NAME} is missing from this installation; it should be {candidates[0]} or {candidates[1]}"
+        )
     return found
 
 
@@ -49,13 +56,13 @@ def place(original: Path, folder: Path, *, fresh: bool = False) -> Copy:
     """
     target = folder / original.name
     wanted = linked_to_course(original)
-    if wanted != read(original):
-        copy_all(original.parents[2], folder / COURSE)
+    if wanted != read(original):  # it has links, so their targets are needed
+        copy_all(original.parents[2], folder / COURSE)  # from the folder that has `notebooks` and `docs`
     if target.exists() and not fresh:
-        return Copy(target, _sources(target) != _cells(wanted))
+        return Copy(target, changed=_cells_in_file(target) != _cells(wanted))
     folder.mkdir(parents=True, exist_ok=True)
     write(wanted, target)
-    return Copy(target, False)
+    return Copy(target, changed=False)
 
 
 def linked_to_course(original: Path) -> dict[str, Any]:
@@ -71,7 +78,7 @@ def _in_course(link: re.Match[str]) -> str:
     return posixpath.normpath(f"{COURSE}/notebooks/teach/{link[0]}")
 
 
-def _sources(path: Path) -> list[Any] | None:
+def _cells_in_file(path: Path) -> list[Any] | None:
     """Return the text and tags of a notebook's cells, or None if the file is not a notebook."""
     try:
         return _cells(json.loads(path.read_text(encoding="utf-8")))

@@ -1,4 +1,8 @@
-"""List the runs of this kernel for the side panel, and carry out its buttons. Works from any thread."""
+"""List the runs of this kernel for JupyterLab's side panel, and carry out its buttons. Works from any thread.
+
+The list has the kernel's own runs and the *attached* ones, which are in other processes. A *verb* is an operation such
+as "pause" or "drain". Runs that replace each other form a *series*, of which older ended runs are not listed.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED, ending
 
-_BUTTONS: dict[str, tuple[Verb, ...]] = {
+_BUTTONS: dict[str, tuple[Verb, ...]] = {  # by the state of the run
     "created": ("stop",),
     "starting": ("stop",),
     "running": ("pause", "suspend", "drain"),
@@ -32,6 +36,8 @@ _BUTTONS: dict[str, tuple[Verb, ...]] = {
 
 @dataclass
 class _Entry:
+    """The panel's own state for one run."""
+
     key: str = field(default_factory=lambda: token_hex(8))
     """Differs for each run, so that a button never reaches a newer run of the same name."""
     note: str = ""
@@ -45,9 +51,10 @@ _ENTRIES: WeakKeyDictionary[object, _Entry] = WeakKeyDictionary()
 def rows() -> list[dict[str, Any]]:
     """Return what the side panel shows of each run: in this kernel, on workers and in attached processes."""
     known = [(run, entry, run.status()) for run, entry in _entries().items()]
-    newest = {_series(run): run for run, _, _ in sorted(known, key=lambda each: each[2].started_at or 0.0)}
+    by_start = sorted(known, key=lambda each: each[2].started_at or 0.0)
+    newest = {_series(run): run for run, _entry, _status in by_start}
     for run, entry, status in known:
-        # An attached process can be started again after its end.
+        # An attached process can be started again after its end, so a dismissed row may come back.
         entry.dismissed = status.state in ENDED and (entry.dismissed or newest[_series(run)] is not run)
     return [_row(run, entry, status) for run, entry, status in known if not entry.dismissed]
 
@@ -70,14 +77,14 @@ def press(key: str, verb: Verb, timeout: float | None = None) -> None:
     if verb not in _buttons(status):
         raise StreamweaveError(f"Run {run.name!r} is {status.state}, and has no button {verb!r} now.")
 
-    def note(asked: Future[Any]) -> None:
-        error = None if asked.cancelled() else asked.exception()
+    def note(request: Future[Any]) -> None:
+        error = None if request.cancelled() else request.exception()
         entry.note = "" if error is None else f"Could not {verb}: {show_text(error) or show_error(error)}"
 
     with acting("button"):
-        asked = run.ask(verb) if timeout is None else run.ask(verb, timeout=timeout)
+        request = run.ask(verb) if timeout is None else run.ask(verb, timeout=timeout)
     entry.note = f"Asked to {verb}."
-    asked.add_done_callback(note)
+    request.add_done_callback(note)
 
 
 def dismiss(key: str) -> None:
@@ -94,7 +101,7 @@ def _entries() -> dict[Run, _Entry]:
 
 
 def _entry(run: Run) -> _Entry:
-    """Return the entry of a run. It stays the same when only the record of the run is left."""
+    """Return the entry of a run. It is kept under the run's `record`, which outlives a run that was freed."""
     return _ENTRIES.setdefault(run.record if isinstance(run, OwnRun) else run, _Entry())
 
 
@@ -119,11 +126,11 @@ def _row(run: Run, entry: _Entry, status: Status) -> dict[str, Any]:
         "facts": " · ".join(filter(None, facts)),
         "note": entry.note,
         "verbs": _buttons(status),
-        "late": _late(status),
+        "late": _drain_timeout_warning(status),
     }
 
 
-def _late(status: Status) -> dict[str, Any] | None:
+def _drain_timeout_warning(status: Status) -> dict[str, Any] | None:
     """Return the warning for a drain that would drop items, and a time limit that is long enough."""
     warning = drain_warning(status, USUAL_TIMEOUT)
     if warning is None or status.to_drain is None:
@@ -131,26 +138,30 @@ def _late(status: Status) -> dict[str, Any] | None:
     return {"text": _sentence(warning), "enough": enough_seconds(status.to_drain)}
 
 
-def _sentence(said: str) -> str:
-    return f"{said[0].upper()}{said[1:]}."
+def _sentence(text: str) -> str:
+    return f"{text[0].upper()}{text[1:]}."
 
 
 def _state(status: Status) -> tuple[str, str, str]:
-    """Return the word for a run's state, its tone, and a sentence if there is more to say."""
+    """Return the word for a run's state, its tone (which chooses the colour), and a sentence if there is more."""
     if end := ending(status):
+        # An end is "short" if something was left undone or dropped.
         return end.word, {"failed": "failed", "short": "trouble"}.get(end.tone, "ended"), end.sentence
     if status.stale_seconds is not None:
         return "No answer", "trouble", "; ".join(status.reasons)
-    waiting = waiting_in(status)
+    waiting = waiting_in(status)  # a checkpoint, reload or drain that waits for the items in flight
     waits = "" if waiting is None else _sentence(waiting.sentence)
     if waiting is not None and waiting.will_drop:
         return status.state.capitalize(), "trouble", waits
     if status.state != "running":
         return status.state.capitalize(), "paused" if status.state == "paused" else "running", waits
-    return ("Running", "running", waits) if status.ready else ("Not ready", "trouble", "; ".join(status.reasons))
+    if not status.ready:
+        return "Not ready", "trouble", "; ".join(status.reasons)
+    return "Running", "running", waits
 
 
 def _place(run: Run, status: Status) -> str:
+    """Return where the run executes; "" for the kernel's own loop."""
     url: str = getattr(run, "url", "")
     if status.host == "cluster" and not url.startswith("http"):
         return f"{how_many(len(status.shards), 'shard')} on workers"
@@ -158,5 +169,6 @@ def _place(run: Run, status: Status) -> str:
 
 
 def _buttons(status: Status) -> list[Verb]:
+    """Return the verbs on offer: none if the process does not answer, and "suspend" only with a checkpoint store."""
     verbs = _BUTTONS.get(status.state, ()) if status.stale_seconds is None else ()
     return [verb for verb in verbs if verb != "suspend" or status.checkpoint is not None]

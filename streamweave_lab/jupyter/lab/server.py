@@ -1,4 +1,9 @@
-"""The extension of Jupyter's server: the routes for the page, and pictures in saved notebooks."""
+"""The extension of Jupyter's server: the routes under /streamweave, and pictures in saved notebooks.
+
+The side panel in the browser calls the routes, and most of them pass a question on to a kernel. A kernel that uses this
+package listens on a loopback port, and leaves its address in a folder that is made here. A *picture* is static HTML of
+a widget, which is added to a notebook when it is saved; a widget is known by its *model* id.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +61,7 @@ class _Runs(_Handler):
 
 class _Kernel(_Handler):
     @authenticated
-    @authorized(action="execute")  # type: ignore[untyped-decorator]
+    @authorized(action="execute")  # type: ignore[untyped-decorator]  # jupyter_server has not annotated it
     async def post(self, kernel_id: str) -> None:
         """Pass a request to a kernel, and answer with what it says."""
         question = self.get_json_body()
@@ -93,21 +98,23 @@ class _Quickstart(_Handler):
         folder, contents = str((self.get_json_body() or {}).get("folder", "")), self.contents_manager
         with tempfile.TemporaryDirectory() as scratch:
             await asyncio.to_thread(copy_all, quickstart.find().parents[2], Path(scratch, quickstart.COURSE))
-            models = await asyncio.to_thread(_models, Path(scratch))
+            models = await asyncio.to_thread(_contents_models, Path(scratch))
         for name, model in models.items():  # the contents manager decides where users may write
             if not await ensure_async(contents.exists(path := f"{folder}/{name}")):
                 await ensure_async(contents.save(model, path))
         self.finish({})
 
 
-def _models(root: Path) -> dict[str, dict[str, str]]:
+def _contents_models(root: Path) -> dict[str, dict[str, str]]:
     """Return the files under `root` as Jupyter's contents API takes them, each after its folder."""
-    return {
-        path.relative_to(root).as_posix(): {"type": "directory"}
-        if path.is_dir()
-        else {"type": "file", "format": "base64", "content": b64encode(path.read_bytes()).decode()}
-        for path in sorted(root.rglob("*"))
-    }
+    entries: dict[str, dict[str, str]] = {}
+    for path in sorted(root.rglob("*")):
+        name = path.relative_to(root).as_posix()
+        if path.is_dir():
+            entries[name] = {"type": "directory"}
+        else:
+            entries[name] = {"type": "file", "format": "base64", "content": b64encode(path.read_bytes()).decode()}
+    return entries
 
 
 def _jupyter_server_extension_points() -> list[dict[str, str]]:
@@ -115,6 +122,7 @@ def _jupyter_server_extension_points() -> list[dict[str, str]]:
 
 
 def _load_jupyter_server_extension(server: Any) -> None:
+    """Set up the folder, the hook that runs before each save, and the routes. Jupyter calls this at its start."""
     # Not in /tmp, where old files are removed while a server runs for weeks.
     folder = Path(tempfile.mkdtemp(prefix="streamweave-", dir=server.runtime_dir))
     atexit.register(shutil.rmtree, folder, ignore_errors=True)

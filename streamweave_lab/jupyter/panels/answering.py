@@ -1,4 +1,7 @@
-"""Answer a request of a page when its result is there, so that the event loop goes on meanwhile."""
+"""Answer a request from the console's browser page when its result is there, without blocking the event loop.
+
+A request has an id. Its answer is `{"answer": id, "stage": "done", ...}`, or has the stage "refused" and a "reason".
+"""
 
 from __future__ import annotations
 
@@ -16,30 +19,30 @@ Result = tuple[dict[str, Any], list[bytes]]
 
 
 def answer_in_thread(
-    asked: str, work: Callable[[], Result], loop: AbstractEventLoop | None, send: Callable[..., None]
+    request_id: str, work: Callable[[], Result], loop: AbstractEventLoop | None, send: Callable[..., None]
 ) -> None:
-    """Answer the request `asked` with the result of `work`, or refuse it with its error. `send` is called on `loop`."""
+    """Do `work` in a new thread, then call `send` on `loop` with its result, or with its error as a refusal."""
 
     def answer() -> None:
         try:
             content, buffers = work()
         except Exception as error:
             content, buffers = {"stage": "refused", "reason": show_error(error)}, []
-        _call_on(loop, send, {"answer": asked, "stage": "done", **content}, buffers)
+        _call_on(loop, send, {"answer": request_id, "stage": "done", **content}, buffers)
 
     Thread(target=answer, name="streamweave console", daemon=True).start()
 
 
-def when_done(asked: Future[Any], loop: AbstractEventLoop | None, answer: Callable[[Future[Any]], None]) -> None:
+def when_done(future: Future[Any], loop: AbstractEventLoop | None, answer: Callable[[Future[Any]], None]) -> None:
     """Call `answer` with the future when it is done: at once, or else on `loop` while that runs."""
-    if asked.done():
-        answer(asked)
+    if future.done():
+        answer(future)
     else:
-        asked.add_done_callback(partial(_call_on, loop, answer))
+        future.add_done_callback(partial(_call_on, loop, answer))
 
 
 def reason_of(error: Exception) -> str:
-    """Return what a drawer says instead of an answer."""
+    """Return the short text that a panel shows instead of an answer."""
     return show_text(error, 300) or show_error(error)
 
 

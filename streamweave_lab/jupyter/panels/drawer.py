@@ -1,4 +1,12 @@
-"""Serve the drawers of a console: the latest items of a port, and the refusals, splits and settings of a node."""
+"""Serve the console's *drawer*, the side panel that opens when a user clicks a node, a port or an edge.
+
+An open drawer subscribes to any of these: the latest items of a port (a *peek*), the *refusals* of some nodes (the
+errors that items have caused, by kind), and the *splits* of a source (its files or partitions). It repeats the
+subscription while it is open. It can also ask once for the arguments of a node.
+
+The console calls `handle` with each request, `updates` before each refresh of its pages, and `end` when the run has
+ended. Only what has changed is sent. All calls come on the kernel's event loop.
+"""
 
 from __future__ import annotations
 
@@ -36,25 +44,32 @@ _LAGS_SECONDS = 1.0
 
 @dataclass
 class _View:
-    """One open drawer, and what it has been told."""
+    """The subscription of one open drawer, and what it was last sent."""
 
     turn: int
-    """The page counts its wishes, so that it can ignore news for an earlier one."""
+    """The page numbers its subscriptions, so that it can ignore updates for an earlier one."""
     peek: Peek
-    refusers: list[str]
+    """The port whose items it shows, and a text to search for. The port is empty if it shows none."""
+    refusing_nodes: list[str]
+    """The nodes whose refusals it shows."""
     source: str
     """The source whose splits it shows; empty if it shows none."""
     until: float = 0.0
-    asking: Future[Peeked] | None = None
+    """When the subscription expires."""
+    pending_peek: Future[Peeked] | None = None
+    """The peek that has not been answered yet."""
     retry_at: float = 0.0
-    told: dict[tuple[str, str, str], RefusalStatus] = field(default_factory=dict)
-    told_splits: dict[str, Any] | None = None
-    told_lags: tuple[SplitLag, ...] = ()
-    lags_at: float = 0.0
+    """When to peek again after a failure; 0 if the last peek succeeded."""
+    sent_refusals: dict[tuple[str, str, str], RefusalStatus] = field(default_factory=dict)
+    """By node, class of the error, and line of code."""
+    sent_splits: dict[str, Any] | None = None
+    sent_lags: tuple[SplitLag, ...] = ()
+    next_lags_at: float = 0.0
+    """When the lags may be sent again."""
 
 
 class DrawerService:
-    """Has no timer or task of its own: it works only when a frame is made while a drawer is open."""
+    """Answers all drawers of one console. It has no timer or task, and does nothing while no drawer is open."""
 
     verbs = frozenset({"drawer", "drawer-settings"})
 
@@ -66,15 +81,19 @@ class DrawerService:
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
         self._run: Run | None = run
-        self._loop, self._send, self._clock = loop, send, clock
+        self._loop = loop
+        self._send = send
+        self._clock = clock
         self._insight = insight_into(run)
+        """Passes questions to the run, wherever that is, and returns futures. None if the run cannot be asked."""
         self._views: dict[str, _View] = {}
+        # These three answer for the run when it has ended.
         self._last_refusals: dict[str, tuple[RefusalStatus, ...]] = {}
         self._last_splits: dict[str, SplitsStatus] = {}
         self._settings: dict[str, NodeSettings] = {}
 
     def handle(self, message: dict[str, Any]) -> None:
-        """Note what a drawer shows from now on, or answer with the settings of a node."""
+        """Note a drawer's subscription and send its first update, or answer with the settings of a node."""
         if message["do"] == "drawer-settings":
             self._ask_settings(message["id"], str(message.get("node")))
             return
@@ -84,18 +103,18 @@ class DrawerService:
         if view is None or view.turn < turn:
             if not peek.port:
                 self._close(name)
-            refusers, source = list(map(str, message.get("refusers", ()))), str(message.get("splits", ""))
-            view = self._views[name] = _View(turn, peek, refusers, source)
+            refusing_nodes, source = list(map(str, message.get("refusers", ()))), str(message.get("splits", ""))
+            view = self._views[name] = _View(turn, peek, refusing_nodes, source)
         view.until = self._clock.now() + LEASE_SECONDS
-        self._send({"answer": message["id"], "stage": "done", "news": self._news_for(view)})
-        if self._run is None or not (view.peek.port or view.refusers or view.source):
+        self._send({"answer": message["id"], "stage": "done", "news": self._updates_for(view)})
+        if self._run is None or not (view.peek.port or view.refusing_nodes or view.source):
             del self._views[name]
 
-    def news(self) -> dict[str, Any]:
-        """Return what is new for each open drawer; nothing if nothing is."""
+    def updates(self) -> dict[str, Any]:
+        """Close expired drawers, and return what has changed for each open one; nothing if nothing has."""
         for name in [name for name, view in self._views.items() if view.until < self._clock.now()]:
             self._close(name)
-        found = {name: news for name, view in self._views.items() if (news := self._news_for(view))}
+        found = {name: updates for name, view in self._views.items() if (updates := self._updates_for(view))}
         return {"drawer": found} if found else {}
 
     def end(self) -> None:
@@ -109,7 +128,7 @@ class DrawerService:
             for node in nodes:
                 with suppress(Exception):  # the drawer then says that they are not known
                     self._settings[node.name] = self._insight.ask(SettingsQuestion(node.name)).result(0)
-        if last := self.news():
+        if last := self.updates():
             self._send(last)
         self._views.clear()
         self._run = self._insight = None
@@ -117,55 +136,62 @@ class DrawerService:
     def _close(self, name: str) -> None:
         view = self._views.pop(name, None)
         if view is not None and view.peek.port and self._insight is not None:
-            self._insight.ask(Peek(name, ""))
+            self._insight.ask(Peek(name, ""))  # a peek without a port stops the collecting of items
 
-    def _news_for(self, view: _View) -> dict[str, Any]:
-        news = self._items(view)
-        if refusals := [change for node in view.refusers for change in self._changed_refusals(view, node)]:
-            news["refusals"] = refusals
+    def _updates_for(self, view: _View) -> dict[str, Any]:
+        updates = self._new_items(view)
+        if refusals := [change for node in view.refusing_nodes for change in self._changed_refusals(view, node)]:
+            updates["refusals"] = refusals
         if view.source and (splits := self._splits().get(view.source)):
-            news |= self._changed_splits(view, splits)
-        return news and {"turn": view.turn, **news}
+            updates |= self._changed_splits(view, splits)
+        return {"turn": view.turn, **updates} if updates else {}
 
     def _changed_splits(self, view: _View, splits: SplitsStatus) -> dict[str, Any]:
-        news: dict[str, Any] = {}
-        if (message := _splits_message(splits)) != view.told_splits:
-            view.told_splits = news["splits"] = message
-        lags, now = splits.lags if len(splits.lags) > len(splits.listed) else (), self._clock.now()
-        if lags != view.told_lags and (now >= view.lags_at or not lags):
-            view.told_lags, view.lags_at = lags, now + _LAGS_SECONDS
-            news["lags"] = [(each.name, each.items, each.seconds) for each in sorted(lags, key=lag_order)]
-        return news
+        updates: dict[str, Any] = {}
+        if (message := _splits_message(splits)) != view.sent_splits:
+            view.sent_splits = updates["splits"] = message
+        now = self._clock.now()
+        # The listed splits have their own lags. The full table is needed only if there are more splits than those.
+        lags = splits.lags if len(splits.lags) > len(splits.listed) else ()
+        if lags != view.sent_lags and (now >= view.next_lags_at or not lags):
+            view.sent_lags, view.next_lags_at = lags, now + _LAGS_SECONDS
+            updates["lags"] = [(each.name, each.items, each.seconds) for each in sorted(lags, key=lag_order)]
+        return updates
 
-    def _items(self, view: _View) -> dict[str, Any]:
-        """Return the answer to the last question, and ask again. A run on this loop answers at once."""
+    def _new_items(self, view: _View) -> dict[str, Any]:
+        """Return the items from the last peek, if it is answered. A run on this loop answers at once."""
         if self._insight is None or not view.peek.port or self._clock.now() < view.retry_at:
             return {}
-        asked = view.asking or self._insight.ask(view.peek)
-        if not asked.done():
-            view.asking = asked
+        future = view.pending_peek or self._insight.ask(view.peek)
+        if not future.done():
+            view.pending_peek = future
             return {}
-        was_slow, view.asking = view.asking is not None, None
+        was_slow = view.pending_peek is not None
+        view.pending_peek = None
         try:
-            peeked = asked.result()
+            peeked = future.result()
         except Exception as error:
             view.retry_at = self._clock.now() + _RETRY_SECONDS
             return {"problem": reason_of(error)}
-        if was_slow:
-            view.asking = self._insight.ask(view.peek)
-        had_problem, view.retry_at = view.retry_at > 0, 0.0
-        items = [(item.text, item.time) for item in peeked.items]
-        return vars(peeked) | {"items": items} if peeked.passed or had_problem else {}
+        if was_slow:  # ask now, so that the answer is there for the next update
+            view.pending_peek = self._insight.ask(view.peek)
+        had_problem = view.retry_at > 0
+        view.retry_at = 0.0
+        if not peeked.passed and not had_problem:  # no item has passed the port, and there is no message to take back
+            return {}
+        return vars(peeked) | {"items": [(item.text, item.time) for item in peeked.items]}
 
     def _changed_refusals(self, view: _View, node: str) -> list[dict[str, Any]]:
         """Return the fields that have changed in each kind of error, so that a traceback is sent only once."""
         changes = []
-        for now in self._refusals(node):
-            before = view.told.get(key := (node, now.kind, now.place))
-            if now != before:
-                view.told[key] = now
-                new = {name for name, value in now if before is None or value != getattr(before, name)}
-                changes.append({"node": node, **now.model_dump(include=new | {"kind", "place"})})
+        for refusal in self._refusals(node):
+            key = node, refusal.kind, refusal.place
+            before = view.sent_refusals.get(key)
+            if refusal != before:
+                view.sent_refusals[key] = refusal
+                # Iterating over a pydantic model gives its fields.
+                changed = {name for name, value in refusal if before is None or value != getattr(before, name)}
+                changes.append({"node": node, **refusal.model_dump(include=changed | {"kind", "place"})})
         return changes
 
     def _refusals(self, node: str) -> tuple[RefusalStatus, ...]:
@@ -182,17 +208,19 @@ class DrawerService:
         return read_splits(self._run.execution) if isinstance(self._run, LocalRun) else splits_of(self._run.status())
 
     def _with_format(self, node: str, settings: NodeSettings) -> NodeSettings:
-        """Add how a source reads its files, which may not have been given to it."""
+        """Add the file format that a source has detected, such as its delimiter, to its arguments."""
         found = None if self._run is None else self._run.status().node(node).detected_format
         shown = {f"{name}, as read": repr(value) for name, value in (found or {}).items()}
         return replace(settings, arguments=settings.arguments | shown)
 
     def _ask_settings(self, request: str, node: str) -> None:
-        def answer(asked: Future[NodeSettings] | None) -> None:
+        """Answer with the arguments of a node, or with the last known ones if the run cannot be asked."""
+
+        def answer(future: Future[NodeSettings] | None) -> None:
             reason = "the run has ended"
-            if asked is not None:
+            if future is not None:
                 try:
-                    self._settings[node] = self._with_format(node, asked.result())
+                    self._settings[node] = self._with_format(node, future.result())
                 except Exception as error:
                     reason = reason_of(error)
             if node in self._settings:
@@ -207,5 +235,6 @@ class DrawerService:
 
 
 def _splits_message(splits: SplitsStatus) -> dict[str, Any]:
+    """Return the splits for the page. "holds" marks the one that holds event time back."""
     listed = [each.model_dump() | {"holds": each == splits.holder} for each in splits.listed]
     return {"counts": splits.counts, "listed": listed}

@@ -1,4 +1,9 @@
-"""Pass the questions of a console's drawer on to its run."""
+"""Pass a question from the console's side panel on to the run, such as for a node's state or profile.
+
+The browser sends the name of the question and its fields as JSON, and gets the answer as JSON. This is one of the
+console's services: the console calls `handle` with the requests named in `verbs`, `updates` before each refresh, and
+`end` when the run has ended.
+"""
 
 from __future__ import annotations
 
@@ -21,29 +26,32 @@ if TYPE_CHECKING:
 
 
 class QuestionService:
-    """Works only when it is asked. An ended run is asked for as long as its user keeps it."""
+    """Asks the run for the page. It does not keep the run alive, so an ended run answers while its user keeps it."""
 
     verbs = frozenset({"question"})
 
     def __init__(self, run: Run, loop: AbstractEventLoop | None, send: Callable[[dict[str, Any]], None]) -> None:
-        self._run, self._loop, self._send = weakref.ref(run), loop, send
+        self._run = weakref.ref(run)
+        self._loop = loop
+        self._send = send
         self._last: Status | None = None
 
     def handle(self, message: dict[str, Any]) -> None:
         """Answer the question `name` with its `fields`, or say why not."""
 
-        def answer(asked: Future[Any]) -> None:
+        def answer(future: Future[Any]) -> None:
             try:
-                found = asked.result()
-                reply = {"stage": "done", "found": adapter(type(found)).dump_python(found, mode="json")}
+                result = future.result()
+                reply = {"stage": "done", "found": adapter(type(result)).dump_python(result, mode="json")}
             except Exception as error:
                 reply = {"stage": "refused", "reason": reason_of(error)}
             self._send({"answer": message["id"], **reply})
 
-        asked = outcome_of(lambda: QUESTIONS[message["name"]].read(message["fields"]))
-        when_done(asked if asked.exception() else self._ask(asked.result()), self._loop, answer)
+        # `outcome_of` returns a finished future with the result or the error, so `answer` reports every failure.
+        parsed = outcome_of(lambda: QUESTIONS[message["name"]].read(message["fields"]))
+        when_done(parsed if parsed.exception() else self._ask(parsed.result()), self._loop, answer)
 
-    def news(self) -> dict[str, Any]:
+    def updates(self) -> dict[str, Any]:
         """Return nothing: the page asks again if it wants newer answers."""
         return {}
 
@@ -55,7 +63,7 @@ class QuestionService:
     def _ask(self, question: Question[Any]) -> Future[Any]:
         if (run := self._run()) is not None:
             return ask_run(run, question)
-        return outcome_of(lambda: question.without_nodes(self._last_status()))
+        return outcome_of(lambda: question.without_nodes(self._last_status()))  # answers from the Status alone
 
     def _last_status(self) -> Status:
         if self._last is None:

@@ -1,4 +1,9 @@
-"""The kernel's side of the console's tab Settings: send the form, apply changes, and restore versions."""
+"""The kernel's side of the console's tab Settings: send the form, apply changes, and restore earlier versions.
+
+Each change of a run's configuration is a numbered *version* in its history. After a change, the run is watched for
+`verify` seconds, and rolled back if it does worse. The console calls `handle` with the requests named in `verbs`,
+`updates` before each refresh of its browser pages, and `end` when the run has ended.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +29,9 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.engine.reports import Reloaded
 
-_LONGEST_REASON, _LONGEST_VERIFY = 500, 600
-"""Characters and seconds, as over HTTP."""
+# The same limits as over HTTP.
+_MAX_REASON_CHARACTERS = 500
+_MAX_VERIFY_SECONDS = 600
 
 
 class Settings:
@@ -35,58 +41,66 @@ class Settings:
 
     def __init__(self, run: Run, loop: asyncio.AbstractEventLoop | None, send: Callable[..., None]) -> None:
         self._run: Run | None = run
-        self._reader, self._loop, self._send = reader_of(run), loop, send
-        self._pressed: deque[str] = deque(maxlen=256)
+        self._reader = reader_of(run)
+        """Reads the form and the history; for a run in another process, that blocks."""
+        self._loop = loop
+        self._send = send
+        self._handled_ids: deque[str] = deque(maxlen=256)
+        """The ids of the latest requests for a change."""
         self._changing: set[asyncio.Task[None]] = set()
+        """Keeps the tasks alive while they run."""
         self._announced: object = None
-        """What the pages know of the history; None until one of them asks for the form."""
+        """The fingerprint of the history that the pages know; None until one of them asks for the form."""
 
     def handle(self, message: dict[str, Any]) -> None:
         """Begin to answer a request, without waiting. A change that arrives twice is made once."""
-        asked = str(message["id"])
+        request_id = str(message["id"])
         if message["do"] == "settings":
             if self._announced is None:
-                self._announced = self._history_mark()
-            answer_in_thread(asked, self._document, self._loop, self._send)
+                self._announced = self._history_fingerprint()
+            answer_in_thread(request_id, self._form_answer, self._loop, self._send)
         elif self._run is None or self._loop is None:
-            self._send({"answer": asked, "stage": "refused", "reason": "the run has ended"})
-        elif asked not in self._pressed:
-            self._pressed.append(asked)
-            task = self._loop.create_task(self._answer_change(self._run, asked, message))
+            self._send({"answer": request_id, "stage": "refused", "reason": "the run has ended"})
+        elif request_id not in self._handled_ids:
+            self._handled_ids.append(request_id)
+            task = self._loop.create_task(self._answer_change(self._run, request_id, message))
             self._changing.add(task)
             task.add_done_callback(self._changing.discard)
 
-    def news(self) -> dict[str, Any]:
+    def updates(self) -> dict[str, Any]:
         """Tell the pages when the history has changed. Those that show the form then ask for it again."""
-        if self._announced is None or (mark := self._history_mark()) == self._announced:
+        if self._announced is None or (fingerprint := self._history_fingerprint()) == self._announced:
             return {}
-        self._announced = mark
+        self._announced = fingerprint
         return {"settings_changed": True}
 
     def end(self) -> None:
         """Keep the last settings, and drop the reference to the run."""
-        self._reader.keep()
+        self._reader.remember()
         self._run = None
 
-    def _history_mark(self) -> object:
+    def _history_fingerprint(self) -> object:
+        """Return a value that changes when the history does, without asking another process."""
         run: Any = self._run
         if run is None:
             return None
-        if self._reader.is_own:
+        if self._reader.is_own:  # the configuration is in this process
             return run.history.versions
         status = run.status()
         newest = next((event for event in status.events if event.event.startswith("config.")), None)
         return status.started_at, status.stale_seconds is None, newest
 
-    def _document(self) -> Result:
+    def _form_answer(self) -> Result:
+        """Return the answer with the form, the present version, the one that Undo restores, and the history."""
         read = self._reader.read()
         number = read.status.config.version if read.status.config else 0
-        history = [_entry(version) for version in read.versions]
-        more = {"version": number, "before": _before(read.versions, number), "history": history, "note": read.note}
+        history = [_history_entry(version) for version in read.versions]
+        more = {"version": number, "before": _undo_target(read.versions, number), "history": history, "note": read.note}
         return {"form": asdict(read.form) | more}, []
 
-    async def _answer_change(self, run: Run, asked: str, message: dict[str, Any]) -> None:
-        form, answer = Form(), dict[str, Any]()
+    async def _answer_change(self, run: Run, request_id: str, message: dict[str, Any]) -> None:
+        form = Form()
+        answer: dict[str, Any]
         try:
             form = (await asyncio.to_thread(self._reader.read)).form
             answer = _outcome(form, await _change(run, form, message))
@@ -94,18 +108,21 @@ class Settings:
             answer = {"stage": "refused", "problems": problems_by_field(form, error.problems)}
         except Exception as error:
             answer = {"stage": "refused", "reason": show_text(error, LONGEST_ERROR) or show_error(error)}
-        self._send({"answer": asked, **answer})
+        self._send({"answer": request_id, **answer})
 
 
 async def _change(run: Run, form: Form, message: dict[str, Any]) -> Reloaded:
-    why, verify, config = str(message.get("why", "")).strip(), message.get("verify", 0), run.status().config
-    if len(why) > _LONGEST_REASON:
-        raise ValueError(f"the reason has {len(why)} characters; shorten it to {_LONGEST_REASON}")
-    if not isinstance(verify, int | float) or not 0 <= verify <= _LONGEST_VERIFY:
-        raise ValueError(f"the time to verify must be 0 to {_LONGEST_VERIFY} seconds, not {show(verify)}")
+    """Check a request, and apply its entries or restore its version. "seen" is the version that the page showed."""
+    why = str(message.get("why", "")).strip()
+    verify = message.get("verify", 0)
+    config = run.status().config
+    if len(why) > _MAX_REASON_CHARACTERS:
+        raise ValueError(f"the reason has {len(why)} characters; shorten it to {_MAX_REASON_CHARACTERS}")
+    if not isinstance(verify, int | float) or not 0 <= verify <= _MAX_VERIFY_SECONDS:
+        raise ValueError(f"the time to verify must be 0 to {_MAX_VERIFY_SECONDS} seconds, not {show(verify)}")
     if config is not None and message.get("seen") != config.version:
         raise ValueError(f"version {config.version} has come into force meanwhile; look at it, then try again")
-    with acting(_user(), why):
+    with acting(_user(), why):  # the history records who and why
         if message["do"] == "settings-restore":
             return await run.rollback(int(message["version"]), verify=verify)
         return await run.configure(read_entries(form, message["entered"]), verify)
@@ -120,12 +137,18 @@ def _user() -> str:
 
 
 def _outcome(form: Form, report: Reloaded) -> dict[str, Any]:
-    was_applied = report.applied or report.rolled_back or report.epoch is not None
-    if not was_applied:
+    """Return the answer to a change. Problems are listed by field, and under "" if they belong to none."""
+    if report.applied:
+        outcome = "applied"
+    elif report.rolled_back:
+        outcome = "rolled_back"
+    elif report.epoch is not None:  # the change was sent into the graph, but did not succeed
+        outcome = "failed"
+    else:
         return {"stage": "refused", "problems": problems_by_field(form, report.refused)}
     return {
         "stage": "done",
-        "outcome": "applied" if report.applied else "rolled_back" if report.rolled_back else "failed",
+        "outcome": outcome,
         "version": report.version,
         "verified": report.verified,
         "problems": {"": list(report.refused)},
@@ -133,7 +156,8 @@ def _outcome(form: Form, report: Reloaded) -> dict[str, Any]:
     }
 
 
-def _before(versions: tuple[Version, ...], number: int) -> int | None:
+def _undo_target(versions: tuple[Version, ...], number: int) -> int | None:
+    """Return the version to which Undo goes back from version `number`, or None."""
     history = History()
     history.versions = versions
     try:
@@ -142,7 +166,7 @@ def _before(versions: tuple[Version, ...], number: int) -> int | None:
         return None
 
 
-def _entry(version: Version) -> dict[str, Any]:
+def _history_entry(version: Version) -> dict[str, Any]:
     return {
         "id": version.id,
         "version": version.version,

@@ -1,4 +1,9 @@
-"""Read the form and the history of the settings of any run, also after it has ended."""
+"""Read the settings of a run, for the console's tab Settings and for its report, also after the run has ended.
+
+The *form* describes each setting: its value, limits and choices. The *versions* are the history of changes. A run in
+this process has both at hand. A run in another process is asked for them. If neither works, the form is guessed from
+the values in the run's Status.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,7 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.status.document import Status
 
-_OLDER = (
+_OLD_RELEASE_NOTE = (
     "The process has an older version, which sends no limits, choices or descriptions. It still checks each change."
 )
 _REMOTE_SECONDS = 10.0
@@ -41,12 +46,12 @@ class SettingsReader:
         self.run: weakref.ref[Any] = weakref.ref(run)
         self.is_own = getattr(run, "config", None) is not None
         """Whether the run has a configuration and a history in this process."""
-        self._is_remote = hasattr(run, "_settings")
+        self._is_remote = hasattr(run, "_settings")  # the coroutine by which an attached run asks its process
         self._config: Config | None = None
         self._versions: tuple[Version, ...] = ()
-        self.keep()
+        self.remember()
 
-    def keep(self) -> None:
+    def remember(self) -> None:
         """Keep what can be read without waiting, for the time when the run is gone."""
         if (run := self.run()) is not None:
             self._status: Status = run.status()
@@ -54,8 +59,8 @@ class SettingsReader:
                 self._config, self._versions = run.config, run.history.versions
 
     def read(self) -> Reading:
-        """Return the run as it is now. This waits up to 10 s for a run in another process, and then notes the gap."""
-        self.keep()
+        """Return the run as it is now. This waits up to 10 s for another process; the note says if that failed."""
+        self.remember()
         status, form, note = self._status, None, ""
         if status.config is None:
             return Reading(status, Form())
@@ -63,10 +68,11 @@ class SettingsReader:
             return Reading(status, form_of(self._config), self._versions)
         try:
             form, self._versions = self._ask_process()
-            note = "" if form else _OLDER
+            note = "" if form else _OLD_RELEASE_NOTE
         except RemoteError as error:
             note = f"The history is {'the last one known' if self._versions else 'not known'}: {error}."
         config = status.config
+        # The Status of an older release does not say which fields can change while it runs, so all are offered.
         live = config.live if "live" in config.model_fields_set else config.sources
         return Reading(status, form or guess_form(config.values, config.sources, live), self._versions, note)
 
@@ -76,13 +82,13 @@ class SettingsReader:
             raise RemoteError("only the Status of the run was kept")
         if run is None or self._status.stale_seconds is not None:
             raise RemoteError("the process of the run does not answer")
-        if asyncio._get_running_loop() is run.loop:
+        if asyncio._get_running_loop() is run.loop:  # waiting here would block the loop that must answer
             raise RemoteError("a callback of a remote run cannot wait for its process; use another thread")
-        asked = asyncio.run_coroutine_threadsafe(run._settings(), run.loop)
+        future = asyncio.run_coroutine_threadsafe(run._settings(), run.loop)
         try:
-            form, history = asked.result(_REMOTE_SECONDS)
+            form, history = future.result(_REMOTE_SECONDS)
         except TimeoutError:
-            asked.cancel()
+            future.cancel()
             raise RemoteError("the process of the run does not answer in time") from None
         return form, history.versions
 

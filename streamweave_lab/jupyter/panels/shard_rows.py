@@ -1,4 +1,8 @@
-"""Turn the shards of a run into messages for the console that have only what has changed."""
+"""Turn the shards of a run into messages for the console that have only what has changed.
+
+On a cluster, a *shard* is one copy of the graph, which a worker runs for a part of the keys. The console's tab Shards
+has a row for each. To keep messages small, a row has the counters only of the nodes that a user has selected.
+"""
 
 from __future__ import annotations
 
@@ -12,16 +16,16 @@ if TYPE_CHECKING:
 Row = dict[str, Any]
 """One shard, by the names that `console/shards.ts` reads. The numbers of a node are under "node " and its name."""
 
-_CLOCKS = frozenset({"saved", "heard", "lag"})
-"""Fields that change while nothing happens."""
+_CLOCK_FIELDS = frozenset({"saved", "heard", "lag"})
+"""Fields that change while nothing happens: the times of the last checkpoint and of the last report, and the lag."""
 
 
-def shard_rows(status: Status, chosen: Collection[str] | None) -> dict[str, Row]:
-    """Return all shards by number, with the numbers of the `chosen` nodes; None chooses all nodes."""
-    return {str(shard.shard): _row(shard, chosen) for shard in status.shards}
+def shard_rows(status: Status, selected: Collection[str] | None) -> dict[str, Row]:
+    """Return all shards by number, with the counters of the `selected` nodes; None selects all nodes."""
+    return {str(shard.shard): _row(shard, selected) for shard in status.shards}
 
 
-def _row(shard: ShardStatus, chosen: Collection[str] | None) -> Row:
+def _row(shard: ShardStatus, selected: Collection[str] | None) -> Row:
     row: Row = {
         "state": shard.state,
         "worker": shard.worker,
@@ -32,7 +36,7 @@ def _row(shard: ShardStatus, chosen: Collection[str] | None) -> Row:
         "saved": _rounded(shard.committed_at),
         "heard": _rounded(shard.heard_at),
     }
-    nodes = [node for node in shard.nodes if chosen is None or node.name in chosen]
+    nodes = [node for node in shard.nodes if selected is None or node.name in selected]
     return row | {f"node {node.name}": _numbers(node) for node in nodes}
 
 
@@ -50,7 +54,7 @@ def _rounded(number: float | None, digits: int = 0) -> float | None:
     return None if found is None else round(found, digits)
 
 
-class ShardNews:
+class ShardChanges:
     """Remembers the shards as the pages have them, and finds what has changed."""
 
     def __init__(self) -> None:
@@ -74,9 +78,11 @@ class ShardNews:
         self._sent = {}
 
 
-def settled(rows: dict[str, Row]) -> dict[str, Row]:
+def without_clock_fields(rows: dict[str, Row]) -> dict[str, Row]:
     """Return the part of each row that changes only when something happens."""
-    return {shard: {name: value for name, value in row.items() if name not in _CLOCKS} for shard, row in rows.items()}
+    return {
+        shard: {name: value for name, value in row.items() if name not in _CLOCK_FIELDS} for shard, row in rows.items()
+    }
 
 
-__all__ = ["ShardNews", "settled", "shard_rows"]
+__all__ = ["ShardChanges", "shard_rows", "without_clock_fields"]

@@ -1,1 +1,4 @@
-"""The report of a run, as one HTML file."""
+"""The report of a run, as one HTML file.
+
+Read `page.py` first.
+"""

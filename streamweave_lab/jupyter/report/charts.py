@@ -1,4 +1,8 @@
-"""Draw the charts of a report with Bokeh."""
+"""Draw the charts of a run's HTML report with Bokeh: lines of rates over time, and bars of totals.
+
+The totals come from the run's Status. The lines come from *frames*, the snapshots of all counters that a console keeps
+about once a second; those of earlier runs of the same graph are drawn before them.
+"""
 
 from __future__ import annotations
 
@@ -27,68 +31,72 @@ _NO_RATES = "There are no rates over time: they are recorded only once a console
 
 
 def charts(status: Status, frames: Sequence[bytes], earlier: Sequence[KeptRun] = ()) -> tuple[list[Html], list[str]]:
-    """Return the places of the charts, and the scripts that draw them, BokehJS first."""
+    """Return the HTML with an empty element for each chart, and the scripts that draw into these, BokehJS first."""
     series = joined([*(series_of(run.last, tuple(run.history)) for run in earlier), series_of(status, frames)])
     over_time = list(_over_time(status, series)) if len(series.times) > 1 else []
-    places, items = [], []
-    for i, (title, drawn) in enumerate([*over_time, *_totals(status)]):
+    placeholders, items = [], []
+    for i, (title, chart) in enumerate([*over_time, *_totals(status)]):
         wide = "wide" if i < len(over_time) else ""
-        places.append(tag("figure", tag("figcaption", title), tag("div", id=f"chart-{i}"), class_=wide))
-        items.append({**json_item(drawn), "target_id": f"chart-{i}"})
+        placeholders.append(tag("figure", tag("figcaption", title), tag("div", id=f"chart-{i}"), class_=wide))
+        items.append({**json_item(chart), "target_id": f"chart-{i}"})
     library = files("bokeh").joinpath("server", "static", "js", "bokeh.min.js").read_text(encoding="utf-8")
     data = json.dumps(items).replace("<", "\\u003c")  # a name must not end the script
     gaps = "A gap in the lines is a restart. " if earlier else ""
-    said = f"{gaps}An upright line marks a change of the settings. Click a name to hide its line."
+    hint = f"{gaps}An upright line marks a change of the settings. Click a name to hide its line."
     parts = [
-        note(said if over_time else _NO_RATES),
+        note(hint if over_time else _NO_RATES),
         tag("noscript", "The charts need JavaScript. Their totals are also in the account below."),
-        tag("div", *places, class_="charts"),
+        tag("div", *placeholders, class_="charts"),
     ]
     return parts, [library, f"for (const item of {data}) Bokeh.embed.embed_item(item);"]
 
 
 def _over_time(status: Status, series: Series) -> Iterator[tuple[str, Any]]:
+    """Yield the title and the figure of each line chart. Lines that are always 0 are left out, except for rates."""
     changes = [event.at for event in status.events if event.event in ("config.applied", "config.rolled_back")]
-    every = {
+    values_by_title = {
         "Items per second": series.rates,
         "Refused items per second": series.refused,
         "Queued items": series.queued,
     }
-    for title, lines in every.items():
+    for title, lines in values_by_title.items():
         sums = {name: sum(value for value in line if value > 0) for name, line in lines.items()}  # without NaN
         totals = {name: total for name, total in sums.items() if total or lines is series.rates}
         if totals:
-            names, which = _largest(totals, len(_COLOURS))
-            yield title + which, _lines(series.times, {name: lines[name] for name in names}, changes)
+            names, title_suffix = _largest(totals, len(_COLOURS))
+            yield title + title_suffix, _lines(series.times, {name: lines[name] for name in names}, changes)
 
 
 def _totals(status: Status) -> Iterator[tuple[str, Any]]:
-    every: dict[str, Mapping[str, float]] = {
+    """Yield the title and the figure of each bar chart. The first is always there, the others if they show anything."""
+    values_by_title: dict[str, Mapping[str, float]] = {
         "Items of each node": {node.name: items_of(node) for node in status.nodes},
         _PEAKS: {f"{edge.source} → {edge.target}": 100 * edge.peak / max(edge.capacity, 1) for edge in status.edges},
         "Seconds of work": {node.name: node.run_seconds for node in status.nodes},
         "Seconds blocked by later nodes": {node.name: node.blocked_seconds for node in status.nodes},
     }
-    for i, (title, values) in enumerate(every.items()):
-        if i == 0 or max(values.values(), default=0) > (1 if title == _PEAKS else 0):
-            names, which = _largest(values, _MOST_BARS)
-            drawn = _bars({name: values[name] for name in names})
+    for i, (title, values) in enumerate(values_by_title.items()):
+        threshold = 1 if title == _PEAKS else 0  # queues that stayed within 1 % are not worth a chart
+        if i == 0 or max(values.values(), default=0) > threshold:
+            names, title_suffix = _largest(values, _MOST_BARS)
+            chart = _bars({name: values[name] for name in names})
             if title == _PEAKS:
-                drawn.x_range.end = 100  # else a queue that was almost empty looks full
-            yield title + which, drawn
+                chart.x_range.end = 100  # else a queue that was almost empty looks full
+            yield title + title_suffix, chart
 
 
-def _largest(values: Mapping[str, float], most: int) -> tuple[list[str], str]:
+def _largest(values: Mapping[str, float], max_names: int) -> tuple[list[str], str]:
     """Return the names with the largest values in the order of the graph, and words for a title if some are missing."""
-    chosen = set(sorted(values, key=lambda name: -values[name])[:most])
-    which = f": the {most} highest of {len(values):,}" if len(values) > most else ""
-    return [name for name in values if name in chosen], which
+    chosen = set(sorted(values, key=lambda name: -values[name])[:max_names])
+    title_suffix = f": the {max_names} highest of {len(values):,}" if len(values) > max_names else ""
+    return [name for name in values if name in chosen], title_suffix
 
 
 def _lines(times: list[float], lines: Mapping[str, list[float]], changes: list[float]) -> Any:
-    drawn = _figure(height=250, x_axis_type="datetime")
+    """Return a line chart, with an upright line at each time in `changes`. Bokeh takes times in milliseconds."""
+    chart = _figure(height=250, x_axis_type="datetime")
     for i, (name, values) in enumerate(lines.items()):
-        drawn.line(
+        chart.line(
             [1000 * at for at in times],
             values,
             name=name,
@@ -98,35 +106,36 @@ def _lines(times: list[float], lines: Mapping[str, list[float]], changes: list[f
             line_dash=_DASHES[i % len(_DASHES)],
         )
     tips = [("name", "$name"), ("time", "@x{%T}"), ("value", "@y{0,0.[0]}")]
-    drawn.add_tools(HoverTool(tooltips=tips, formatters={"@x": "datetime"}, renderers=[*drawn.renderers]))
-    drawn.vspan(x=[1000 * at for at in changes if at >= times[0]], line_color="#59636e")
+    chart.add_tools(HoverTool(tooltips=tips, formatters={"@x": "datetime"}, renderers=[*chart.renderers]))
+    chart.vspan(x=[1000 * at for at in changes if at >= times[0]], line_color="#59636e")
     clock: dict[str, Any] = dict.fromkeys(("seconds", "minsec", "minutes", "hourmin", "hours"), "%T")
-    drawn.xaxis.formatter = DatetimeTickFormatter(milliseconds="%T.%1N", **clock)
-    drawn.yaxis.formatter = NumeralTickFormatter(format="0,0.[00]")
-    drawn.y_range.start = 0
-    legend = drawn.legend[0]
+    chart.xaxis.formatter = DatetimeTickFormatter(milliseconds="%T.%1N", **clock)
+    chart.yaxis.formatter = NumeralTickFormatter(format="0,0.[00]")
+    chart.y_range.start = 0
+    legend = chart.legend[0]
     legend.update(click_policy="hide", location="left", ncols=3, border_line_alpha=0, margin=0, spacing=8, padding=2)
-    drawn.add_layout(legend, "below")
-    return drawn
+    chart.add_layout(legend, "below")
+    return chart
 
 
 def _bars(values: Mapping[str, float]) -> Any:
+    """Return a chart of horizontal bars. Long names lose their middle, unless two would then be alike."""
     short = [name if len(name) <= 36 else f"{name[:17]}…{name[-17:]}" for name in values]
     labels = short if len(set(short)) == len(short) else [*values]
-    drawn = _figure(height=40 + 24 * len(values), y_range=labels[::-1])
+    chart = _figure(height=40 + 24 * len(values), y_range=labels[::-1])
     source = ColumnDataSource({"label": labels, "name": [*values], "value": [*values.values()]})
-    drawn.hbar(y="label", right="value", height=0.65, source=source, color="#6f8fb3")
-    drawn.add_tools(HoverTool(tooltips=[("name", "@name"), ("value", "@value{0,0.[0000]}")]))
-    drawn.xaxis.formatter = NumeralTickFormatter(format="0,0.[00000]a")
-    drawn.xaxis.ticker.desired_num_ticks = 4
-    drawn.x_range.start = 0
-    drawn.ygrid.visible = False
-    return drawn
+    chart.hbar(y="label", right="value", height=0.65, source=source, color="#6f8fb3")
+    chart.add_tools(HoverTool(tooltips=[("name", "@name"), ("value", "@value{0,0.[0000]}")]))
+    chart.xaxis.formatter = NumeralTickFormatter(format="0,0.[00000]a")
+    chart.xaxis.ticker.desired_num_ticks = 4
+    chart.x_range.start = 0
+    chart.ygrid.visible = False
+    return chart
 
 
 def _figure(**options: Any) -> Any:
-    drawn = figure(sizing_mode="stretch_width", tools="", toolbar_location=None, outline_line_color=None, **options)
-    drawn.min_border_right = 24
-    for axis in drawn.axis:
+    chart = figure(sizing_mode="stretch_width", tools="", toolbar_location=None, outline_line_color=None, **options)
+    chart.min_border_right = 24
+    for axis in chart.axis:
         axis.update(axis_line_color="#c5cad1", major_tick_line_color=None, minor_tick_line_color=None)
-    return drawn
+    return chart

@@ -14,11 +14,11 @@ class Html(str):
 
 def tag(name: str, *children: str, **attributes: str) -> Html:
     """Return an element. Write the attribute `class` as `class_`, and `aria-label` as `aria_label`."""
-    given = "".join(
+    attribute_text = "".join(
         f' {key.rstrip("_").replace("_", "-")}="{escape(text)}"' for key, text in attributes.items() if text
     )
     inner = "".join(child if isinstance(child, Html) else escape(child) for child in children)
-    return Html(f"<{name}{given}>{inner}</{name}>")
+    return Html(f"<{name}{attribute_text}>{inner}</{name}>")
 
 
 def note(text: str) -> Html:
@@ -29,15 +29,23 @@ def note(text: str) -> Html:
 def table(caption: str, head: Sequence[str], rows: Iterable[Sequence[str | float]]) -> Html:
     """Return a table that scrolls sideways if it must. Columns of numbers are aligned to the right."""
     rows = list(rows)
-    kinds = ["number" if any(not isinstance(row[i], str) for row in rows) else "" for i in range(len(head))]
+    column_classes = ["number" if any(not isinstance(row[i], str) for row in rows) else "" for i in range(len(head))]
 
-    def line(cell: str, row: Sequence[str | float]) -> Html:
-        return tag("tr", *(tag(cell, _text(value), class_=kind) for value, kind in zip(row, kinds, strict=True)))
+    def html_row(cell_tag: str, row: Sequence[str | float]) -> Html:
+        return tag(
+            "tr",
+            *(
+                tag(cell_tag, _text(value), class_=css_class)
+                for value, css_class in zip(row, column_classes, strict=True)
+            ),
+        )
 
-    body = tag("tbody", *(line("td", row) for row in rows))
-    whole = tag("table", tag("caption", caption), tag("thead", line("th", head)), body)
+    body = tag("tbody", *(html_row("td", row) for row in rows))
+    whole = tag("table", tag("caption", caption), tag("thead", html_row("th", head)), body)
     return tag("div", whole, class_="scroll", tabindex="0")
 
 
 def _text(value: str | float) -> str:
-    return value if isinstance(value, str) else f"{value:,}" if isinstance(value, int) else f"{value:,.2f}"
+    if isinstance(value, str):
+        return value
+    return f"{value:,}" if isinstance(value, int) else f"{value:,.2f}"

@@ -1,4 +1,9 @@
-"""Write the report of a run: one HTML file that needs neither a network nor this package."""
+"""Write the report of a run: one HTML file that needs neither a network nor this package.
+
+`run.report()` calls `write_report`, and the console's button Report calls `report_of`. The texts come from a `Reading`:
+the run's Status with its settings. The charts over time and the earlier runs come from the `Feed` of the run's console,
+which keeps *frames*, snapshots of all counters. A run that no console has shown has none.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +31,7 @@ if TYPE_CHECKING:
     from streamweave_lab.status.document import Status
 
 FEEDS: WeakKeyDictionary[Run, Feed] = WeakKeyDictionary()
-"""For each record, and each run that has a console: what keeps its frames and the runs before it."""
+"""The Feed of each run that has a console, and of each recorded run that was opened."""
 
 
 def write_report(run: Run, path: str | os.PathLike[str]) -> Path:
@@ -40,19 +45,21 @@ def write_report(run: Run, path: str | os.PathLike[str]) -> Path:
     return file
 
 
-def report_of(read: Reading, feed: Feed | None = None) -> bytes:
+def report_of(reading: Reading, feed: Feed | None = None) -> bytes:
     """Return a report as HTML in UTF-8. With a `feed`, it also has charts over time, and the runs before."""
-    status, feed = read.status, feed or Feed()
+    status, feed = reading.status, feed or Feed()
     earlier = feed.earlier
     charts, scripts = _charts(status, tuple(feed.history), earlier)
     ends = [run.shown_end() for run in earlier]
-    parts = {
-        **({"Runs": sections.earlier_runs(earlier, feed.left_out)} if earlier else {}),
+    parts: dict[str, Iterable[Html]] = {}
+    if earlier:
+        parts["Runs"] = sections.earlier_runs(earlier, feed.left_out)
+    parts |= {
         "Graph": sections.graph(status),
         "Failures": sections.failures(status),
         "Charts": charts,
         "Account": sections.account(status),
-        "Settings": sections.settings(read),
+        "Settings": sections.settings(reading),
         "Events": sections.events(status),
     }
     links = tag("nav", *(tag("a", name, href=f"#{name.lower()}") for name in parts))

@@ -1,4 +1,9 @@
-"""The texts and tables of a report. They show only what is in the Status and in the masked settings."""
+"""The sections of a run's HTML report, one public function for each. `page.py` puts them together.
+
+They show only what is in the run's Status and in its settings, in both of which secrets are already masked. `tag`,
+`note` and `table` build HTML and escape all text. An item is *refused* if a node raised an error for it, and a *shard*
+is one copy of the graph on a cluster.
+"""
 
 from __future__ import annotations
 
@@ -27,16 +32,24 @@ if TYPE_CHECKING:
 
 
 def summary(status: Status, before: Sequence[ShownEnd] = ()) -> Iterator[Html]:
-    """Yield the name and state of the run, its main numbers, and what `explain` says while it runs."""
-    end = ending(status)
-    word = end.word if end else f"{status.state}, {'ready' if status.ready else 'not ready'}"
-    tone = "bad" if (end.tone in ("failed", "short") if end else not status.ready) else ""
+    """Yield the name and state of the run, its main numbers, and its diagnosis if it has not ended.
+
+    `before` says how the earlier runs ended, oldest first.
+    """
+    end = ending(status)  # None while the run goes on
+    if end:
+        word = end.word
+        is_bad = end.tone in ("failed", "short")  # "short": it ended, but not all went well
+    else:
+        word = f"{status.state}, {'ready' if status.ready else 'not ready'}"
+        is_bad = not status.ready
+    tone = "bad" if is_bad else ""
     yield tag("h1", status.graph, " ", tag("span", word, class_=f"state {tone}"))
     times = {"Written": SYSTEM_CLOCK.wall(), "started": status.started_at, "ended": status.ended_at}
-    said = [f"{name} {_time(at)} UTC" for name, at in times.items() if at is not None]
+    time_texts = [f"{name} {_utc_text(at)} UTC" for name, at in times.items() if at is not None]
     if status.host == "virtual":
-        said[1:] = ["all times below are those of the run's virtual clock"]
-    yield note(" · ".join(filter(None, [*said, shards_text(status)])))
+        time_texts[1:] = ["all times below are those of the run's virtual clock"]
+    yield note(" · ".join(filter(None, [*time_texts, shards_text(status)])))
     if status.stale_seconds is not None:
         age = duration(status.stale_seconds)
         yield tag(
@@ -44,17 +57,21 @@ def summary(status: Status, before: Sequence[ShownEnd] = ()) -> Iterator[Html]:
         )
     if end and end.sentence:
         yield tag("p", end.sentence, class_=tone)
-    yield tag("dl", *(tag("div", tag("dt", name), tag("dd", text)) for name, text in _figures(status)))
-    for each in () if end else explain(status).explanations:
-        if each.question != "previous" or not before:
-            yield tag("p", tag("strong", QUESTIONS[each.question]), " ", each.sentence)
+    yield tag("dl", *(tag("div", tag("dt", name), tag("dd", text)) for name, text in _main_numbers(status)))
+    if not end:
+        for each in explain(status).explanations:
+            if each.question != "previous" or not before:  # `before` knows more about the previous run
+                yield tag("p", tag("strong", QUESTIONS[each.question]), " ", each.sentence)
     yield from _last_bad_end(before)
 
 
 def _last_bad_end(ends: Sequence[ShownEnd]) -> Iterator[Html]:
-    """Yield how the last of these runs ended that ended badly, because a restart hides that."""
-    if (end := next((end for end in reversed(ends) if end.is_bad), None)) is not None:
-        yield tag("p", f"{'The run before' if end is ends[-1] else 'An earlier run'} {end.told}", class_="bad")
+    """Yield the newest bad end among the earlier runs, because a restart would hide it."""
+    bad_ends = [end for end in ends if end.is_bad]
+    if bad_ends:
+        end = bad_ends[-1]
+        which_run = "The run before" if end is ends[-1] else "An earlier run"
+        yield tag("p", f"{which_run} {end.told}", class_="bad")
 
 
 def earlier_runs(runs: Sequence[KeptRun], left_out: int) -> Iterator[Html]:
@@ -67,22 +84,23 @@ def earlier_runs(runs: Sequence[KeptRun], left_out: int) -> Iterator[Html]:
         (
             (
                 str(end.number or ""),
-                _moment(end.started_at),
-                _moment(end.at),
+                _time_cell(end.started_at),
+                _time_cell(end.at),
                 duration(end.uptime),
                 tag("span", end.word, class_="bad" if end.is_bad else ""),
-                end.told,
+                end.told,  # such as "was killed", which continues the heading
             )
             for _, end in ends
         ),
     )
     for run, end in ends:
         if end.is_bad:
-            title = tag("summary", f"The failures and events of the run that ended at {_time(end.at)}")
+            title = tag("summary", f"The failures and events of the run that ended at {_utc_text(end.at)}")
             yield tag("details", title, *failures(run.last), *events(run.last))
 
 
-def _figures(status: Status) -> Iterator[tuple[str, str]]:
+def _main_numbers(status: Status) -> Iterator[tuple[str, str]]:
+    """Yield the name and the text of each main number."""
     nodes = status.nodes
     yield "Uptime", duration(status.uptime)
     yield "From sources", f"{sum(node.sent for node in nodes if node.role == 'source'):,}"
@@ -94,37 +112,42 @@ def _figures(status: Status) -> Iterator[tuple[str, str]]:
     yield "Dropped", f"{total_of(status.losses):,}"
     if status.frontier is not None:
         yield "Frontier", instant(status.frontier)
-    if kept := status.checkpoint:
-        yield "Checkpoints", f"{kept.committed:,}" + (f", {kept.failed:,} failed" if kept.failed else "")
+    if checkpoint := status.checkpoint:
+        yield (
+            "Checkpoints",
+            f"{checkpoint.committed:,}" + (f", {checkpoint.failed:,} failed" if checkpoint.failed else ""),
+        )
 
 
 def graph(status: Status) -> Iterator[Html]:
     """Yield the drawing, with the number of items at each node."""
-    yield tag("div", Html(calm_drawing(status)), class_="drawing", tabindex="0")
+    yield tag("div", Html(calm_drawing(status)), class_="drawing", tabindex="0")  # only trouble has a colour
 
 
 def failures(status: Status) -> list[Html]:
     """Return the errors among the events, and the items that each node has refused, by kind."""
-    found = [_failure(event) for event in status.events if event.level == "error" or event.event == "node.failed"]
+    parts = [_failure(event) for event in status.events if event.level == "error" or event.event == "node.failed"]
     if status.checkpoint and status.checkpoint.problem:
-        found.append(tag("p", f"The last checkpoint failed: {status.checkpoint.problem}", class_="bad"))
+        parts.append(tag("p", f"The last checkpoint failed: {status.checkpoint.problem}", class_="bad"))
     for node in status.nodes:
         if node.restarts:
-            found.append(tag("p", f"{node.name} was restarted {how_many(node.restarts, 'time')}."))
-        found += _refusals(node)
-    return found or [note("No item was refused, and the latest events have no error.")]
+            parts.append(tag("p", f"{node.name} was restarted {how_many(node.restarts, 'time')}."))
+        parts += _refusals(node)
+    if not parts:
+        return [note("No item was refused, and the latest events have no error.")]
+    return parts
 
 
 def _failure(event: EventStatus) -> Html:
     item = tag("p", "Item: ", tag("code", event.item)) if event.item else ""
-    title = tag("h3", f"{event.event} at {_time(event.at)}")
+    title = tag("h3", f"{event.event} at {_utc_text(event.at)}")
     return tag("article", title, tag("p", _message(event)), item, _traceback(event.traceback), class_="failure")
 
 
 def _refusals(node: NodeStatus) -> Iterator[Html]:
     for kind in node.refusals:
         title = f"{node.name} refused {how_many(kind.count, 'item')}: {kind.kind}{raised_where(kind.place)}"
-        rows = [(_moment(each.at), tag("code", each.item), tag("code", each.error)) for each in kind.examples]
+        rows = [(_time_cell(each.at), tag("code", each.item), tag("code", each.error)) for each in kind.examples]
         examples = table("Examples", ("Time", "Item", "Error"), rows) if rows else ""
         yield tag("article", tag("h3", title), examples, _traceback(kind.traceback))
     if (unknown := node.errors - sum(kind.count for kind in node.refusals)) > 0:
@@ -155,30 +178,43 @@ def account(status: Status) -> Iterator[Html]:
         head,
         (
             (
-                n.name,
-                n.kind,
-                n.state,
-                _ports(n.items_in),
-                _ports(n.items_out),
-                n.errors,
-                n.late,
-                n.dropped,
-                n.held,
-                n.run_seconds,
-                n.blocked_seconds,
+                node.name,
+                node.kind,
+                node.state,
+                _port_counts(node.items_in),
+                _port_counts(node.items_out),
+                node.errors,
+                node.late,
+                node.dropped,
+                node.held,
+                node.run_seconds,
+                node.blocked_seconds,
             )
-            for n in status.nodes
+            for node in status.nodes
         ),
     )
     yield table(
         "Edges",
         ("Edge", "Sent", "Received", "Queued", "Dropped", "Peak", "Capacity", "Blocked, s"),
         (
-            (f"{e.source} → {e.target}", e.sent, e.received, e.queued, e.dropped, e.peak, e.capacity, e.blocked_seconds)
-            for e in status.edges
+            (
+                f"{entry.source} → {entry.target}",
+                entry.sent,
+                entry.received,
+                entry.queued,
+                entry.dropped,
+                entry.peak,
+                entry.capacity,
+                entry.blocked_seconds,
+            )
+            for entry in status.edges
         ),
     )
-    if uneven := [f"{e.source} → {e.target}" for e in status.edges if e.sent != e.received + e.queued + e.dropped]:
+    if uneven := [
+        f"{entry.source} → {entry.target}"
+        for entry in status.edges
+        if entry.sent != entry.received + entry.queued + entry.dropped
+    ]:
         moving = "" if ending(status) else " Items may have moved while the numbers were read."
         yield tag("p", f"Sent is not received + queued + dropped on {', '.join(uneven)}.{moving}")
     else:
@@ -191,49 +227,55 @@ def account(status: Status) -> Iterator[Html]:
             ("Shard", "State", "Worker", "Epoch", "Settings version", "Last commit", "Problem"),
             (
                 (
-                    str(s.shard),
-                    s.state,
-                    s.worker,
-                    s.epoch,
-                    s.config_version or "",
-                    _moment(s.committed_at),
-                    s.problem or "",
+                    str(entry.shard),
+                    entry.state,
+                    entry.worker,
+                    entry.epoch,
+                    entry.config_version or "",
+                    _time_cell(entry.committed_at),
+                    entry.problem or "",
                 )
-                for s in status.shards
+                for entry in status.shards
             ),
         )
 
 
-def _ports(items: dict[str, int]) -> str | int:
+def _port_counts(items: dict[str, int]) -> str | int:
+    """Return a node's count of items: one number if it uses only the usual port, or else a line for each port."""
     used = {port: count for port, count in items.items() if count}
     if used.keys() <= {"in", "out"}:
         return sum(used.values())
     return "\n".join(f"{port} {count:,}" for port, count in used.items())
 
 
-def settings(read: Reading) -> Iterator[Html]:
+def settings(reading: Reading) -> Iterator[Html]:
     """Yield the settings in force, and who has changed them, when and why."""
-    if (config := read.status.config) is None:
+    if (config := reading.status.config) is None:
         yield note("The run was started without a configuration.")
         return
-    rows = ((s.name, tag("code", _value(s)), s.source, s.description) for s in read.form.settings)
+    rows = (
+        (entry.name, tag("code", _value(entry)), entry.source, entry.description) for entry in reading.form.settings
+    )
     yield table(f"Version {config.version} ({config.sha256[:8]})", ("Setting", "Value", "Source", "Description"), rows)
-    if read.versions:
-        yield table("History", ("Time", "Version", "Outcome", "Who", "Why", "What"), map(_version, read.versions))
-    if read.note:
-        yield note(read.note)
+    if reading.versions:
+        yield table(
+            "History", ("Time", "Version", "Outcome", "Who", "Why", "What"), map(_version_row, reading.versions)
+        )
+    if reading.note:
+        yield note(reading.note)
 
 
 def _value(setting: Setting) -> str:
     return "not set" if setting.value is None else setting.value
 
 
-def _version(version: Version) -> tuple[str, ...]:
+def _version_row(version: Version) -> tuple[str, ...]:
+    """Return the row of one change of the settings."""
     tone = "bad" if version.outcome in ("refused", "rolled_back", "failed") else ""
     outcome = f"restored {version.restores}" if version.restores and not tone else version.outcome.replace("_", " ")
     what = "\n".join([*map(str, version.changes), *version.notes])
     number = str(version.version or "")
-    return _moment(version.at), number, tag("span", outcome, class_=tone), version.who, version.why, what
+    return _time_cell(version.at), number, tag("span", outcome, class_=tone), version.who, version.why, what
 
 
 def events(status: Status) -> Iterator[Html]:
@@ -243,13 +285,13 @@ def events(status: Status) -> Iterator[Html]:
         ("Time", "Level", "Event", "Message", "Who and why"),
         (
             (
-                _moment(e.at),
-                tag("span", e.level, class_="bad" if e.level == "error" else ""),
-                e.event,
-                _message(e),
-                ": ".join(filter(None, (e.by, e.why))),
+                _time_cell(entry.at),
+                tag("span", entry.level, class_="bad" if entry.level == "error" else ""),
+                entry.event,
+                _message(entry),
+                ": ".join(filter(None, (entry.by, entry.why))),
             )
-            for e in status.events
+            for entry in status.events
         ),
     )
 
@@ -258,9 +300,9 @@ def _message(event: EventStatus) -> str:
     return event.message + (f" (and {event.suppressed:,} more of this kind)" if event.suppressed else "")
 
 
-def _time(at: float) -> str:
+def _utc_text(at: float) -> str:
     return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d %H:%M:%S}"
 
 
-def _moment(at: float | None) -> str:
-    return "" if at is None else tag("time", _time(at))
+def _time_cell(at: float | None) -> str:
+    return "" if at is None else tag("time", _utc_text(at))

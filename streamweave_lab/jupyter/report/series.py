@@ -1,4 +1,8 @@
-"""Turn the frames that a console has kept into the lines of a report's charts."""
+"""Turn the frames that a console has kept into the lines of a report's charts.
+
+A *frame* is a snapshot of all counters of a run, as an array of floats: a header, then the numbers of each node, then
+those of each edge. The difference between two frames gives a rate.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +22,16 @@ if TYPE_CHECKING:
 _SHORTEST_SECONDS = 0.5
 """Over a shorter time, one batch looks like a high rate."""
 
-# The layout of `frames.frame`.
-_UPTIME, _HEAD, _BEFORE_PORTS, _AFTER_PORTS, _EDGE = 1, 5, 3, 4, 5
+# The layout of a frame, as `frames.frame` writes it.
+_UPTIME = 1
+"""The index of the run's uptime in the header."""
+_HEADER_SIZE = 5
+_BEFORE_PORTS = 3
+"""A node has its frontier, errors and late items; then a count for each input and output port; then four more."""
+_ERRORS = 1
+_AFTER_PORTS = 4
+_EDGE_SIZE = 5
+"""The numbers of an edge, of which the first is its queued items."""
 
 
 @dataclass(frozen=True)
@@ -39,45 +51,61 @@ def items_of(node: NodeStatus) -> int:
 
 
 def joined(runs: Sequence[Series]) -> Series:
-    """Return the lines of runs, oldest first. NaN parts two runs, and stands where a run lacks a node or edge."""
+    """Return the lines of several runs as one Series, oldest run first.
+
+    A NaN between two runs makes a gap in each line. A run that lacks a node or an edge has NaN throughout.
+    """
     runs = [run for run in runs if run.times]
+    times: list[float] = []
+    for run in runs:
+        if times:
+            times.append(run.times[0])  # the time of the gap
+        times += run.times
 
-    def lines(of: Callable[[Series], dict[str, list[float]]]) -> dict[str, list[float]]:
-        names = dict.fromkeys(name for run in reversed(runs) for name in of(run))
-        return {
-            name: [value for run in runs for value in (nan, *of(run).get(name, [nan] * len(run.times)))][1:]
-            for name in names
-        }
+    def join_lines(lines_of: Callable[[Series], dict[str, list[float]]]) -> dict[str, list[float]]:
+        lines: dict[str, list[float]] = {name: [] for run in reversed(runs) for name in lines_of(run)}
+        for name, line in lines.items():
+            for run in runs:
+                if line:
+                    line.append(nan)
+                line.extend(lines_of(run).get(name, [nan] * len(run.times)))
+        return lines
 
-    times = [at for run in runs for at in (run.times[0], *run.times)][1:]
-    return Series(times, lines(lambda run: run.rates), lines(lambda run: run.refused), lines(lambda run: run.queued))
+    return Series(
+        times,
+        rates=join_lines(lambda run: run.rates),
+        refused=join_lines(lambda run: run.refused),
+        queued=join_lines(lambda run: run.queued),
+    )
 
 
 def series_of(status: Status, frames: Sequence[bytes]) -> Series:
     """Return the lines from the oldest of `frames` up to `status`."""
     now = frame(status)
     rows = [array("d", now)]
-    for row in (array("d", each) for each in reversed(frames) if len(each) == len(now)):
+    for row in (array("d", each) for each in reversed(frames) if len(each) == len(now)):  # others have another layout
         if rows[-1][_UPTIME] - row[_UPTIME] >= _SHORTEST_SECONDS:
             rows.append(row)
     rows.reverse()
 
     def rate(start: int, stop: int) -> list[float]:
-        # Counters go back when a shard is taken over.
+        """Return the growth per second of the sum of these counters. A restarted part may count lower; that gives 0."""
         return [
-            max(0.0, sum(b[start:stop]) - sum(a[start:stop])) / (b[_UPTIME] - a[_UPTIME]) for a, b in pairwise(rows)
+            max(0.0, sum(newer[start:stop]) - sum(older[start:stop])) / (newer[_UPTIME] - older[_UPTIME])
+            for older, newer in pairwise(rows)
         ]
 
     # Counted back by uptime, because the wall clock may have been set meanwhile.
     began = (status.ended_at or status.taken_at) - status.uptime
-    series, at = Series([began + row[_UPTIME] for row in rows[1:]], {}, {}, {}), _HEAD
+    series = Series(times=[began + row[_UPTIME] for row in rows[1:]], rates={}, refused={}, queued={})
+    offset = _HEADER_SIZE
     for node in status.nodes:
-        inputs = at + _BEFORE_PORTS
+        inputs = offset + _BEFORE_PORTS
         outputs = inputs + len(node.items_in)
         end = outputs + len(node.items_out)
         series.rates[node.name] = rate(outputs, end) if node.role == "source" else rate(inputs, outputs)
-        series.refused[node.name] = rate(at + 1, at + 2)
-        at = end + _AFTER_PORTS
+        series.refused[node.name] = rate(offset + _ERRORS, offset + _ERRORS + 1)
+        offset = end + _AFTER_PORTS
     for i, edge in enumerate(status.edges):
-        series.queued[f"{edge.source} → {edge.target}"] = [row[at + i * _EDGE] for row in rows[1:]]
+        series.queued[f"{edge.source} → {edge.target}"] = [row[offset + i * _EDGE_SIZE] for row in rows[1:]]
     return series

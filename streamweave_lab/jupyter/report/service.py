@@ -1,4 +1,8 @@
-"""The kernel's side of the console's button Report."""
+"""The kernel's side of the console's button Report: make the HTML report in a thread, and send it to the browser.
+
+This is one of the console's services. The console passes it the requests named in `verbs`, asks it for `updates` to
+send with each refresh, and calls `end` when the run has ended.
+"""
 
 from __future__ import annotations
 
@@ -20,29 +24,34 @@ if TYPE_CHECKING:
 
 
 class Reports:
-    """Answers with the report of a run as a buffer. `feed` is the console's, and also serves `run.report()`."""
+    """Answers with the report as a binary buffer. `feed` has the console's history, for the charts over time."""
 
     verbs = frozenset({"report"})
 
     def __init__(
         self, run: Run, loop: AbstractEventLoop | None, send: Callable[..., None], feed: Feed | None = None
     ) -> None:
-        self._reader, self._loop, self._send = reader_of(run), loop, send
-        self._feed = FEEDS[run] = feed or Feed()
+        self._reader = reader_of(run)  # reads the Status and the settings
+        self._loop = loop
+        self._send = send
+        self._feed = feed or Feed()
+        FEEDS[run] = self._feed  # so that `run.report()` has the history too
 
     def handle(self, message: dict[str, Any]) -> None:
         """Begin to make the report, without waiting for it."""
         answer_in_thread(str(message["id"]), self._report, self._loop, self._send)
 
-    def news(self) -> dict[str, Any]:
-        """Add nothing to frames."""
+    def updates(self) -> dict[str, Any]:
+        """Return nothing: a report is sent only when it is asked for."""
         return {}
 
     def end(self) -> None:
         """Keep what a report of the ended run needs."""
-        self._reader.keep()
+        self._reader.remember()
 
     def _report(self) -> Result:
-        read = self._reader.read()
-        graph, now = re.sub(r"\W+", "-", read.status.graph)[:60], datetime.fromtimestamp(SYSTEM_CLOCK.wall(), UTC)
-        return {"name": f"{graph}-{now:%Y%m%d-%H%M%S}.html"}, [report_of(read, self._feed)]
+        """Return the message with a name for the file, and the report as its one buffer."""
+        reading = self._reader.read()
+        graph = re.sub(r"\W+", "-", reading.status.graph)[:60]
+        now = datetime.fromtimestamp(SYSTEM_CLOCK.wall(), UTC)
+        return {"name": f"{graph}-{now:%Y%m%d-%H%M%S}.html"}, [report_of(reading, self._feed)]

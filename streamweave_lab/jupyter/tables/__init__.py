@@ -1,1 +1,4 @@
-"""Live tables of what sinks hold."""
+"""Live tables of what a node holds, and the base class that they share with charts.
+
+Read `table.py` first.
+"""

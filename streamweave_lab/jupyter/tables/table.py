@@ -1,4 +1,9 @@
-"""Table: what a node holds, as a live widget and as HTML for pages without a kernel."""
+"""Make the table that `run["name"].table()` returns: a live widget, or plain HTML if anywidget is not installed.
+
+`table_of` checks the arguments and chooses between the two. The other functions write the HTML without scripts that is
+saved in a cell's output. A `Page` is the rows that are shown at one time, already formatted, and a `Query` says which.
+A node's `Origin` ties it to its run, which may be in another process (`origin.remote`).
+"""
 
 from __future__ import annotations
 
@@ -44,15 +49,15 @@ class _PlainTable(Table):
 
 
 def last_page(node: Any, origin: Origin, query: Query) -> Page | None:
-    """Return the rows of a node whose run has ended, and None while it works."""
+    """Return the rows of a node whose run has ended, and None while the run goes on."""
     if not origin.ended:
         return None
-    run = origin.run() if origin.copied else None
+    run = origin.run() if origin.copied else None  # a copy from workers may be out of date, so it is fetched again
     return read_page(node if run is None else run[node.name], origin, query)
 
 
 def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None, rows: int) -> Table:
-    """Return the table of a node. Raises: NotRunningError on a drawing; ValueError for an unfit argument."""
+    """Return the table of a node. Raises: NotRunningError if it is not from a run; ValueError for a bad argument."""
     origin: Origin | None = node._table_origin
     if origin is None:
         raise NotRunningError(node.name, "table")
@@ -61,8 +66,9 @@ def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None,
             raise ValueError(f"the table of {node!r}: {option} must be the name of a column, not {show(name)}")
     if type(rows) is not int or not 1 <= rows <= MOST_ROWS:
         raise ValueError(f"the table of {node!r}: rows must be a whole number from 1 to {MOST_ROWS}, not {show(rows)}")
-    is_history = isinstance(node, Collect) if origin.remote is None else origin.remote.is_history
-    newest_first = sort is None and is_history and not origin.ended  # its first rows never change
+    is_collect = isinstance(node, Collect) if origin.remote is None else origin.remote.is_history
+    # A Collect only appends, so while it runs its first rows would never change.
+    newest_first = sort is None and is_collect and not origin.ended
     query = Query(sort, bool(descending) or newest_first, bars, rows)
     if problem := misfit(node, origin, query):
         raise ValueError(f"the table of {node!r}: {problem}")
@@ -74,9 +80,9 @@ def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None,
     return widget_for(node, origin, query)
 
 
-def sentence(name: str, said: str, more: str = "") -> str:
+def captioned_html(name: str, text: str, more: str = "") -> str:
     """Return the name of a node with some words, and with `more` HTML under them."""
-    return f'<div style="{BOX}"><strong>{escape(name)}</strong> {escape(said)}{more}</div>'
+    return f'<div style="{BOX}"><strong>{escape(name)}</strong> {escape(text)}{more}</div>'
 
 
 def trouble_html(origin: Origin) -> str:
@@ -89,25 +95,31 @@ def trouble_html(origin: Origin) -> str:
 
 def static_table(name: str, page: Page | None, query: Query) -> str:
     """Return a page as HTML without scripts; without a page, a sentence that says why there are no rows."""
-    said, table = "was still receiving items when this was shown. Run the notebook to see its live table.", ""
-    if page is not None:
-        shown = len(page["rows"])
-        said = (f"{shown} of " if shown < page["total"] else "") + how_many(page["total"], "row")
-        said += f". {page['note']}" if page["note"] else ""
-        if shown:
-            names = [column["name"] for column in page["columns"]]
-            head = _line("th", Row(id="", place=0, cells=names, exact=[], bar=None), page, query)
-            body = "".join(_line("td", row, page, query) for row in page["rows"])
-            table = f'<table style="{_TABLE}"><thead>{head}</thead><tbody>{body}</tbody></table>'
-    return sentence(name, said, table)
+    if page is None:
+        return captioned_html(
+            name, "was still receiving items when this was shown. Run the notebook to see its live table."
+        )
+    shown = len(page["rows"])
+    caption = how_many(page["total"], "row")
+    if shown < page["total"]:
+        caption = f"{shown} of {caption}"
+    if page["note"]:
+        caption += f". {page['note']}"
+    if not shown:
+        return captioned_html(name, caption)
+    names = [column["name"] for column in page["columns"]]
+    head = _html_row("th", Row(id="", place=0, cells=names, exact=[], bar=None), page, query)
+    body = "".join(_html_row("td", row, page, query) for row in page["rows"])
+    return captioned_html(name, caption, f'<table style="{_TABLE}"><thead>{head}</thead><tbody>{body}</tbody></table>')
 
 
-def _line(tag: str, row: Row, page: Page, query: Query) -> str:
+def _html_row(tag: str, row: Row, page: Page, query: Query) -> str:
+    """Return a row as HTML. Its first cell is the row number, or "#" for the headings, whose `place` is 0."""
     cells = [f"<{tag}>{row['place'] or '#'}</{tag}>"]
     for column, text in zip(page["columns"], row["cells"], strict=True):
         cells.append(f'<{tag} style="text-align:{"right" if column["numbers"] else "left"}">{escape(text)}</{tag}>')
         if column["name"] == query.bars:
-            begin, length = row["bar"] or (0, 0)
+            begin, length = row["bar"] or (0, 0)  # in percent of 200 pixels
             bar = f'<div style="{_BAR};margin-left:{2 * begin:.0f}px;width:{2 * length:.0f}px"></div>'
             cells.append(f"<td>{bar}</td>")
     return f"<tr>{''.join(cells)}</tr>"

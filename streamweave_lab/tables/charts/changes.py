@@ -1,4 +1,8 @@
-"""Find which marks a view must remove and add. The id of a mark is its hash, wherever its item is in the node."""
+"""Find which marks (points or bars) a browser must remove and add, so that a live chart sends only the difference.
+
+Marks are an array with four rows (series, x, y, width) and a column for each mark. The id of a mark is a hash of these
+four numbers. So a mark keeps its id when others come or go, and a mark that changes is removed and added again.
+"""
 
 from __future__ import annotations
 
@@ -12,33 +16,40 @@ Ids = NDArray[np.uint64]
 _MIXER = np.uint64(0x9E3779B97F4A7C15)
 """An odd number whose bits have no pattern."""
 _HALF = np.uint64(32)
+"""Half the bits of a hash."""
 _SLOTS = 1 << 16
+"""The size of the hash tables in `_lacking`. A chart has far fewer marks."""
 _FEW = 200
-_NOTHING = np.empty(0), np.empty((0, 5))
+"""For so few ids, filling a hash table does not pay."""
+_NO_CHANGE = np.empty(0), np.empty((0, 5))
 
 
-class Shown:
-    """The marks that one view has."""
+class SentMarks:
+    """Remembers the marks that one view of a chart was sent."""
 
     def __init__(self) -> None:
         self._marks: Floats = np.empty((4, 0))
         self._ids: Ids = np.empty(0, np.uint64)
 
     def change_to(self, marks: Floats) -> tuple[Floats, Floats]:
-        """Return the ids to remove, and for each mark to add its id, series, x, y and width."""
+        """Note `marks` as sent. Return the ids to remove, and a row (id, series, x, y, width) for each mark to add."""
         if marks is self._marks:
-            return _NOTHING
-        bits, common = marks.view(np.uint64), min(marks.shape[1], self._marks.shape[1])
-        differs = np.append((bits[:, :common] != self._marks.view(np.uint64)[:, :common]).any(axis=0), True)
-        same = int(differs.argmax())  # a line changes only at its end
-        ids = np.concatenate([self._ids[:same], _hashes(bits[:, same:])])
-        gone = self._ids[same:]
-        removed, new = gone[_lacking(gone, ids)], same + _lacking(ids[same:], self._ids)
+            return _NO_CHANGE
+        # A line changes only at its end, so the marks that are equal from the beginning are not hashed again.
+        bits = marks.view(np.uint64)  # compared as bits, NaN equals NaN
+        common = min(marks.shape[1], self._marks.shape[1])
+        differs = (bits[:, :common] != self._marks.view(np.uint64)[:, :common]).any(axis=0)
+        first_change = int(np.append(differs, True).argmax())
+        ids = np.concatenate([self._ids[:first_change], _hashes(bits[:, first_change:])])
+        old_tail = self._ids[first_change:]
+        removed_ids = old_tail[_indexes_of_missing(old_tail, ids)]
+        added = first_change + _indexes_of_missing(ids[first_change:], self._ids)
         self._marks, self._ids = marks, ids
-        return removed.astype(np.float64), np.vstack([ids[new], marks[:, new]]).T
+        return removed_ids.astype(np.float64), np.vstack([ids[added], marks[:, added]]).T
 
 
 def _hashes(bits: Ids) -> Ids:
+    """Return a hash of each column, which a float holds exactly."""
     ids = np.zeros(bits.shape[1], dtype=np.uint64)
     for row in bits:
         ids ^= row
@@ -48,8 +59,12 @@ def _hashes(bits: Ids) -> Ids:
     return (ids * _MIXER) >> np.uint64(11)  # JavaScript's numbers have 53 bits
 
 
-def _lacking(ids: Ids, others: Ids) -> NDArray[np.intp]:
-    """Return the places of the ids that are not among the others. This is several times faster than `np.isin`."""
+def _indexes_of_missing(ids: Ids, others: Ids) -> NDArray[np.intp]:
+    """Return the indexes of the ids that are not among the others. This is several times faster than `np.isin`.
+
+    The low bits of an id are its slot in a hash table, which finds most ids at once. Only the rest are looked up in a
+    set, and that set has only the others that share a slot with one of them.
+    """
     unsure = np.arange(len(ids))
     if not len(ids) or not len(others):
         return unsure

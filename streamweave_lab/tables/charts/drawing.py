@@ -1,4 +1,9 @@
-"""Make the drawing of a chart from its points."""
+"""Turn the points of a chart into a Drawing: the marks (points or bars) to draw, with all texts around them.
+
+`Points` has every row that was read, and its `plan` says what kind of chart it is. A *reducer* cuts these down to what
+can be drawn: a `Histogram`, `LabelBars` for text on the x axis, or else a `Thinner`, which leaves out points that would
+not be seen. A zoomed range of x gets a Thinner of its own, so that it shows more detail.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,7 @@ from streamweave_lab.showing import how_many
 from streamweave_lab.tables.cells import text_of
 from streamweave_lab.tables.charts.bars import MOST_LABELS, Histogram, LabelBars, side_by_side
 from streamweave_lab.tables.charts.plan import Plan
-from streamweave_lab.tables.charts.points import Codes, Part, Points, joined
+from streamweave_lab.tables.charts.points import Codes, PointArrays, Points, joined
 from streamweave_lab.tables.charts.thinning import Thinner, Zoom
 from streamweave_lab.tables.charts.values import Floats
 
@@ -35,23 +40,32 @@ class Drawing:
     y_label: str = ""
     by_label: str = ""
     rows: int = 0
+    """How many rows were read for it."""
     thinned: bool = False
+    """Whether points were left out, so that a zoom would show more."""
     note: str = ""
-    """What is left out."""
+    """Sentences that say what is left out."""
     problem: str = ""
+    """Why the chart could not be drawn or updated."""
 
 
-class Drawer:
-    """Makes drawings of points that grow."""
+class DrawingMaker:
+    """Makes drawings of `points`, which may grow between two calls.
+
+    `hide` masks secrets in a text. `bins` is the most bins of a histogram; `ranked` keeps labels in their own order.
+    """
 
     def __init__(self, points: Points, hide: Callable[[str], str], *, bins: int, ranked: bool) -> None:
-        self.points, self._hide = points, hide
+        self.points = points
+        self._hide = hide
         plan = points.plan
-        self._whole: Histogram | LabelBars | Thinner
+        self._reducer: Histogram | LabelBars | Thinner
         if plan.kind == "hist":
-            self._whole = Histogram(points, bins)
+            self._reducer = Histogram(points, bins)
+        elif plan.scale == "label":
+            self._reducer = LabelBars(points, ranked=ranked)
         else:
-            self._whole = LabelBars(points, ranked=ranked) if plan.scale == "label" else Thinner(points)
+            self._reducer = Thinner(points)
         self._zoomed: dict[Zoom, Thinner] = {}
         self._names: tuple[str, ...] = ()
 
@@ -59,52 +73,61 @@ class Drawer:
         """Stop following the ranges that nobody looks at."""
         self._zoomed = {zoom: thinner for zoom, thinner in self._zoomed.items() if zoom in zooms}
 
-    def lasting_labels(self) -> Codes | None:
-        """Return the labels if the next points can use them too, which saves building a large dictionary."""
-        used = self._whole.used if isinstance(self._whole, LabelBars) else 0
+    def reusable_labels(self) -> Codes | None:
+        """Return the numbering of labels if it is large and mostly still in use; otherwise None.
+
+        When the node is read again, the new Points can share it, which saves building a large dictionary.
+        """
+        used = self._reducer.labels_in_use if isinstance(self._reducer, LabelBars) else 0
         return self.points.labels if used > max(MOST_LABELS, len(self.points.labels.values) // 2) else None
 
-    def take_in(self, shown: Drawer) -> None:
-        """Work on the points so far, also for the zooms of `shown`, so that little is left for `draw`."""
+    def catch_up(self, shown: DrawingMaker) -> None:
+        """Reduce the points so far, so that little is left for `draw`.
+
+        `shown` is the maker whose drawings are on the screen, and which this one may replace. Its zooms are prepared.
+        """
         self._zoomed = {zoom: self._zoomed.get(zoom) or Thinner(self.points, zoom) for zoom in shown._zoomed}
-        for each in (self._whole, *self._zoomed.values()):
-            each.take_in()
+        for each in (self._reducer, *self._zoomed.values()):
+            each.catch_up()
 
     def draw(self, zoom: Zoom | None) -> Drawing:
         """Return the drawing of all points, with more of them within `zoom`."""
-        points, whole, plan = self.points, self._whole, self.points.plan
-        part = whole.part()
-        thinned = isinstance(whole, Thinner) and whole.thinned
-        notes = self._left_out()
+        points, reducer, plan = self.points, self._reducer, self.points.plan
+        part = reducer.to_draw()
+        thinned = isinstance(reducer, Thinner) and reducer.thinned
+        notes = self._notes_on_omissions()
         if thinned and zoom is not None:
             part = self._with_detail(part, zoom)
         if thinned and (zoom is None or self._zoomed[zoom].thinned):
             kept = "Points close to others are left out" if plan.kind == "points" else "Only highs and lows are drawn"
             notes.append(f"{kept}.")
-        widths = np.full(len(part.x), whole.width if isinstance(whole, Histogram) else 0.0)
+        widths = np.full(len(part.x), reducer.width if isinstance(reducer, Histogram) else 0.0)
         if plan.kind == "bar":
             part, widths = side_by_side(part, 1.0 if plan.scale == "label" else None)
         return Drawing(
-            plan,
-            np.array([part.series, part.x, part.y, widths], dtype=np.float64),
-            self._named_series(),
-            tuple(map(self._name, whole.labels)) if isinstance(whole, LabelBars) else (),
-            text_of(plan.x_label, self._hide),
-            text_of(plan.y_label, self._hide),
-            text_of(", ".join(plan.by), self._hide),
-            points.rows,
-            thinned,
-            self._hide(" ".join(notes)),
+            plan=plan,
+            marks=np.array([part.series, part.x, part.y, widths], dtype=np.float64),
+            series=self._cached_series_names(),
+            labels=tuple(map(self._display_name, reducer.labels)) if isinstance(reducer, LabelBars) else (),
+            x_label=text_of(plan.x_label, self._hide),
+            y_label=text_of(plan.y_label, self._hide),
+            by_label=text_of(", ".join(plan.by), self._hide),
+            rows=points.rows,
+            thinned=thinned,
+            note=self._hide(" ".join(notes)),
         )
 
-    def _with_detail(self, part: Part, zoom: Zoom) -> Part:
+    def _with_detail(self, part: PointArrays, zoom: Zoom) -> PointArrays:
+        """Return `part` with its points within `zoom` replaced by those of the zoom's own Thinner."""
         if zoom not in self._zoomed:
             self._zoomed[zoom] = Thinner(self.points, zoom)
         outside = part.take((part.x < zoom[0]) | (zoom[1] < part.x))
-        return joined(outside, self._zoomed[zoom].part())
+        return joined(outside, self._zoomed[zoom].to_draw())
 
-    def _left_out(self) -> list[str]:
-        points, plan, notes = self.points, self.points.plan, []
+    def _notes_on_omissions(self) -> list[str]:
+        """Return a sentence for each reason for which rows or values are not drawn."""
+        points, plan = self.points, self.points.plan
+        notes = []
         if rows := points.left_out["series"]:
             first = f"the first {len(points.groups.values)} values of {', '.join(plan.by)}"
             notes.append(f"Only {first} are drawn, which leaves out {how_many(rows, 'row')}.")
@@ -114,29 +137,32 @@ class Drawer:
             notes.append(f"Left out: {how_many(values, 'value')} of {', '.join(plan.y)} that cannot be drawn.")
         if rows := len(points.replaced) // points.per_row:
             notes.append(f"Newer results of their windows have replaced {how_many(rows, 'row')}.")
-        if isinstance(self._whole, LabelBars) and self._whole.used > MOST_LABELS:
-            notes.append(f"Only the {MOST_LABELS} largest of {self._whole.used:,} are drawn.")
-        if isinstance(self._whole, LabelBars) and self._whole.hides_rows:
+        if isinstance(self._reducer, LabelBars) and self._reducer.labels_in_use > MOST_LABELS:
+            notes.append(f"Only the {MOST_LABELS} largest of {self._reducer.labels_in_use:,} are drawn.")
+        if isinstance(self._reducer, LabelBars) and self._reducer.hides_rows:
             notes.append(f"Each bar shows the newest row of its {plan.x}.")
         return notes
 
-    def _named_series(self) -> tuple[str, ...]:
+    def _cached_series_names(self) -> tuple[str, ...]:
         """Return the names of the series. They change only with a new series, or with a new secret."""
-        if len(self._names) != self.points.series or self.points.has_secrets:
+        if len(self._names) != self.points.series_count or self.points.has_secrets:
             self._names = self._series_names()
         return self._names
 
     def _series_names(self) -> tuple[str, ...]:
-        plan, names = self.points.plan, []
+        """Name each series by its values of `by`, and by its `y` column if needed. Equal names get a number."""
+        plan = self.points.plan
+        names = []
         seen: Counter[str] = Counter()
         for group in self.points.groups.values:
             values = (group,) if len(plan.by) == 1 else group
-            for y in plan.y or ("rows",):
-                name = ", ".join(map(self._name, (*values, y) if len(plan.y) > 1 or not values else values))
+            for y in plan.y or ("rows",):  # without `y`, the chart counts rows
+                needs_y = len(plan.y) > 1 or not values
+                name = ", ".join(map(self._display_name, (*values, y) if needs_y else values))
                 seen[name] += 1
                 names.append(name if seen[name] == 1 else f"{name} ({seen[name]})")
         return tuple(names)
 
-    def _name(self, value: Any) -> str:
+    def _display_name(self, value: Any) -> str:
         text = "(missing)" if is_missing(value) else text_of(value, self._hide) or "(empty)"
         return text if len(text) <= _LONGEST_NAME else f"{text[: _LONGEST_NAME - 1]}…"

@@ -1,4 +1,11 @@
-"""Decide what a chart shows, from the arguments of `plot` and from some rows."""
+"""Decide what a chart shows. `checked_arguments` validates the arguments of `plot`; `choose_plan` fills in the rest.
+
+`x` and `y` name the columns on the axes, and each distinct value of the `by` columns is a series. What the user leaves
+out is guessed from a sample of rows, in which each column has a *scale*: time, number or label (anything else).
+
+Two layouts of rows are recognised by their column names. Results of time windows have their key columns, then `start`
+and `end`, then their values. Rows of a `TopK` (a ranking for each key) begin with `key` and `rank`.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +27,7 @@ KINDS = ("line", "points", "bar", "hist")
 
 Scale = Literal["time", "number", "label"]
 
-_OTHER_NAMES = {"scatter": "points", "lines": "line", "bars": "bar", "histogram": "hist"}
+_KIND_ALIASES = {"scatter": "points", "lines": "line", "bars": "bar", "histogram": "hist"}
 _TIME_NAMES = ("time", "timestamp", "ts", "at", "t", "when", "start", "end")
 """Plain numbers in these columns are times, if they are large enough."""
 
@@ -30,8 +37,8 @@ class MisfitError(ValueError):
 
 
 @dataclass(frozen=True)
-class Asked:
-    """The arguments of `plot`. None is left to the chart."""
+class PlotArguments:
+    """The arguments of `plot`. None means that the chart chooses."""
 
     x: str | None = None
     y: tuple[str, ...] | None = None
@@ -65,88 +72,115 @@ class Plan:
         return "rows" if self.kind == "hist" or not self.y else ", ".join(self.y)
 
 
-def checked(x: Any, y: Any, by: Any, kind: Any, bins: Any) -> Asked:
+def checked_arguments(x: Any, y: Any, by: Any, kind: Any, bins: Any) -> PlotArguments:
     """Return the arguments of `plot`. Raises: MisfitError for those that no rows can fit."""
     if not isinstance(x, str | None):
         raise MisfitError(f"x must be the name of a column, not {show(x)}")
-    kind = _OTHER_NAMES.get(kind, kind) if isinstance(kind, str) else kind
+    kind = _KIND_ALIASES.get(kind, kind) if isinstance(kind, str) else kind
     if kind is not None and kind not in KINDS:
         raise MisfitError(f"kind must be one of {', '.join(map(repr, KINDS))}, not {show(kind)}")
     if type(bins) is not int or not 2 <= bins <= MOST_BINS:
         raise MisfitError(f"bins must be a whole number from 2 to {MOST_BINS:,}, not {show(bins)}")
-    ys = _names("y", y)
+    ys = _name_tuple("y", y)
     if ys is not None and not 1 <= len(ys) <= MOST_SERIES:
         raise MisfitError(f"y must name from 1 to {MOST_SERIES} columns, not {len(ys)}")
     if kind == "hist" and x is not None and ys is not None:
         raise MisfitError("a histogram counts the values of one axis; give x or y, not both")
-    return Asked(x, ys, _names("by", by), kind, bins)
+    return PlotArguments(x, ys, _name_tuple("by", by), kind, bins)
 
 
-def _names(option: str, given: Any) -> tuple[str, ...] | None:
-    if given is None or isinstance(given, str):
-        return None if given is None else (given,)
+def _name_tuple(option: str, given: Any) -> tuple[str, ...] | None:
+    """Return one name or a list of names as a tuple without repeats."""
+    if given is None:
+        return None
+    if isinstance(given, str):
+        return (given,)
     if not isinstance(given, list | tuple) or not all(isinstance(name, str) for name in given):
         raise MisfitError(f"{option} must be the name of a column or a list of names, not {show(given)}")
     return tuple(dict.fromkeys(given))
 
 
-def choose(asked: Asked, rows: list[Values], *, history: bool, scores: list[Any]) -> Plan:
+def choose_plan(arguments: PlotArguments, rows: list[Values], *, history: bool, scores: list[Any]) -> Plan:
     """Return the plan for these rows, of which there is at least one.
 
-    `history` says that the rows are all that ever arrived. `scores` are what a TopK ranks these rows by.
+    `history` is true if the node keeps all rows in the order of their arrival, and false if it keeps only the current
+    row or rows of each key. `scores` are the values by which a TopK ranks these rows; other nodes have none.
 
     Raises: MisfitError.
     """
     sample = _Sample(rows)
-    sample.check(asked)
-    if asked.kind == "hist":
-        y = asked.y or ((asked.x,) if asked.x else sample.amounts(asked.by or (), scores))
-        sample.check_numbers("y" if asked.y else "x", y, needed=True)
-        return Plan("hist", None, "number", y, asked.by or ())
-    x = asked.x or _x(asked, sample, history)
+    sample.check_columns_exist(arguments)
+    if arguments.kind == "hist":
+        return _histogram_plan(arguments, sample, scores)
+    x = arguments.x or _choose_x(arguments, sample, history)
     scale = "number" if x is None else sample.scales[x]
-    y = asked.y or sample.amounts((x, *(asked.by or ())), scores)
-    kind = asked.kind or ("bar" if scale == "label" or not (history or asked.x) else "line")
-    if kind == "bar" and scale == "number" and (not history or (x is not None and sample.is_whole(x))):
-        scale = "label"
+    y = arguments.y or sample.likely_y((x, *(arguments.by or ())), scores)
+    if arguments.kind:
+        kind = arguments.kind
+    elif scale == "label" or not (history or arguments.x):
+        kind = "bar"
+    else:
+        kind = "line"
+    if kind == "bar" and scale == "number" and (not history or (x is not None and sample.has_only_integers(x))):
+        scale = "label"  # such numbers are keys or ids, so their bars stand side by side
     if scale == "label" and kind != "bar":
         raise MisfitError(f"x={x!r} has neither numbers nor times; choose another column, or kind='bar'")
     sample.check_numbers("y", y, needed=scale != "label")
-    by = _by(asked, sample, x, kind) if asked.by is None else asked.by
-    if asked.kind is None and kind == "line" and x:
+    by = _choose_by(arguments, sample, x, kind) if arguments.by is None else arguments.by
+    if arguments.kind is None and kind == "line" and x:  # a line that went back and forth could not be read
         is_ordered = scale == "time" or x in ("start", "end") or sample.rises(x, by)
         kind = "line" if history and is_ordered else "points"
-    return Plan(kind, x, scale, y, by, sample.offset(x) if x and scale == "time" else None)
+    offset = sample.offset(x) if x and scale == "time" else None
+    return Plan(kind, x, scale, y, by, offset)
 
 
-def _x(asked: Asked, sample: _Sample, history: bool) -> str | None:
-    taken = (*(asked.y or ()), *(asked.by or ()))
-    times, labels = sample.named("time", taken), sample.named("label", taken)
-    has_y = bool(asked.y or sample.amounts(taken, []))
-    if asked.kind in ("line", "points") or (history and has_y):
-        times += [name for name in ("start",) if name in sample.scales and name not in taken]
-        return next(iter(times or (labels if asked.kind == "bar" else ())), None)
-    if not has_y:
-        return next(iter(labels), None)
+def _histogram_plan(arguments: PlotArguments, sample: _Sample, scores: list[Any]) -> Plan:
+    by = arguments.by or ()
+    if arguments.y:
+        counted = arguments.y
+    elif arguments.x:
+        counted = (arguments.x,)
+    else:
+        counted = sample.likely_y(by, scores)
+    sample.check_numbers("y" if arguments.y else "x", counted, needed=True)
+    return Plan("hist", x=None, scale="number", y=counted, by=by)
+
+
+def _choose_x(arguments: PlotArguments, sample: _Sample, history: bool) -> str | None:
+    """Return the column for the x axis, or None to number the rows."""
+    taken = (*(arguments.y or ()), *(arguments.by or ()))
+    times, labels = sample.columns_with("time", taken), sample.columns_with("label", taken)
+    has_y = bool(arguments.y or sample.likely_y(taken, scores=[]))
+    if arguments.kind in ("line", "points") or (history and has_y):  # values over time
+        if times:
+            return times[0]
+        if "start" in sample.scales and "start" not in taken:
+            return "start"
+        return labels[0] if labels and arguments.kind == "bar" else None
+    if not has_y:  # the rows of each label are counted
+        return labels[0] if labels else None
+    # The current value of each key is drawn, so x is a column that names the rows.
     if list(sample.scales)[:2] == ["key", "rank"]:
         return "key"
-    own = [name for name in labels if sample.distinct(name) == len(sample.rows) or asked.by]
-    if "key" in sample.scales and "key" not in taken:
-        return next((name for name in own if name != "key" and sample.same(name, "key")), "key")
-    return next(iter(own), None)
+    naming = [name for name in labels if sample.count_distinct(name) == len(sample.rows) or arguments.by]
+    if "key" in sample.scales and "key" not in taken:  # a field that equals the key has a better name
+        return next((name for name in naming if name != "key" and sample.are_equal(name, "key")), "key")
+    return naming[0] if naming else None
 
 
-def _by(asked: Asked, sample: _Sample, x: str | None, kind: str) -> tuple[str, ...]:
-    """Return the key of windows, the rank of a TopK, or if nothing was asked for a column with a few texts."""
+def _choose_by(arguments: PlotArguments, sample: _Sample, x: str | None, kind: str) -> tuple[str, ...]:
+    """Return the columns that split the rows into series: a TopK's rank, a window's key, or a label with few values."""
     names = list(sample.scales)
     if x == "key" and names[:2] == ["key", "rank"]:
         return ("rank",)
     if x in ("start", "end") and {"start", "end"} <= set(names):
         keys = names[: names.index("start")]
-        return tuple(name for name in keys if sample.distinct(name) < len(sample.rows) or len(keys) == 1)
-    if asked.x is None and kind != "bar":
-        most = min(MOST_SERIES, len(sample.rows) // 2)
-        return tuple(name for name in sample.named("label", ()) if 1 < sample.distinct(name) <= most)[:1]
+        return tuple(name for name in keys if sample.count_distinct(name) < len(sample.rows) or len(keys) == 1)
+    if arguments.x is None and kind != "bar":
+        max_series = min(MOST_SERIES, len(sample.rows) // 2)  # a series should have at least two points
+        for name in sample.columns_with("label", taken=()):
+            if 1 < sample.count_distinct(name) <= max_series:
+                return (name,)
     return ()
 
 
@@ -157,16 +191,19 @@ class _Sample:
         self.rows = rows
         names = dict.fromkeys(name for row in rows for name in row)
         self.values = {name: [row[name] for row in rows if not is_missing(row.get(name))] for name in names}
+        """The values of each column, without the missing ones."""
         self.scales = {name: _scale(name, values) for name, values in self.values.items()}
 
-    def check(self, asked: Asked) -> None:
+    def check_columns_exist(self, arguments: PlotArguments) -> None:
+        """Raises: MisfitError if an argument names a column that no row has."""
         known = list(self.scales)
-        for option, names in (("x", (asked.x,)), ("y", asked.y), ("by", asked.by)):
+        for option, names in (("x", (arguments.x,)), ("y", arguments.y), ("by", arguments.by)):
             for name in names or ():
                 if name is not None and name not in known:
                     raise MisfitError(f"{option}={name!r} is not a column of the table; {nearest_names(name, known)}")
 
     def check_numbers(self, option: str, names: tuple[str, ...], *, needed: bool) -> None:
+        """Raises: MisfitError if one of these columns has no numbers, or if a column is `needed` and there is none."""
         if needed and not names:
             raise MisfitError(f"there is no column of numbers to draw among {show(list(self.scales), 600)}")
         for name in names:
@@ -174,25 +211,30 @@ class _Sample:
                 found = type(self.values[name][0]).__name__
                 raise MisfitError(f"{option}={name!r} holds {found}, not numbers; choose another column or convert it")
 
-    def named(self, scale: Scale, taken: tuple[str | None, ...]) -> list[str]:
-        return [name for name, own in self.scales.items() if own == scale and name not in taken]
+    def columns_with(self, scale: Scale, taken: tuple[str | None, ...]) -> list[str]:
+        """Return the columns of this scale that are not among the `taken` ones."""
+        return [name for name, column_scale in self.scales.items() if column_scale == scale and name not in taken]
 
-    def amounts(self, taken: tuple[str | None, ...], scores: list[Any]) -> tuple[str, ...]:
-        """Return the one column that is most likely to be the result, or none."""
+    def likely_y(self, taken: tuple[str | None, ...], scores: list[Any]) -> tuple[str, ...]:
+        """Return the column of numbers that is most likely to be the result, as a tuple of one name or of none."""
         names = list(self.scales)
         if {"start", "end"} <= set(names[:-1]):  # what comes before `start` is the key of a window
             taken = (*taken, *names[: names.index("start")], "start", "end")
-        found = self.named("number", (*taken, "key", "rank"))
-        ranked = [name for name in found if scores and self.values[name] == scores]
-        return tuple(ranked or sorted(found, key=lambda name: (not self.values[name], self.is_whole(name))))[:1]
+        candidates = self.columns_with("number", (*taken, "key", "rank"))
+        for name in candidates:
+            if scores and self.values[name] == scores:
+                return (name,)
+        # Empty columns come last, and integers after fractions, because they are often ids or counts.
+        candidates.sort(key=lambda name: (not self.values[name], self.has_only_integers(name)))
+        return tuple(candidates[:1])
 
-    def is_whole(self, name: str) -> bool:
+    def has_only_integers(self, name: str) -> bool:
         return all(isinstance(value, Integral) for value in self.values[name])
 
-    def distinct(self, name: str) -> int:
+    def count_distinct(self, name: str) -> int:
         return len({value if type(value) is str else show(value) for value in self.values[name]})
 
-    def same(self, name: str, other: str) -> bool:
+    def are_equal(self, name: str, other: str) -> bool:
         return list(map(show, self.values[name])) == list(map(show, self.values[other]))
 
     def rises(self, x: str, by: tuple[str, ...]) -> bool:
@@ -204,12 +246,13 @@ class _Sample:
         return all(before <= after for each in series.values() for before, after in pairwise(each))
 
     def offset(self, x: str) -> timedelta | None:
+        """Return the UTC offset of the first time in the column."""
         return next(time.utcoffset() for time in map(time_of, self.values[x]) if time is not None)
 
 
 def _scale(name: str, values: list[Any]) -> Scale:
     """Return what most of the values are. A few may be something else, such as "n/a"."""
-    values = values[:: len(values) // 50 + 1]
+    values = values[:: len(values) // 50 + 1]  # at most 50, evenly spread
     counts = {"number": 0, "time": 0, "label": 0}
     for value in values:
         plain = is_number(value) or isinstance(value, timedelta)

@@ -1,4 +1,12 @@
-"""Read the items of a node for a chart, while its run goes on in another thread."""
+"""Read the rows of a node into the points of a chart, while the node's run goes on in another thread.
+
+A *pass* brings the points up to date. It goes in steps of some hundred or thousand rows, and `Reader.read` can leave it
+after any step. A `Collect` in this process only appends to a list, so a pass reads just its new items. Any other node
+(`Latest` and `TopK`, which keep items by key, or a copy from workers) is read as a whole in each pass.
+
+A row is an `Entry`: (identity, key, item, rank). The node's `Origin` says whether its run has ended, and has `redact`,
+the user's function that hides private data (`show_item` if there is none).
+"""
 
 from __future__ import annotations
 
@@ -14,10 +22,10 @@ from streamweave_lab.operators.reduce import TopK
 from streamweave_lab.operators.sinks import Collect, Count
 from streamweave_lab.operators.values.tabular import Origin
 from streamweave_lab.tables.cells import Values, values_of
-from streamweave_lab.tables.charts.drawing import Drawer
-from streamweave_lab.tables.charts.plan import Asked, MisfitError, Plan, choose
+from streamweave_lab.tables.charts.drawing import DrawingMaker
+from streamweave_lab.tables.charts.plan import MisfitError, Plan, PlotArguments, choose_plan
 from streamweave_lab.tables.charts.points import Points, hashable
-from streamweave_lab.tables.rows import Entry, entries_of, reader_of
+from streamweave_lab.tables.rows import Entry, entries_of, reader_of, row_count
 
 Column = Callable[[str], list[Any]]
 """Returns the values that some rows have under a name."""
@@ -25,123 +33,155 @@ Column = Callable[[str], list[Any]]
 _SAMPLE = 250
 """How many of the first rows, and of the last, decide the plan."""
 _STEP = 4096
+"""The rows of one step through a Collect."""
 _SHORT_STEP = 500
 """The rows of one step of a node that is read again, or has keys: more entries would wake the garbage collector."""
 _PAUSE = 0.0005
 """Seconds between two steps, in which the kernel's loop has Python to itself."""
 
 
-def plan_for(node: Any, origin: Origin, asked: Asked) -> Plan | None:
+def plan_for(node: Any, origin: Origin, arguments: PlotArguments) -> Plan | None:
     """Return the plan for the first and last rows of a node, or None while it has none. Raises: MisfitError."""
     if isinstance(node, Count):
         raise MisfitError("a Count keeps no items to draw; use a Collect, a Latest or a TopK")
-    total, first = entries_of(node, False, _SAMPLE)
-    entries = list(islice(first, _SAMPLE))
-    entries += reversed(list(islice(entries_of(node, True, _SAMPLE)[1], min(_SAMPLE, max(0, total - _SAMPLE)))))
+    total = row_count(node)
+    entries = list(islice(entries_of(node), _SAMPLE))
+    from_the_end = min(_SAMPLE, max(0, total - _SAMPLE))
+    entries += reversed(list(islice(entries_of(node, backwards=True), from_the_end)))
     if not entries:
         return None
-    scores = [entry[0][1] for entry in entries] if isinstance(node, TopK) else []
-    return choose(asked, list(map(reader_of(node, origin), entries)), history=isinstance(node, Collect), scores=scores)
+    scores = []
+    if isinstance(node, TopK):  # the identity of its rows is (key, score)
+        scores = [score for (_key, score), *_ in entries]
+    return choose_plan(
+        arguments, list(map(reader_of(node, origin), entries)), history=isinstance(node, Collect), scores=scores
+    )
 
 
 class Reader:
-    """Reads a node in rounds: only the new items of a Collect in this process, and every other node as a whole.
+    """Reads one node for one chart. The chart gets its drawings from `maker`."""
 
-    A round can be left after any step. While a running node is read again, `drawer` keeps the round before.
-    """
+    remote_cpu_seconds = 0.0
+    """The CPU seconds that the last `read` took in another process. Only a RemoteReader has any."""
 
-    used_elsewhere = 0.0
-    """The CPU seconds that the last `read` took in another process."""
-
-    def __init__(self, node: Any, origin: Origin, asked: Asked) -> None:
-        self._origin, self._asked = origin, asked
+    def __init__(self, node: Any, origin: Origin, arguments: PlotArguments) -> None:
+        self._origin = origin
+        self._arguments = arguments
         self._only_grows = isinstance(node, Collect) and not origin.copied
-        self._resent = isinstance(node, Collect) and origin.resent
+        self._has_corrections = isinstance(node, Collect) and origin.resent
+        """Whether a window before the node may send a newer result, which then replaces the older one's point."""
         self._plan: Plan | None = None
-        self._planned_at = self._list = 0
-        self._round: Iterator[None] | None = None
-        self._is_last_round = self._has_all = False
-        self.drawer: Drawer | None = None
+        self._rows_when_planned = 0
+        """How many rows the node had when the plan was made."""
+        self._items_id = 0
+        """The `id` of the Collect's list of items in the last pass."""
+        self._unfinished_pass: Iterator[None] | None = None
+        """The remaining steps of an unfinished pass."""
+        self._is_final_pass = False
+        """Whether the run had ended when the pass began."""
+        self._has_completed_a_pass = False
+        self.maker: DrawingMaker | None = None
+        """Has the points to show; None before the first row. During a repeated pass it has those of the pass before."""
         self.total = 0
-        """How many rows the node had at the start of the round."""
+        """How many rows the node had at the start of the pass."""
 
     @property
     def is_repeating(self) -> bool:
-        """Whether a running node is read again, for which nobody waits."""
-        return self._has_all and not self._only_grows and not self._origin.ended
+        """Whether a whole running node is read once more. The chart has a full drawing then, so there is no hurry."""
+        return self._has_completed_a_pass and not self._only_grows and not self._origin.ended
 
-    def forget_round(self) -> None:
-        """Drop the unfinished round, so that the next `read` starts a new one."""
-        self._round = None
+    def restart_pass(self) -> None:
+        """Drop the unfinished pass, so that the next `read` starts a new one."""
+        self._unfinished_pass = None
 
     def read(self, present_node: Callable[[], Any], seconds: float) -> bool:
-        """Read for about `seconds`, or one step, and return whether the round is complete. Raises: MisfitError."""
+        """Read for about `seconds`, but at least one step, and return whether the pass is complete.
+
+        `present_node` returns the node as it is now; it is called when a pass begins. Raises: MisfitError.
+        """
         until, ended = SYSTEM_CLOCK.now() + seconds, self._origin.ended
-        steps, self._round = self._round, None  # a round that fails is not continued
-        if steps is None or ended != self._is_last_round:
-            steps, self._is_last_round = self._one_round(present_node()), ended
+        steps = self._unfinished_pass
+        self._unfinished_pass = None  # a pass that fails is not continued
+        if steps is None or ended != self._is_final_pass:  # after the end, the final rows need a pass of their own
+            steps = self._one_pass(present_node())
+            self._is_final_pass = ended
         for _ in steps:
             if SYSTEM_CLOCK.now() >= until:
-                self._round = steps
+                self._unfinished_pass = steps
                 return False
             Event().wait(_PAUSE)
         return True
 
-    def _one_round(self, node: Any) -> Iterator[None]:
+    def _one_pass(self, node: Any) -> Iterator[None]:
         """Read the node, and yield between two steps."""
-        self.total, entries = entries_of(node, False, None)
-        plan = self._planned(node)
+        self.total = row_count(node)
+        entries = entries_of(node)
+        plan = self._current_plan(node)
         if plan is None:
             return
-        drawer = self.drawer
-        if not self._continues(node, plan) or drawer is None:
-            points = Points(plan, self._origin.secrets, drawer.lasting_labels() if drawer else None)
-            drawer = Drawer(points, self._origin.secrets.hide, bins=self._asked.bins, ranked=isinstance(node, TopK))
+        maker = self.maker
+        if not self._can_append(node, plan) or maker is None:
+            points = Points(plan, self._origin.secrets, maker.reusable_labels() if maker else None)
+            maker = DrawingMaker(
+                points, self._origin.secrets.hide, bins=self._arguments.bins, ranked=isinstance(node, TopK)
+            )
         if not self.is_repeating:
-            self.drawer = drawer
+            self.maker = maker  # the chart shows the points while they are read
         size = _SHORT_STEP if self.is_repeating or not isinstance(node, Collect) else _STEP
-        for step, (items, column) in enumerate(self._steps(node, iter(entries), drawer.points.rows, size)):
+        for step, (items, column) in enumerate(self._steps(node, entries, maker.points.rows, size)):
             if step:
-                drawer.take_in(self.drawer or drawer)
+                maker.catch_up(self.maker or maker)
                 yield
-            drawer.points.add(len(items), column, _identities(items, plan, column) if self._resent else None)
-        self.drawer, self._has_all = drawer, True
+            identities = _identities(items, plan, column) if self._has_corrections else None
+            maker.points.add(len(items), column, identities)
+        self.maker = maker
+        self._has_completed_a_pass = True
 
-    def _continues(self, node: Any, plan: Plan) -> bool:
+    def _can_append(self, node: Any, plan: Plan) -> bool:
         """Return whether the points so far still hold. A node that was restarted has another list of items."""
         if not self._only_grows:
             return False
-        before, self._list = self._list, id(node.items)
-        points = None if self.drawer is None else self.drawer.points
-        return points is not None and before == self._list and points.plan == plan and points.rows <= self.total
+        before, self._items_id = self._items_id, id(node.items)
+        points = None if self.maker is None else self.maker.points
+        return points is not None and before == self._items_id and points.plan == plan and points.rows <= self.total
 
-    def _planned(self, node: Any) -> Plan | None:
-        """Return the plan. It is made again as long as it rests on few rows, each time that they have doubled."""
-        is_weak = self._planned_at < 2 * _SAMPLE and self.total >= 2 * self._planned_at
-        if self._plan is None or is_weak or (self._origin.ended and self._planned_at < min(self.total, 2 * _SAMPLE)):
-            self._plan = plan_for(node, self._origin, self._asked) or self._plan
-            self._planned_at = self.total
+    def _current_plan(self, node: Any) -> Plan | None:
+        """Return the plan. One that rests on less than a full sample is made again when the rows have doubled."""
+        full_sample = 2 * _SAMPLE
+        has_doubled = self._rows_when_planned < full_sample and self.total >= 2 * self._rows_when_planned
+        has_more_at_end = self._origin.ended and self._rows_when_planned < min(self.total, full_sample)
+        if self._plan is None or has_doubled or has_more_at_end:
+            self._plan = plan_for(node, self._origin, self._arguments) or self._plan
+            self._rows_when_planned = self.total
         return self._plan
 
     def _steps(self, node: Any, entries: Iterator[Entry], done: int, size: int) -> Iterator[tuple[list[Any], Column]]:
         """Yield `size` items at a time, after the first `done`, and their columns as far as they may be shown."""
-        read, is_open = reader_of(node, self._origin), self._origin.redact is show_item
+        read = reader_of(node, self._origin)  # redacts an Entry, and splits it into columns
+        is_unredacted = self._origin.redact is show_item
         if isinstance(node, Collect):
             for begin in range(done, self.total, size):
                 items = node.items[begin : min(begin + size, self.total)]
-                yield items, _columns(_rows(items) if is_open else [read((None, None, each, None)) for each in items])
+                rows = _rows(items) if is_unredacted else [read((None, None, each, None)) for each in items]
+                yield items, _column_getter(rows)
             return
         while step := list(islice(entries, size)):
             _, keys, items, ranks = (list(map(itemgetter(place), step)) for place in range(4))
-            yield items, _columns(_rows(items), key=keys, rank=ranks) if is_open else _columns(list(map(read, step)))
+            if is_unredacted:
+                yield items, _column_getter(_rows(items), key=keys, rank=ranks)
+            else:
+                yield items, _column_getter(list(map(read, step)))
 
 
 def _rows(items: list[Any]) -> list[Values]:
+    """Split items into columns. Dicts with text keys are taken as they are, which is faster."""
     are_rows = set(map(type, items)) == {dict} and all(type(name) is str for name in items[0])
     return items if are_rows else list(map(values_of, items))
 
 
-def _columns(rows: list[Values], **defaults: list[Any]) -> Column:
+def _column_getter(rows: list[Values], **defaults: list[Any]) -> Column:
+    """Return the function that gives a column of these rows. `defaults` has, by column, a value for each row."""
+
     def column(name: str) -> list[Any]:
         try:
             return list(map(itemgetter(name), rows))
@@ -154,18 +194,18 @@ def _columns(rows: list[Values], **defaults: list[Any]) -> Column:
 
 
 def _identities(items: list[Any], plan: Plan, column: Column) -> list[Any]:
-    """Return for each result what a newer result of the same window has too: its key and its start.
+    """Return an identity for each window result, which a newer result of the same window shares: its key and start.
 
-    These come from the whole item, because `redact` may make two keys alike; they are never shown. Of a result that a
-    later node has given other fields, only its series and its time are known.
+    These come from the unredacted item, because `redact` may make two keys alike; they are never shown. If a later
+    node has dropped the field `start`, the series and the time serve instead. A row without those replaces no other.
     """
     timed = plan.x is not None and plan.scale == "time"
-    drawn = list(zip(*map(column, (*plan.by, plan.x)), strict=True)) if plan.x and timed else None
+    series_and_times = list(zip(*map(column, (*plan.by, plan.x)), strict=True)) if plan.x and timed else None
     identities = []
     for place, values in enumerate(map(values_of, items)):
         if "start" in values:
-            key = [values[name] for name in takewhile("start".__ne__, values)]
+            key = [values[name] for name in takewhile("start".__ne__, values)]  # the columns before `start`
             identities.append(hashable((*key, values["start"], *(values.get(name) for name in plan.by))))
         else:
-            identities.append(object() if drawn is None else hashable(drawn[place]))
+            identities.append(object() if series_and_times is None else hashable(series_and_times[place]))
     return identities

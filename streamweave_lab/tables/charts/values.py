@@ -21,10 +21,11 @@ from streamweave_lab.tables.cells import EventTime, amount, order_of
 Floats = NDArray[np.float64]
 
 _PLAIN = {float, int, bool, type(None), EventTime, np.float64}
+"""The types that NumPy converts to floats by itself; None becomes NaN. EventTime is a float of seconds since 1970."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_WALL_EPOCH = _EPOCH.replace(tzinfo=None)
+_NAIVE_EPOCH = _EPOCH.replace(tzinfo=None)
 _LARGEST = 1e300
-"""The distance between two larger numbers may not be a float."""
+"""Larger numbers are not drawn, because the distance between two of them could overflow."""
 
 
 def number_of(value: Any) -> float | None:
@@ -56,57 +57,67 @@ def natural_order(value: Any) -> tuple[Any, ...]:
     """Return a key by which any two values can be compared, and "s2" comes before "s10"."""
     if isinstance(value, str):
         return order_of(value.rstrip("0123456789")), len(value), value
-    return (order_of(value) or (2, 0),)
+    key = order_of(value)  # begins with 0 for numbers and 1 for text; None for a missing value
+    return ((2, 0),) if key is None else (key,)
 
 
 def numbers(column: Sequence[Any], secrets: Secrets) -> tuple[Floats, int]:
-    """Return a column of numbers, and how many of its values are there but cannot be drawn."""
-    found, unfit = None, 0
+    """Return a column as floats, and how many of its values are present but cannot be drawn, such as text."""
+    floats, unfit = None, 0
     if (kinds := set(map(type, column))) == {float}:
-        found = np.fromiter(column, np.float64, len(column))
+        floats = np.fromiter(column, np.float64, len(column))
     elif kinds <= _PLAIN:
         with suppress(OverflowError):
-            found = np.array(column, dtype=np.float64)
-    if found is None:
+            floats = np.array(column, dtype=np.float64)
+    if floats is None:
         read = list(map(number_of, column))
         unfit = sum(number is None and not is_missing(value) for number, value in zip(read, column, strict=True))
-        found = np.array(read, dtype=np.float64)
-    refused = np.abs(found) > _LARGEST
-    if secrets.any and secrets.hide(text := " ".join(texts := list(map(repr, found.tolist())))) != text:
-        refused |= np.array([secrets.hide(each) != each for each in texts])  # a secret may be a number
-    found[refused] = nan
-    return found, unfit + int(refused.sum())
+        floats = np.array(read, dtype=np.float64)
+    is_undrawable = np.abs(floats) > _LARGEST
+    if secrets.any:  # a secret of the configuration may be a number, which must not be drawn
+        texts = list(map(repr, floats.tolist()))
+        all_texts = " ".join(texts)
+        if secrets.hide(all_texts) != all_texts:
+            is_undrawable |= np.array([secrets.hide(each) != each for each in texts])
+    floats[is_undrawable] = nan
+    return floats, unfit + int(is_undrawable.sum())
 
 
 def milliseconds(column: list[Any], offset: timedelta) -> Floats:
-    """Return times as BokehJS wants them: what a clock at `offset` from UTC shows, in milliseconds since 1970."""
+    """Return times as BokehJS wants them: what a clock at `offset` from UTC shows, in milliseconds since 1970.
+
+    Times without a zone are not shifted. Each branch is a fast path for a column of one type; the last line takes any.
+    """
     shift = offset.total_seconds()
-    if since := seconds_since(_EPOCH, column):  # as windows send them
-        return _scaled(np.fromiter(since, np.float64, len(since)), shift)
+    if elapsed := seconds_since(_EPOCH, column):  # datetimes with a zone, as windows send them
+        return _to_milliseconds(np.fromiter(elapsed, np.float64, len(elapsed)), shift)
     kinds = set(map(type, column))
     if kinds <= {float, int, EventTime}:
         with suppress(OverflowError):
             seconds = np.array(column, dtype=np.float64)
             seconds[np.abs(seconds) > DATES_END] = nan
-            return _scaled(seconds, shift)
+            return _to_milliseconds(seconds, shift)
     if kinds == {str}:
         with suppress(ValueError):
             column, kinds = list(map(datetime.fromisoformat, column)), {datetime}
     if all(issubclass(kind, datetime) and kind.__name__ != "NaTType" for kind in kinds):
-        for epoch, ahead in ((_EPOCH, shift), (_WALL_EPOCH, 0.0)):
+        for epoch, ahead in ((_EPOCH, shift), (_NAIVE_EPOCH, 0.0)):
             with suppress(TypeError):  # these have a zone and the epoch has none, or the other way round
                 spans = map(datetime.__sub__, column, repeat(epoch))  # many times faster than that of pandas
-                return _scaled(np.fromiter(map(timedelta.total_seconds, spans), np.float64), ahead)
-    return _scaled(np.array([_seconds(time_of(each), shift) for each in column], dtype=np.float64), 0.0)
+                return _to_milliseconds(np.fromiter(map(timedelta.total_seconds, spans), np.float64), ahead)
+    return _to_milliseconds(
+        np.array([_shifted_seconds(time_of(each), shift) for each in column], dtype=np.float64), 0.0
+    )
 
 
-def _scaled(seconds: Floats, ahead: float) -> Floats:
+def _to_milliseconds(seconds: Floats, ahead: float) -> Floats:
+    """Turn seconds into milliseconds, in place, after adding `ahead` seconds."""
     seconds += ahead
     seconds *= 1000
     return seconds
 
 
-def _seconds(time: datetime | None, shift: float) -> float:
+def _shifted_seconds(time: datetime | None, shift: float) -> float:
     if time is None:
         return nan
-    return (time - _WALL_EPOCH).total_seconds() if time.tzinfo is None else (time - _EPOCH).total_seconds() + shift
+    return (time - _NAIVE_EPOCH).total_seconds() if time.tzinfo is None else (time - _EPOCH).total_seconds() + shift

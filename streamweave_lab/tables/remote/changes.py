@@ -1,4 +1,9 @@
-"""What a chart asks the process of its run, and the changes that it gets back."""
+"""The request and the answer of GET /chart, by which a chart in a notebook follows a run in another process.
+
+The chart polls. For each request the run's process reads some more rows of the node, and answers with the *marks*
+(points or bars) to remove and to add. One *pass* over all rows may take many requests. The names of the fields are
+those of the JSON, so they must stay the same between releases.
+"""
 
 from __future__ import annotations
 
@@ -10,17 +15,18 @@ from msgspec import Meta
 from streamweave_lab.tables.charts.plan import Plan
 
 MOST_ZOOMS = 16
+"""The most zoomed ranges that one request may ask for."""
 LONGEST_READ = 0.4
-"""Seconds for which one request reads new rows."""
+"""The most seconds for which one request reads new rows."""
 
 
 @dataclass(frozen=True)
 class Wanted:
-    """One drawing: that of all rows, or with more points within `zoom`."""
+    """A drawing that the chart wants: that of all rows, or one with more points in the range `zoom` of x."""
 
     zoom: tuple[float, float] | None
     version: str
-    """That of the last Change that has arrived, or ""."""
+    """The version of the last Change that the chart has got for this drawing; "" if it has none."""
 
 
 @dataclass(frozen=True)
@@ -28,18 +34,19 @@ class Request:
     """The query of GET /chart."""
 
     reader: Annotated[str, Meta(max_length=64)]
-    """A name that no other chart has."""
+    """A random name, by which the server finds what it has sent to this chart before."""
     chart: dict[str, Any]
     """The arguments of `plot`."""
     wanted: Annotated[list[Wanted], Meta(max_length=MOST_ZOOMS + 1)]
     seconds: Annotated[float, Meta(ge=0, le=LONGEST_READ)]
+    """How long the server may read before it answers."""
     anew: bool = False
-    """Whether an unfinished round of reading is dropped."""
+    """Whether the server drops an unfinished pass, and begins a new one."""
 
 
 @dataclass(frozen=True)
 class Texts:
-    """A Drawing without its marks."""
+    """All of a drawing except its marks: what is drawn, the names of series and axes, and the note under it."""
 
     plan: Plan | None
     series: tuple[str, ...]
@@ -48,7 +55,9 @@ class Texts:
     y_label: str
     by_label: str
     rows: int
+    """How many rows were read for it."""
     thinned: bool
+    """Whether points were left out because there are too many."""
     note: str
 
 
@@ -70,10 +79,14 @@ class Answer:
     """The answer of GET /chart."""
 
     total: int
+    """How many rows the node had when the pass began."""
     is_all: bool
+    """Whether the pass is complete."""
     is_repeating: bool
+    """Whether all rows were read once, and the server now only reads them again to refresh the chart."""
     used: float
     """The CPU seconds that the answer took."""
     changes: list[Change]
-    """One for each wanted drawing, or none while there is nothing to draw."""
+    """One for each wanted drawing, or none while there is nothing new to draw."""
     misfit: str = ""
+    """Why the arguments of `plot` do not fit the rows; "" if they do."""

@@ -1,4 +1,10 @@
-"""Read and draw a node in the run's process, for a chart in another one."""
+"""The server's side of a chart in another process: read a node, and answer GET /chart with what has changed.
+
+A chart draws *marks* (points or bars). It polls with a `Request` that names the drawings it wants: that of all rows
+(zoom None), and one for each zoomed range of x. The HTTP server keeps one ServedChart for each chart. This remembers
+which marks it last sent for each zoom, under a random version, and sends only the difference. If the chart names
+another version, an answer was lost, and it gets all marks again.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +18,9 @@ from msgspec import to_builtins
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.operators.values.tabular import Origin
-from streamweave_lab.tables.charts.changes import Shown
+from streamweave_lab.tables.charts.changes import SentMarks
 from streamweave_lab.tables.charts.drawing import Drawing
-from streamweave_lab.tables.charts.plan import Asked, MisfitError, checked
+from streamweave_lab.tables.charts.plan import MisfitError, PlotArguments, checked_arguments
 from streamweave_lab.tables.charts.reading import Reader, plan_for
 from streamweave_lab.tables.charts.thinning import Zoom
 from streamweave_lab.tables.remote.changes import Answer, Change, Request, Texts, Wanted
@@ -23,52 +29,65 @@ from streamweave_lab.tables.remote.changes import Answer, Change, Request, Texts
 def misfit(node: Any, origin: Origin, arguments: dict[str, Any]) -> str:
     """Return why the arguments of `plot` do not fit the rows, or ""."""
     try:
-        plan_for(node, origin, _asked(arguments))
+        plan_for(node, origin, _parse_arguments(arguments))
     except MisfitError as error:
         return origin.secrets.hide(str(error))
     return ""
 
 
-def _asked(arguments: dict[str, Any]) -> Asked:
-    return checked(*(arguments.get(field.name, field.default) for field in fields(Asked)))
+def _parse_arguments(arguments: dict[str, Any]) -> PlotArguments:
+    return checked_arguments(*(arguments.get(field.name, field.default) for field in fields(PlotArguments)))
 
 
 class ServedChart:
-    """The points of one chart, and the marks that it has got. Only one thread may use it at a time."""
+    """Reads one node for one remote chart. Only one thread may use it at a time."""
 
     def __init__(self, node: Any, origin: Origin, arguments: dict[str, Any]) -> None:
         self.origin = origin
-        self._reader = Reader(node, origin, _asked(arguments))
-        self._sent: dict[Zoom | None, tuple[str, Shown]] = {}
+        self._reader = Reader(node, origin, _parse_arguments(arguments))
+        self._sent: dict[Zoom | None, tuple[str, SentMarks]] = {}
+        """By zoom: the version that was last sent, and its marks."""
 
     def answer(self, present_node: Callable[[], Any], request: Request) -> Any:
-        """Read for a moment, and return an Answer that is ready for JSON."""
-        reader, began = self._reader, SYSTEM_CLOCK.used_by_thread()
+        """Read for about `request.seconds`, and return an Answer that is ready for JSON.
+
+        `present_node` returns the node as it is now; it is called when a new pass over the rows begins.
+        """
+        reader = self._reader
+        cpu_before = SYSTEM_CLOCK.used_by_thread()
         zooms = {each.zoom for each in request.wanted}
         self._sent = {zoom: sent for zoom, sent in self._sent.items() if zoom in zooms}
-        if reader.drawer is not None:
-            reader.drawer.forget_zooms_except(zooms)
+        if reader.maker is not None:
+            reader.maker.forget_zooms_except(zooms)
         if request.anew:
-            reader.forget_round()
+            reader.restart_pass()
+        problem = ""
         try:
-            is_all, problem = reader.read(present_node, request.seconds), ""
-        except MisfitError as error:
-            is_all, problem = True, self.origin.secrets.hide(str(error))
-        is_news = is_all or not reader.is_repeating or any(self._lacks(each) for each in request.wanted)
-        drawer = reader.drawer if is_news and not problem else None
-        changes = [self._change(each, drawer.draw(_finite(each.zoom))) for each in request.wanted] if drawer else []
-        used = SYSTEM_CLOCK.used_by_thread() - began
-        return to_builtins(Answer(reader.total, is_all, reader.is_repeating, used, changes, problem))
+            is_complete = reader.read(present_node, request.seconds)
+        except MisfitError as error:  # the arguments of `plot` do not fit the rows
+            is_complete = True
+            problem = self.origin.secrets.hide(str(error))
+        # In the middle of a repeated pass the drawing is still that of the pass before, which the chart has.
+        has_update = is_complete or not reader.is_repeating or any(self._lacks(each) for each in request.wanted)
+        changes = []
+        if has_update and not problem and reader.maker is not None:
+            changes = [self._change(each, reader.maker.draw(_finite(each.zoom))) for each in request.wanted]
+        cpu_seconds = SYSTEM_CLOCK.used_by_thread() - cpu_before
+        return to_builtins(Answer(reader.total, is_complete, reader.is_repeating, cpu_seconds, changes, problem))
 
     def _lacks(self, wanted: Wanted) -> bool:
         """Return whether the chart lacks what was last sent to it, such as after a lost answer."""
         return wanted.zoom not in self._sent or self._sent[wanted.zoom][0] != wanted.version
 
     def _change(self, wanted: Wanted, drawing: Drawing) -> Change:
-        since, shown = ("", Shown()) if self._lacks(wanted) else self._sent[wanted.zoom]
-        removed, added = (marks.astype("<f8").tobytes() for marks in shown.change_to(drawing.marks))
+        """Return how `drawing` differs from the version that the chart has, and remember it as sent."""
+        if self._lacks(wanted):
+            since, sent_marks = "", SentMarks()
+        else:
+            since, sent_marks = self._sent[wanted.zoom]
+        removed, added = (marks.astype("<f8").tobytes() for marks in sent_marks.change_to(drawing.marks))
         version = token_hex(8)
-        self._sent[wanted.zoom] = version, shown
+        self._sent[wanted.zoom] = version, sent_marks
         texts = Texts(**{field.name: getattr(drawing, field.name) for field in fields(Texts)})
         if (plan := texts.plan) is not None:  # the name of a column may hold a secret
             hide = self.origin.secrets.hide

@@ -1,4 +1,11 @@
-"""All values of a node as JSON, and back. A value that JSON lacks is an object whose one member names its type."""
+"""Send all rows of a node to another process as JSON, for `to_pandas()` on a run from `sw.attach`.
+
+The server calls `encoded` and the client `decoded`. The document is `{"names": [...], "columns": [[...], ...]}`. A
+value of a type that JSON lacks is an object whose one member names the type, such as `{"date": "2024-03-01"}`.
+
+Only what a table would show leaves the process: items pass the graph's `redact` function (`show_item` if it has none),
+`origin.secrets.hide` masks the secrets of the configuration, and fields that a `repr` leaves out stay out.
+"""
 
 from __future__ import annotations
 
@@ -28,15 +35,16 @@ from streamweave_lab.operators.windows.folds.folds import WindowResult
 from streamweave_lab.operators.windows.window_state import Pane
 from streamweave_lab.showing import show
 from streamweave_lab.tables.cells import is_split, values_of
-from streamweave_lab.tables.rows import entries_of
+from streamweave_lab.tables.rows import row_count
 
 MOST_ROWS = 1_000_000
 MOST_BYTES = 100_000_000
 
-_STEP = 2000
-"""The values that are written in one call, during which no other thread can run."""
-_DEEPEST = 20
-_LONGEST_INT = 8192
+_VALUES_PER_CALL = 2000
+"""How many values one call of the JSON encoder gets. No other thread can run during such a call."""
+_MAX_DEPTH = 20
+"""Containers that are nested more deeply are sent as text."""
+_MAX_INT_BITS = 8192
 """Bits. Python refuses to write much longer numbers with decimal digits."""
 _SEQUENCES = (str, bytes, bytearray, list, tuple, set, frozenset)
 _PLAIN_REPRS = frozenset(kind.__repr__ for kind in _SEQUENCES)
@@ -59,60 +67,74 @@ class TooLargeError(ValueError):
 
 def encoded(node: Any, origin: Origin) -> list[bytes]:
     """Return the parts of a JSON document with what may be shown of a node. Raises: TooLargeError."""
-    if (rows := entries_of(node, False, 0)[0]) > MOST_ROWS:
+    rows = row_count(node)
+    if rows > MOST_ROWS:
         raise TooLargeError(node, f"{rows:,} rows")
-    shown = _as_in_tables if shows_state_views(node) else partial(_shown, origin, f"{node.name}.in")
-    table = columns_of(node, "to_pandas()", shown, keys=origin.redact is show_item)
+    # The rows of a node with state by key are redacted while they are read.
+    visible_part = _without_hidden_fields if shows_state_views(node) else partial(_redacted, origin, f"{node.name}.in")
+    # Keys are computed from unredacted items, so they are sent only if the graph has no `redact`.
+    table = columns_of(node, "to_pandas()", visible_part, keys=origin.redact is show_item)
+    if not table:
+        table = {name: [] for name in origin.columns}
     parts, size = [], 0
-    for part in _written(table or {name: [] for name in origin.columns}, origin):
+    for part in _json_parts(table, origin):
         parts.append(part.encode())
-        if (size := size + len(part)) > MOST_BYTES:
+        size += len(part)
+        if size > MOST_BYTES:
             raise TooLargeError(node, f"more than {MOST_BYTES / 1e6:g} MB in {rows:,} rows")
     return parts
 
 
-def _shown(origin: Origin, port: str, item: Any) -> Any:
-    return _as_in_tables(item if origin.redact is show_item else redact_item(origin.redact, port, item))
+def _redacted(origin: Origin, port: str, item: Any) -> Any:
+    return _without_hidden_fields(item if origin.redact is show_item else redact_item(origin.redact, port, item))
 
 
-def _as_in_tables(item: Any) -> Any:
+def _without_hidden_fields(item: Any) -> Any:
     """Return an item without the fields that its `repr` leaves out, which may be passwords."""
     kind: Any = type(item)
     if kind is dict or kind in PLAIN_TYPES or kind in (WindowResult, Pane, Failure):
         return item
     if kind is Ranking:
-        return Ranking(item.key, tuple(map(_as_in_tables, item.items)))
-    if is_split(item):
+        return Ranking(item.key, tuple(map(_without_hidden_fields, item.items)))
+    if is_split(item):  # a table shows its fields as columns
         return item if isinstance(item, Mapping | tuple) else values_of(item)
-    if fields_or_none(item) is None or kind.__repr__ is Struct.__repr__:
+    if fields_or_none(item) is None or kind.__repr__ is Struct.__repr__:  # no fields, or a `repr` that has them all
         return item
     return show(item, MOST_BYTES)
 
 
-def _written(table: Table, origin: Origin) -> Iterator[str]:
-    yield f'{{"names":{_dumps([_value(name, origin, _DEEPEST) for name in table])},"columns":['
+def _json_parts(table: Table, origin: Origin) -> Iterator[str]:
+    yield f'{{"names":{_dumps([_encode_value(name, origin, _MAX_DEPTH) for name in table])},"columns":['
     for place, column in enumerate(table.values()):
         yield ",[" if place else "["
-        for begin in range(0, len(column), _STEP):
-            yield ("," if begin else "") + _list(column[begin : begin + _STEP], origin)[1:-1]
+        for begin in range(0, len(column), _VALUES_PER_CALL):
+            yield ("," if begin else "") + _encode_list(column[begin : begin + _VALUES_PER_CALL], origin)[1:-1]
         yield "]"
     yield "]}"
 
 
-def _list(values: list[Any], origin: Origin) -> str:
+def _encode_list(values: list[Any], origin: Origin) -> str:
+    """Return a JSON array. Plain values without a secret among them are written in one go, which is much faster."""
     if set(map(type, values)) <= PLAIN_TYPES:
         with suppress(ValueError):  # NaN, or a huge number
-            if not origin.secrets.any or origin.secrets.hide(text := " ".join(map(str, values))) == text:
+            if not _has_secret(values, origin):
                 return _dumps(values)
-    return _dumps([_value(each, origin, _DEEPEST) for each in values])
+    return _dumps([_encode_value(each, origin, _MAX_DEPTH) for each in values])
 
 
-def _value(value: Any, origin: Origin, depth: int) -> Any:
+def _has_secret(values: list[Any], origin: Origin) -> bool:
+    if not origin.secrets.any:
+        return False
+    text = " ".join(map(str, values))
+    return origin.secrets.hide(text) != text
+
+
+def _encode_value(value: Any, origin: Origin, depth: int) -> Any:
     """Return a value as JSON can hold it, with secrets masked. One of a class that is not known here becomes text."""
     hide = origin.secrets.hide
     if isinstance(value, BaseException):
         return hide(redact_error(origin.redact, value))
-    value = _as_in_tables(to_cell_value(value))
+    value = _without_hidden_fields(to_cell_value(value))
     if value is None or isinstance(value, bool):
         return value
     if isinstance(value, _SEQUENCES) and type(value).__repr__ not in _PLAIN_REPRS and not is_split(value):
@@ -120,13 +142,13 @@ def _value(value: Any, origin: Origin, depth: int) -> Any:
     if isinstance(value, str):
         return hide(value)
     if isinstance(value, int | float | Decimal):
-        return _number(value, hide)
+        return _encode_number(value, hide)
     if isinstance(value, date | time | timedelta):
-        return _time(value)
+        return _encode_time(value)
     if isinstance(value, bytes | bytearray):
         masked = hide(value.decode(errors="surrogateescape")).encode(errors="surrogateescape")
         return {"bytes": b64encode(masked).decode()}
-    inner = partial(_value, origin=origin, depth=depth - 1)
+    inner = partial(_encode_value, origin=origin, depth=depth - 1)
     if depth and (named := fields_or_none(value)) is not None:
         return {"dict": [[inner(name), inner(each)] for name, each in named.items()]}
     if depth and isinstance(value, list | tuple | set | frozenset):
@@ -135,8 +157,8 @@ def _value(value: Any, origin: Origin, depth: int) -> Any:
     return hide(show(value, MOST_BYTES))
 
 
-def _number(value: float | Decimal, hide: Callable[[str], str]) -> Any:
-    if isinstance(value, int) and value.bit_length() > _LONGEST_INT:
+def _encode_number(value: float | Decimal, hide: Callable[[str], str]) -> Any:
+    if isinstance(value, int) and value.bit_length() > _MAX_INT_BITS:
         return {"int": hex(value)}
     if hide(text := str(value)) != text:  # a secret may be a number
         return MASK
@@ -145,7 +167,7 @@ def _number(value: float | Decimal, hide: Callable[[str], str]) -> Any:
     return value if isinstance(value, int) or isfinite(value) else {"float": text}
 
 
-def _time(value: date | time | timedelta) -> Any:
+def _encode_time(value: date | time | timedelta) -> Any:
     if isinstance(value, timedelta):
         return {"timedelta": [value.days, value.seconds, value.microseconds, nanoseconds_of(value)]}
     if not isinstance(value, datetime):
@@ -158,20 +180,22 @@ def _time(value: date | time | timedelta) -> Any:
 
 
 def decoded(document: Any) -> Table:
-    """Return the columns of such a document."""
+    """Return the columns, by name, of a document that `encoded` has written."""
     return {
-        _hashable(_read(name)): column if set(map(type, column)) <= PLAIN_TYPES else list(map(_read, column))
+        _hashable(_decode_value(name)): column
+        if set(map(type, column)) <= PLAIN_TYPES
+        else list(map(_decode_value, column))
         for name, column in zip(document["names"], document["columns"], strict=True)
     }
 
 
-def _read(value: Any) -> Any:
+def _decode_value(value: Any) -> Any:
     if type(value) is list:
-        return list(map(_read, value))
+        return list(map(_decode_value, value))
     if type(value) is not dict:
         return value
     [(kind, content)] = value.items()
-    return _READERS[kind](content)
+    return _DECODERS[kind](content)
 
 
 def _hashable(key: Any) -> Any:
@@ -195,15 +219,15 @@ def _timedelta(days: int, seconds: int, microseconds: int, nanoseconds: int) -> 
     return import_module("pandas").Timedelta(nanoseconds) + value if nanoseconds else value
 
 
-_READERS: dict[str, Callable[[Any], Any]] = {
+_DECODERS: dict[str, Callable[[Any], Any]] = {
     "bytes": b64decode,
     "date": date.fromisoformat,
     "datetime": lambda parts: _datetime(*parts),
     "decimal": Decimal,
-    "dict": lambda pairs: {_hashable(_read(key)): _read(each) for key, each in pairs},
+    "dict": lambda pairs: {_hashable(_decode_value(key)): _decode_value(each) for key, each in pairs},
     "float": float,
     "int": partial(int, base=16),
     "time": time.fromisoformat,
     "timedelta": lambda parts: _timedelta(*parts),
-    "tuple": lambda values: tuple(map(_read, values)),
+    "tuple": lambda values: tuple(map(_decode_value, values)),
 }

@@ -28,7 +28,7 @@ class Page:
 
     def look(self, zoom: list[float] | None = None) -> "Page":
         """Get all answers that are due, in this thread."""
-        self._view.query = self.chart._query_of({"zoom": zoom, "asked": 0})
+        self._view.query = self.chart._parse_query({"zoom": zoom, "asked": 0})
         while not self.step():
             pass
         return self

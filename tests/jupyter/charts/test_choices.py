@@ -12,7 +12,7 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.errors import NotRunningError
-from streamweave_lab.tables.charts.plan import Asked
+from streamweave_lab.tables.charts.plan import PlotArguments
 from streamweave_lab.tables.charts.reading import plan_for
 from tests.jupyter.charts.page import Page, holding
 
@@ -47,7 +47,7 @@ def sensor(row: Any) -> Any:
 def test_what_is_left_out_is_chosen_from_the_rows(items: Any, sink: Any, asked: Any, expected: str) -> None:
     path = sw.Replay("in", items) >> (sink or sw.Collect("t"))
     node = sw.Graph("g", path >> sw.Count("end") if isinstance(sink, sw.TopK) else path).run_to_end()["t"]
-    plan = plan_for(node, node._table_origin, Asked(**asked))
+    plan = plan_for(node, node._table_origin, PlotArguments(**asked))
     assert plan is not None
     assert " ".join([plan.kind, str(plan.x), plan.scale, *plan.y, *plan.by]) == expected
 

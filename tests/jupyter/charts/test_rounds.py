@@ -52,7 +52,7 @@ async def test_keys_that_have_expired_leave_no_bars() -> None:
     for number in range(2, KEYS):
         del fed.run["t"].items[f"k{number}"]
     assert (page.look().said[-1]["labels"], page.said[-1]["note"]) == (("k0", "k1"), "")
-    assert page.look().chart._reading.drawer.points.labels.values == ["k0", "k1"]
+    assert page.look().chart._reading.maker.points.labels.values == ["k0", "k1"]
     await fed.run.stop()
 
 

@@ -10,8 +10,8 @@ import pytest
 
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.tables.charts import thinning
-from streamweave_lab.tables.charts.changes import Shown
-from streamweave_lab.tables.charts.drawing import Drawer, Drawing
+from streamweave_lab.tables.charts.changes import SentMarks
+from streamweave_lab.tables.charts.drawing import Drawing, DrawingMaker
 from streamweave_lab.tables.charts.plan import Plan
 from streamweave_lab.tables.charts.points import Points
 
@@ -27,7 +27,7 @@ def few_points(monkeypatch: pytest.MonkeyPatch) -> None:
 def fed(kind: str, seed: int, scale: Any = "number") -> tuple[Any, Drawing, dict[tuple[int, int], float]]:
     """Draw results in disorder, of which many come again. Return the last result of each series and x too."""
     chance, newest = random.Random(seed), {}
-    drawer = Drawer(Points(Plan(kind, "x", scale, ("y",), ("k",)), Secrets()), str, bins=12, ranked=False)
+    maker = DrawingMaker(Points(Plan(kind, "x", scale, ("y",), ("k",)), Secrets()), str, bins=12, ranked=False)
     for step in range(25):
         keys = [(0, 0), (1, 0)] + [
             (chance.randrange(2), 20 * step + chance.randrange(-60, 20)) for _ in range(chance.randrange(60))
@@ -35,17 +35,17 @@ def fed(kind: str, seed: int, scale: Any = "number") -> tuple[Any, Drawing, dict
         keys = [(k, x % 30) for k, x in keys] if scale == "label" else keys
         ys = [chance.gauss(0, 1) ** 5 for _ in keys]
         columns = {"k": [k for k, _ in keys], "x": [x for _, x in keys], "y": ys}
-        drawer.points.add(len(keys), columns.__getitem__, keys)
+        maker.points.add(len(keys), columns.__getitem__, keys)
         newest |= dict(zip(keys, ys, strict=True))
-        drawing = drawer.draw(None)
-    return drawer, drawing, newest
+        drawing = maker.draw(None)
+    return maker, drawing, newest
 
 
 @pytest.mark.parametrize("kind", ["line", "points"])
 @pytest.mark.parametrize("seed", range(5))
 def test_each_cell_keeps_its_points_and_nothing_that_was_replaced(kind: str, seed: int) -> None:
-    drawer, drawing, newest = fed(kind, seed)
-    width, height = drawer._whole._width, drawer._whole._height or np.inf
+    maker, drawing, newest = fed(kind, seed)
+    width, height = maker._reducer._width, maker._reducer._height or np.inf
     cells: dict[Any, list[Any]] = {}
     for (k, x), y in newest.items():
         cells.setdefault((k, floor(x / width), floor(y / height)), []).append((y, x, k))
@@ -58,8 +58,8 @@ def test_each_cell_keeps_its_points_and_nothing_that_was_replaced(kind: str, see
 
 
 def test_a_zoom_has_every_point_of_a_small_range() -> None:
-    drawer, _, newest = fed("line", 1)
-    within = {(k, x): y for k, x, y, _ in drawer.draw((100, 120)).marks.T.tolist() if 100 <= x <= 120}
+    maker, _, newest = fed("line", 1)
+    within = {(k, x): y for k, x, y, _ in maker.draw((100, 120)).marks.T.tolist() if 100 <= x <= 120}
     assert within == {(k, x): y for (k, x), y in newest.items() if 100 <= x <= 120}
 
 
@@ -78,25 +78,25 @@ def test_bars_show_the_newest_results() -> None:
 
 
 def test_a_thinned_line_has_a_gap_only_where_a_whole_cell_has_no_value() -> None:
-    drawer = Drawer(Points(Plan("line", None, "number", ("y",), ()), Secrets()), str, bins=2, ranked=False)
-    drawer.points.add(1000, lambda _: [None if n % 2 or 400 < n < 600 else n for n in range(1000)], None)
-    _, x, y, _ = drawer.draw(None).marks
+    maker = DrawingMaker(Points(Plan("line", None, "number", ("y",), ()), Secrets()), str, bins=2, ranked=False)
+    maker.points.add(1000, lambda _: [None if n % 2 or 400 < n < 600 else n for n in range(1000)], None)
+    _, x, y, _ = maker.draw(None).marks
     assert 400 < x[np.isnan(y)].min() < x[np.isnan(y)].max() < 600
 
 
 @pytest.mark.parametrize("kind", ["line", "points", "bar", "hist"])
 @pytest.mark.parametrize("values", [[7.5], [0], [1e300, -1e300], [1e-320, 0], [1e18, 1e18 + 256], [None]])
 def test_odd_numbers_can_be_drawn(kind: str, values: list[Any]) -> None:
-    drawer = Drawer(Points(Plan(kind, "v", "number", ("v",), ()), Secrets()), str, bins=2, ranked=False)
+    maker = DrawingMaker(Points(Plan(kind, "v", "number", ("v",), ()), Secrets()), str, bins=2, ranked=False)
     for value in values:
-        drawer.points.add(200, {"v": [value] * 200}.__getitem__, None)
-        drawing = drawer.draw(None)
+        maker.points.add(200, {"v": [value] * 200}.__getitem__, None)
+        drawing = maker.draw(None)
     assert np.isfinite(drawing.marks).all()
     assert bool(drawing.marks.size) == (values != [None])
 
 
 def test_a_view_gets_exactly_the_marks_that_it_lacks() -> None:
-    chance, shown = np.random.default_rng(1), Shown()
+    chance, shown = np.random.default_rng(1), SentMarks()
     had: dict[float, tuple[float, ...]] = {}
     for count in (0, 5000, 5200, 3, 3, 0):
         marks = np.vstack([chance.integers(0, 20, (3, count)), np.zeros(count)])

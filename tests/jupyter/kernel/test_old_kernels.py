@@ -46,7 +46,7 @@ def kernel(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.M
         monkeypatch.setenv("PYTHONPATH", str(tmp_path / "old"))
     with closing(Kernel(tmp_path)) as driven:
         if version is None:
-            driven.cell("from streamweave_lab.jupyter import old_kernels\nold_kernels._HEARS_DURING_AWAIT = (99, 0)")
+            driven.cell("from streamweave_lab.jupyter import old_kernels\nold_kernels._DELIVERS_DURING_AWAIT = (99, 0)")
         else:
             assert driven.cell("import ipykernel\nprint(ipykernel.__version__)").printed.strip() == version
         yield driven

@@ -41,7 +41,7 @@ def test_a_drawer_gets_matching_items_refusals_and_settings(where):
         service.handle(OPEN | {"text": "HAS 6"})
 
         def news(field):
-            return json.loads(json.dumps(service.news())).get("drawer", {}).get("v", {}).get(field)
+            return json.loads(json.dumps(service.updates())).get("drawer", {}).get("v", {}).get(field)
 
         assert all(text.endswith("has 6'") for text, _ in await until(lambda: news("items")))
         assert (await until(lambda: news("refusals")))[0]["kind"] == "ZeroDivisionError"
@@ -74,13 +74,13 @@ def test_a_drawer_that_is_gone_costs_nothing(how):
         service = DrawerService(run, asyncio.get_running_loop(), [].append, clock)
         service.handle(OPEN)
         await asyncio.sleep(0.1)
-        assert service.news()["drawer"]["v"]["refusals"][0].keys() == {"node", "kind", "place", "count"}
+        assert service.updates()["drawer"]["v"]["refusals"][0].keys() == {"node", "kind", "place", "count"}
         if how == "closed":
             service.handle(OPEN | {"turn": 2, "port": "", "refusers": []})
         else:
             clock.time += LEASE_SECONDS + 1
         await asyncio.sleep(0.1)
-        assert (service.news(), run.execution.core.observers) == ({}, 0)
+        assert (service.updates(), run.execution.core.observers) == ({}, 0)
         await run.stop()
 
     run_virtual(main())

@@ -60,11 +60,11 @@ def test_a_change_is_applied_undone_refused_rolled_back_and_reported(kind, tmp_p
         async with running(kind) as run:
             page = Page(run)
             assert (await page.form())["limit"]["limits"] == {"ge": 1, "le": 100}
-            assert page.settings.news() == {}
+            assert page.settings.updates() == {}
             entered = {"limit": "60", "tags": "x\ny", "output.path": "b", "share": None}
             done = await page.ask("settings-apply", entered=entered, why="too tight", seen=1)
             assert (done["outcome"], run.status().config.values["tags"]) == ("applied", ["x", "y"])
-            assert page.settings.news()
+            assert page.settings.updates()
             form = await page.form()
             assert (form["before"], form["history"][0]["why"]) == (1, "too tight")
             assert form["history"][0]["who"].endswith("http" if kind == "remote" else "console")

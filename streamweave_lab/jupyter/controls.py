@@ -1,0 +1,139 @@
+"""Carry out the buttons of the live console, such as Pause, Drain and Reload.
+
+A button sends `{"do": verb, "id": ...}`. The verb goes to `run.ask`, which returns a future at once. The browser gets
+answers with that id and a stage: first "queued", then "done" with the run's report, or "refused" with a reason.
+
+Reloading the configuration takes two presses: "reload-plan" shows the changes, and "reload-apply" applies them.
+"""
+
+from __future__ import annotations
+
+from dataclasses import asdict, is_dataclass
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.actor import acting
+from streamweave_lab.errors import ConfigError, IllegalMoveError, StreamweaveError
+from streamweave_lab.jupyter.findings import USUAL_TIMEOUT
+from streamweave_lab.jupyter.frames import text
+from streamweave_lab.showing import LONGEST_ERROR, show_error, show_text
+from streamweave_lab.status.losses import losses_text
+
+if TYPE_CHECKING:
+    from asyncio import AbstractEventLoop
+    from collections.abc import Callable
+    from concurrent.futures import Future
+
+    from streamweave_lab.config.diff import Change, Plan
+    from streamweave_lab.engine.protocol import Run
+
+Answer = dict[str, Any]
+
+_ALREADY = {"pause": "paused", "resume": "running"}
+"""The state in which a verb has nothing to do. Pressing its button again is not an error."""
+
+
+class Controls:
+    """Carries out the requests of a console's buttons. Never waits, because a run in another process may be slow."""
+
+    def __init__(self, run: Run, loop: AbstractEventLoop, answer: Callable[[Answer], None]) -> None:
+        self._run = run
+        self._loop = loop
+        self._answer = answer
+        self._handled_ids: set[str] = set()
+        self._shown_plan: Plan | None = None
+        """The changes that the user was last shown for a reload."""
+
+    def press(self, message: dict[str, Any]) -> None:
+        """Pass the request of a button to the run. Can be called from any thread; a repeated message has no effect.
+
+        The page gets two answers with the id of the request: one at once, that it is queued, and later its result.
+        """
+        verb, press_id = message["do"], str(message["id"])
+        if press_id in self._handled_ids:
+            return
+        self._handled_ids.add(press_id)
+        self._answer({"answer": press_id, "verb": verb, "stage": "queued"})
+        match verb:
+            case "drain" | "suspend":
+                self._ask(
+                    press_id, verb, self._send_result, timeout=max(0.0, float(message.get("timeout", USUAL_TIMEOUT)))
+                )
+            case "step":
+                self._ask(press_id, verb, self._send_result, items=1)
+            case "stop" | "pause" | "resume" | "checkpoint":
+                self._ask(press_id, verb, self._send_result)
+            case "savepoint" if hasattr(self._run, "savepoint"):  # a user's own Run may lack it
+                self._ask(press_id, verb, self._send_result, name=str(message.get("name", "")))
+            case "reload-plan":
+                self._ask(press_id, "plan", self._show_plan)
+            case "reload-apply":
+                self._ask(press_id, "plan", self._apply_plan)
+            case _:
+                self._refuse(press_id, str(verb), f"there is no control {verb!r}")
+
+    def _ask(self, press_id: str, verb: Any, then: Callable[[str, str, Future[Any]], None], **kwargs: Any) -> None:
+        """Ask the run, and call `then` with the result on the loop."""
+
+        def on_done(future: Future[Any]) -> None:
+            if not self._loop.is_closed():
+                self._loop.call_soon_threadsafe(then, press_id, verb, future)
+
+        try:
+            with acting("button"):  # the run's events say who has asked
+                asked = self._run.ask(verb, **kwargs)
+        except StreamweaveError as error:
+            self._refuse(press_id, verb, show_text(error, LONGEST_ERROR))
+        else:
+            asked.add_done_callback(on_done)
+
+    def _send_result(self, press_id: str, verb: str, future: Future[Any]) -> None:
+        if future.cancelled():
+            self._refuse(press_id, verb, "it was cancelled because the run ended first")
+        elif (error := future.exception()) is None:
+            self._done(press_id, verb, to_jsonable(future.result()))
+        elif isinstance(error, IllegalMoveError) and _ALREADY.get(verb) == error.state:
+            self._done(press_id, verb, None)
+        else:
+            self._refuse(press_id, verb, show_text(error, LONGEST_ERROR) or show_error(error))
+
+    def _show_plan(self, press_id: str, _: str, future: Future[Any]) -> None:
+        """Answer with the changes that a reload would make, or with what is wrong."""
+        error = None if future.cancelled() else future.exception()
+        if isinstance(error, ConfigError):
+            self._done(
+                press_id, "reload-plan", {"source": error.source, "refused": list(error.problems), "changes": []}
+            )
+            return
+        if error is None and not future.cancelled():
+            self._shown_plan = future.result()
+        self._send_result(press_id, "reload-plan", future)
+
+    def _apply_plan(self, press_id: str, verb: str, future: Future[Any]) -> None:
+        """Reload if the changes are still those that were shown; otherwise show the new ones."""
+        failed = future.cancelled() or future.exception() is not None
+        if self._shown_plan is None or failed or future.result() != self._shown_plan:
+            self._show_plan(press_id, verb, future)
+        else:
+            self._ask(press_id, "reload", self._send_result)
+
+    def _done(self, press_id: str, verb: str, report: Any) -> None:
+        self._answer({"answer": press_id, "verb": verb, "stage": "done", "report": report})
+
+    def _refuse(self, press_id: str, verb: str, reason: str) -> None:
+        self._answer({"answer": press_id, "verb": verb, "stage": "refused", "reason": reason})
+
+
+def to_jsonable(report: Any) -> Any:
+    """Return a report ready for JSON. Values of a configuration become text."""
+    if not is_dataclass(report) or isinstance(report, type):
+        return None
+    shown = asdict(report)
+    if losses := getattr(report, "losses", ()):
+        shown["lost"] = losses_text(losses)
+    if "changes" in shown:
+        shown["changes"] = [_change(change) for change in report.changes]  # type: ignore[attr-defined]  # checked
+    return shown
+
+
+def _change(change: Change) -> dict[str, Any]:
+    return {"field": change.field, "old": text(change.old), "new": text(change.new), "live": change.live}
