@@ -40,7 +40,6 @@ from streamweave_lab.showing import show_error
 from streamweave_lab.status.ending import ENDED
 
 if TYPE_CHECKING:
-    from asyncio import AbstractEventLoop
     from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
 
     from streamweave_lab.engine.execution import Execution

@@ -48,7 +48,7 @@ class OpenedRecord:
         self.name = record.graph
         self.runs: tuple[RecordedRun, ...] = record.runs
         """All runs of the record, oldest first. The `end` of each says how it ended."""
-        self.bad_ends = record.bad_ends
+        self.ends = record.ends
         """How each run ended, and each later start whose run did not begin."""
         self._record = record
         self._feed = Feed()

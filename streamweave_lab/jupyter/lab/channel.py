@@ -70,7 +70,7 @@ class Listener:
             answer = json.dumps(self._answer(json.loads(question)))
         except Exception as error:
             answer = json.dumps({"refused": str(error) if isinstance(error, StreamweaveError) else show_error(error)})
-        client.sendall(f"{self._secrets['kernel_address']}{answer}".encode())
+        client.sendall(f"{self._secrets['kernel']}{answer}".encode())
 
 
 def address(folder: Path, name: str) -> str | None:
