@@ -83,6 +83,31 @@ class Console(BaseWidget):
 
     It reads the run from the moment a page first has it until the run has ended. It then goes on with a run that
     resumes from the state of this one, and that of an attached run with the next process at the same address.
+
+    Mouse and keys in the graph:
+
+    - Ctrl and the wheel zoom, as do `-` and `+`. `0` shows everything. Drag, or press Shift and an arrow, to pan.
+    - Arrows go to a node, port or edge. Enter opens its side panel, and Escape closes that.
+    - `/` finds a node by name or kind. `c` collapses or expands parallel branches.
+
+    A graph that is too large to be read as a whole opens at its first source, with a map. From 40 nodes on, six or more
+    parallel branches of the same size begin collapsed, and show the state of their worst node. The first node that
+    fails is brought into view. Without a bottleneck, "busiest" marks the edge with the most items.
+
+    In the tabs, click a title to sort, and type words to filter. Arrows move between tabs and rows, and Enter chooses a
+    row. Hover over a shortened text to see all of it. Of all keys, only Ctrl+S (Cmd+S) reaches the notebook.
+
+    Limits:
+
+    - Items gets at most 25 items four times a second. The first 1,000 characters of an item and the first 20 elements
+      of a collection are shown and searched. A search takes at most a quarter of the run's time, and samples a stream
+      that is too fast for that. A run serves 16 such tabs at once.
+    - Refused tells ten kinds of error apart, by class and line, and counts the rest as "other errors".
+    - Arguments are shown if the node keeps them as `self.name` or `self._name`. An attached run cannot be asked for
+      them after its end.
+    - The history has at most 4 MB, so above about 40 nodes some moments are left out.
+    - A report has rates over time only if a console or a record has them, and charts only with the extra `console`. A
+      chart has at most 6 lines or 15 bars; its tables have everything.
     """
 
     _esm = assets.module()

@@ -55,9 +55,8 @@ class Controls:
         self._answer({"answer": press_id, "verb": verb, "stage": "queued"})
         match verb:
             case "drain" | "suspend":
-                self._ask(
-                    press_id, verb, self._send_result, timeout=max(0.0, float(message.get("timeout", USUAL_TIMEOUT)))
-                )
+                timeout = max(0.0, float(message.get("timeout", USUAL_TIMEOUT)))
+                self._ask(press_id, verb, self._send_result, timeout=timeout)
             case "step":
                 self._ask(press_id, verb, self._send_result, items=1)
             case "stop" | "pause" | "resume" | "checkpoint":
@@ -131,7 +130,7 @@ def to_jsonable(report: Any) -> Any:
     if losses := getattr(report, "losses", ()):
         shown["lost"] = losses_text(losses)
     if "changes" in shown:
-        shown["changes"] = [_change(change) for change in report.changes]  # type: ignore[attr-defined]  # checked
+        shown["changes"] = [_change(change) for change in report.changes]  # type: ignore[attr-defined]  # it has that field
     return shown
 
 

@@ -106,7 +106,8 @@ class _NewEvents:
             return []
         keys = [(event.at, event.event, event.message) for event in newest_first]
         new = [event for event, key in zip(newest_first, keys, strict=True) if key not in self._known]
-        self._last, self._known = newest_first, set(keys)
+        self._last = newest_first
+        self._known = set(keys)
         return events(new)[:EVENTS_KEPT]
 
 
@@ -125,7 +126,7 @@ class Feed:
         self._edition = 0
         self._sent_edition = 0
         self._last_reported: Status | None = None
-        """The last whole Status that was not stale. A stale one repeats old news of a process that does not answer."""
+        """The last whole Status that was not stale. A Status is stale if its process does not answer."""
         self._meter = ProgressMeter()
         self._started_at: float | None = None
         """When the run started. If that changes, its process was restarted."""
@@ -237,7 +238,9 @@ class Feed:
     def take_record(self, past: Past) -> Status:
         """Show these runs, to which nothing will be added. Return the last Status of the newest."""
         *earlier, newest = map(KeptRun.from_record, past.runs)
-        self.earlier, self.left_out, self.history = tuple(earlier), past.left_out, newest.history
+        self.earlier = tuple(earlier)
+        self.left_out = past.left_out
+        self.history = newest.history
         self.recorded = newest.shown_end()
         self._edition += 1
         return newest.last
@@ -304,7 +307,8 @@ class Feed:
         self._started_at = status.started_at
         resumed = next((event for event in status.events if event.event == "run.resumed"), None)
         if resumed != self._resumed:
-            self._resumed, self._resumed_at = resumed, None if resumed is None else status.uptime
+            self._resumed = resumed
+            self._resumed_at = None if resumed is None else status.uptime
 
     def _shard_rows(self, status: Status) -> dict[str, Row]:
         """Return the shards. Those of an ended run have all their nodes, so that pages need not ask for them."""

@@ -138,7 +138,7 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         "standstill": status.standstill and status.standstill.model_dump(),
         "waiting": _waiting(waiting_in(status)),
         "to_drain": to_drain(status.to_drain),
-        "holder": status.frontier_held_by,
+        "holder": status.frontier_held_by,  # the node that holds the frontier back
         "split": status.frontier_split and status.frontier_split.model_dump(exclude={"state"}),
         "in_splits": list(summary.splits),
         "ends": servers_and_guarantees(summary),
@@ -149,6 +149,7 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         "started": status.started_at,
         "ended": status.ended_at,
         "stall": {"by": status.loop.blocked_by, "longest": status.loop.longest_stall_seconds},
+        # `x and …` gives None where the run has no x.
         "kept": checkpoint
         and {"last": checkpoint.last_id, "from": checkpoint.resumed_from, "problem": checkpoint.problem},
         "ending": ended and asdict(ended),

@@ -54,7 +54,7 @@ _UNREACHABLE_NOTE = "The run's process did not answer, so newer rows may be miss
 
 @dataclass(frozen=True)
 class _Query:
-    """The request of a view."""
+    """The request of a view: its zoomed range of x, if any."""
 
     zoom: Zoom | None
     asked: int
@@ -258,7 +258,8 @@ class Chart(SinkWidget):
         pause = PAUSE_PER_READ_SECOND * (SYSTEM_CLOCK.used_by_thread() - cpu_before + reading.remote_cpu_seconds)
         self._seconds_since_refresh += SYSTEM_CLOCK.now() - began + pause
         if is_drawn:
-            self._refresh_seconds, self._seconds_since_refresh = self._seconds_since_refresh, 0.0
+            self._refresh_seconds = self._seconds_since_refresh
+            self._seconds_since_refresh = 0.0
         return max(pause, _MIN_PAUSE_SECONDS) if is_drawn else pause
 
     def _read(self, seconds: float) -> bool:

@@ -122,7 +122,8 @@ class DrawerService:
         if self._run is None:
             return
         status = self._run.status()
-        nodes, self._last_splits = status.nodes, splits_of(status)
+        nodes = status.nodes
+        self._last_splits = splits_of(status)
         self._last_refusals = {node.name: node.refusals for node in nodes}
         if self._insight is not None and hasattr(self._run, "graph"):
             for node in nodes:
@@ -154,7 +155,8 @@ class DrawerService:
         # The listed splits have their own lags. The full table is needed only if there are more splits than those.
         lags = splits.lags if len(splits.lags) > len(splits.listed) else ()
         if lags != view.sent_lags and (now >= view.next_lags_at or not lags):
-            view.sent_lags, view.next_lags_at = lags, now + _LAGS_SECONDS
+            view.sent_lags = lags
+            view.next_lags_at = now + _LAGS_SECONDS
             updates["lags"] = [(each.name, each.items, each.seconds) for each in sorted(lags, key=lag_order)]
         return updates
 

@@ -61,11 +61,12 @@ class SettingsReader:
     def read(self) -> Reading:
         """Return the run as it is now. This waits up to 10 s for another process; the note says if that failed."""
         self.remember()
-        status, form, note = self._status, None, ""
+        status = self._status
         if status.config is None:
             return Reading(status, Form())
         if self._config is not None:
             return Reading(status, form_of(self._config), self._versions)
+        form = None
         try:
             form, self._versions = self._ask_process()
             note = "" if form else _OLD_RELEASE_NOTE

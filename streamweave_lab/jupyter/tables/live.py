@@ -169,12 +169,14 @@ class SinkWidget(BaseWidget):
 
     def _switch_to(self, node: Any) -> None:
         """Read `node` from now on. It has the rows of the node before it, so a subclass forgets what it has read."""
-        self._origin, self._node = node._table_origin, ref(node)
+        self._origin = node._table_origin
+        self._node = ref(node)
         self._keep_alive = self._origin.run()
 
     def _take_successor(self) -> None:
         with self._lock:
-            run, self._successor = self._successor, None
+            run = self._successor
+            self._successor = None
         if run is not None:
             self._switch_to(run[self._name])
             self.send({"stale": True})  # views that were told of the end no longer ask

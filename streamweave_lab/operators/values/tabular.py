@@ -110,6 +110,19 @@ class Tabular:
         `sort` names the column that orders the rows, and `bars` a column of numbers to draw as bars. `rows` is how many
         rows are shown at a time, at most 200. The table shows only what the graph's `redact` allows.
 
+        The columns depend on the items, and `Latest` and `TopK` add their `key`:
+
+        - Dicts, named tuples, dataclasses and pydantic models have their fields, except those with `repr=False`.
+        - Tuples have `0`, `1` and so on.
+        - Results of windows have `key`, `start`, `end`, and either `value` or `count` and `items`.
+        - Refused items have `node`, `time`, `error` and `item`.
+        - Everything else, and a class with its own `__repr__`, has the one column `value`.
+
+        A table shows at most 40 columns, and 200 characters of a value. Numbers are rounded; hover for the exact value.
+        A `Collect` shows its newest items first while its run is active. A table on the screen is read once a second.
+        Sorting looks at every item, and on a cluster the node's whole state is decoded; such a table is updated less
+        often, and says so. On GitHub and in nbconvert, only a table that was shown after the end of its run has rows.
+
         Raises: NotRunningError on a drawing; ValueError for an argument that does not fit the items.
         """
         return table_of(self, sort=sort, descending=descending, bars=bars, rows=rows)
@@ -129,10 +142,35 @@ class Tabular:
             run["out"].plot(x="start", y="mean", by="sensor", title="Temperature", height=400)
 
         `x`, `y` and `by` name columns of the node's table. Each `y` and each value of `by` is a series; `by=[]` gives
-        just one. What you leave out is chosen from the first rows. A histogram has at most `bins` bars. `color` is a
-        colour or a list of them. Other `options` go to `bokeh.plotting.figure`, and `chart.figure` is that figure. The
-        chart shows only what the graph's `redact` allows. In a notebook, a call whose result you do not use shows the
-        chart, also in the middle of a cell.
+        just one. What you leave out is chosen from the rows. A misspelt name raises an error, or is reported in the
+        chart if the node was still empty. The chart shows only what the graph's `redact` allows. In a notebook, a call
+        whose result you do not use shows the chart, also in the middle of a cell.
+
+        `kind` is one of these:
+
+        - "line" is chosen for a `Collect` over a time, a rising number or the row number. A missing value, such as the
+          mean of an empty window, is a gap; among thousands of points a short gap shows only when you zoom in.
+        - "points" is chosen for other numbers in `x`.
+        - "bar" is chosen for `Latest`, `TopK` and text in `x`. It shows the newest value of each label, or without
+          numbers the count of its rows.
+        - "hist" counts `y` in at most `bins` bins of a round width.
+
+        Times are datetimes, dates, ISO text, and the `start` and `end` of windows; the axis has the UTC offset of the
+        first row. Results of windows get a line for each key.
+
+        `color` is a colour or a list of them; without it the colours follow JupyterLab's theme. Other `options`, such
+        as `y_range=(0, 40)`, go to `bokeh.plotting.figure`. `chart.figure` is that figure, in which a series has no
+        renderers before its first row.
+
+        A chart has at most 20 series, and bars for the 40 labels with the largest values. It draws at most 8,000
+        points, and 2,000 for each line. Beyond that a line keeps the lowest and the highest point of each short
+        stretch, so no spike is lost, and points close to others are left out. A zoom fetches the detail as long as you
+        keep the run, and stays while points arrive.
+
+        A chart on the screen is updated up to four times a second. Of a `Collect`, a thread reads only the new rows,
+        and keeps about 25 bytes for each point. A `Latest`, a `TopK` and any node on workers are read as a whole, for a
+        tenth of the time. So a large one is redrawn less often, and until the run ends its rows may be from different
+        moments.
 
         Raises: NotRunningError on a drawing; ValueError for an argument that does not fit the items;
         MissingExtraError without the extra `console`.

@@ -66,14 +66,16 @@ class Histogram:
         points = self._points
         for part in _batches_from(points, self._points_seen):
             if len(y := part.y[~np.isnan(part.y)]):
-                self._least, self._greatest = min(self._least, y.min()), max(self._greatest, y.max())
+                self._least = min(self._least, y.min())
+                self._greatest = max(self._greatest, y.max())
                 self._are_integers = self._are_integers and bool((y == np.floor(y)).all())
         if self._least <= self._greatest:
             self._fit_bins()
             self._count(_replaced_points(points, self._replacements_seen, self._points_seen), -1)
             for part in _batches_from(points, self._points_seen):
                 self._count(part, 1)
-        self._points_seen, self._replacements_seen = len(points), len(points.replaced)
+        self._points_seen = len(points)
+        self._replacements_seen = len(points.replaced)
 
     def to_draw(self) -> PointArrays:
         """Return the middle and the count of each bin that is not empty."""
@@ -185,7 +187,8 @@ class LabelBars:
             cells = (part.x.astype(np.intp), part.series)
             np.add.at(self._row_counts, cells, 1)
             self._values[cells] = part.y
-        self._points_seen, self._replacements_seen = len(points), len(points.replaced)
+        self._points_seen = len(points)
+        self._replacements_seen = len(points.replaced)
 
 
 def side_by_side(part: PointArrays, room: float | None) -> tuple[PointArrays, Floats]:

@@ -121,7 +121,8 @@ def choose_plan(arguments: PlotArguments, rows: list[Values], *, history: bool, 
         kind = "bar"
     else:
         kind = "line"
-    if kind == "bar" and scale == "number" and (not history or (x is not None and sample.has_only_integers(x))):
+    has_integer_x = x is not None and sample.has_only_integers(x)
+    if kind == "bar" and scale == "number" and (not history or has_integer_x):
         scale = "label"  # such numbers are keys or ids, so their bars stand side by side
     if scale == "label" and kind != "bar":
         raise MisfitError(f"x={x!r} has neither numbers nor times; choose another column, or kind='bar'")

@@ -141,7 +141,8 @@ class Reader:
         """Return whether the points so far still hold. A node that was restarted has another list of items."""
         if not self._only_grows:
             return False
-        before, self._items_id = self._items_id, id(node.items)
+        before = self._items_id
+        self._items_id = id(node.items)
         points = None if self.maker is None else self.maker.points
         return points is not None and before == self._items_id and points.plan == plan and points.rows <= self.total
 

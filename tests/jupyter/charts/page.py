@@ -36,7 +36,7 @@ class Page:
     def step(self) -> bool:
         """Get one answer, and return whether the node was read to its end."""
         self.chart._answer({"v": self._view}, False)
-        return self.chart._reading is None or self.chart._reading._round is None
+        return self.chart._reading is None or self.chart._reading._unfinished_pass is None
 
     def see(self, query: Any) -> None:
         """Send what a view sends."""
