@@ -89,7 +89,7 @@ def series_of(status: Status, frames: Sequence[bytes]) -> Series:
     rows.reverse()
 
     def rate(start: int, stop: int) -> list[float]:
-        """Return the growth per second of the sum of these counters. A restarted part may count lower; that gives 0."""
+        """Return the growth per second of the sum of these counters. Never negative, even if counters go back."""
         return [
             max(0.0, sum(newer[start:stop]) - sum(older[start:stop])) / (newer[_UPTIME] - older[_UPTIME])
             for older, newer in pairwise(rows)

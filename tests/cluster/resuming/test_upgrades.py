@@ -159,7 +159,7 @@ def test_a_shard_that_starts_again_before_its_first_commit_has_the_state_of_the_
 @pytest.mark.long
 def test_shards_whose_coordinator_has_died_commit_nothing_after_their_state_was_moved(site, monkeypatch):
     run, is_dead = site.work(site.start(shards=2)), True
-    real = run._cluster._unfinished_pass
+    real = run._cluster._round
 
     async def dead():
         await (asyncio.sleep(0.02) if is_dead else real())
