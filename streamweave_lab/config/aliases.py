@@ -1,8 +1,14 @@
-"""Translate between the names of fields and the keys by which pydantic reads them.
+"""Translate between the names of a pydantic model's fields and their aliases.
 
 Inside the package, and wherever a configuration is shown, a field has one name: that of its attribute. Files, the
 environment and changes at run time may also use its aliases (`alias`, `validation_alias`, `AliasChoices`, `AliasPath`,
-generators). They are translated here, when values come in and when they go to pydantic.
+generators). So a configuration is translated at three points:
+
+- `by_name` turns aliases into field names when values come in;
+- `for_pydantic` turns field names into the keys that pydantic reads, just before validation;
+- `dotted_name` turns the location of a validation error back into field names, such as "sink.path".
+
+A "table" is a dict, as in TOML.
 """
 
 from __future__ import annotations
@@ -19,6 +25,9 @@ from streamweave_lab.errors import ConfigError
 
 KeyPath = tuple[str | int, ...]
 """Where pydantic looks for a value: one key, or several that lead into tables and lists."""
+
+_MISSING = object()
+"""Stands for an absent value, because None is a valid one."""
 
 
 def fields_of(model: type[BaseModel]) -> dict[str, FieldInfo]:
@@ -42,34 +51,42 @@ def spellings(name: str, info: FieldInfo) -> Iterator[str]:
 
 
 def by_name(model: type[BaseModel], values: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the values of a section by the names of its fields.
+    """Return `values` with each alias of a field of `model` replaced by its name. Nested models stay as they are.
 
-    If a field is given twice, by its name and an alias or by two aliases, the second alias stays, so that it is refused
-    later.
+    If a field is given twice, by its name and an alias or by two aliases, the extra alias keeps its key. So it does not
+    overwrite the other value, and is refused later.
     """
-    names = {path[0]: name for name, info in fields_of(model).items() for path in _alias_paths(info) if len(path) == 1}
-    found: dict[str, Any] = {}
+    fields = fields_of(model)
+    name_by_alias = {path[0]: name for name, info in fields.items() for path in _alias_paths(info) if len(path) == 1}
+    renamed: dict[str, Any] = {}
     for key, value in values.items():
-        name = key if key in fields_of(model) else names.get(key, key)
-        found[key if name in found or (name != key and name in values) else name] = value
-    return found | _from_inside(model, found)
+        name = key if key in fields else name_by_alias.get(key, key)
+        is_alias = name != key
+        is_duplicate = name in renamed or (is_alias and name in values)
+        renamed[key if is_duplicate else name] = value
+    nested_fields = _pop_nested_fields(model, renamed)
+    return renamed | nested_fields
 
 
 def for_pydantic(model: type[BaseModel], values: Mapping[str, Any]) -> dict[str, Any]:
     """Return values, by field name or alias, under the keys that `model_validate` reads, also in models inside."""
     fields = fields_of(model)
     reads_names = model.model_config.get("populate_by_name") or model.model_config.get("validate_by_name")
-    found: dict[str, Any] = {}
+    translated: dict[str, Any] = {}
     for name, value in by_name(model, values).items():
         info = fields.get(name)
-        path = (name,) if info is None or reads_names else next(iter(_alias_paths(info)), (name,))
-        _put(found, path, value if info is None else _inside_for_pydantic(info.annotation, value))
-    return found
+        if info is None:
+            translated[name] = value  # not a field: pydantic decides whether that is allowed
+            continue
+        alias_paths = _alias_paths(info)
+        path = alias_paths[0] if alias_paths and not reads_names else (name,)
+        _set_value_at(translated, path, _translate_inner_models(info.annotation, value))
+    return translated
 
 
 def dotted_name(model: type[BaseModel], path: Sequence[str | int]) -> str:
     """Return the dotted name of the field at `path`, which is a location in pydantic's errors and may have aliases."""
-    return ".".join(map(str, _named(model, path)))
+    return ".".join(map(str, _path_with_names(model, path)))
 
 
 def alternatives(annotation: Any) -> tuple[Any, ...]:
@@ -80,32 +97,40 @@ def alternatives(annotation: Any) -> tuple[Any, ...]:
 def _alias_paths(info: FieldInfo) -> tuple[KeyPath, ...]:
     """Return where pydantic looks for a field by its aliases, single keys first."""
     alias = info.validation_alias
-    choices = alias.choices if isinstance(alias, AliasChoices) else [] if alias is None else [alias]
-    found = [tuple(choice.path) if isinstance(choice, AliasPath) else (choice,) for choice in choices]
-    return tuple(sorted(found, key=len))
+    if alias is None:
+        return ()
+    choices = alias.choices if isinstance(alias, AliasChoices) else [alias]
+    paths = [tuple(choice.path) if isinstance(choice, AliasPath) else (choice,) for choice in choices]
+    return tuple(sorted(paths, key=len))
 
 
-def _from_inside(model: type[BaseModel], values: dict[str, Any]) -> dict[str, Any]:
-    """Take the fields out of `values` whose AliasPath leads into a table or list there, and return them by name."""
-    found: dict[str, Any] = {}
-    used: dict[str, set[str | int]] = {}
+def _pop_nested_fields(model: type[BaseModel], values: dict[str, Any]) -> dict[str, Any]:
+    """Remove the values that an AliasPath points to from `values`, and return them by field name.
+
+    With a field `host` whose alias is `AliasPath("db", "host")`, `{"db": {"host": "a"}}` gives `{"host": "a"}`.
+    """
+    extracted: dict[str, Any] = {}
+    used_keys_by_table: dict[str, set[str | int]] = {}
     for name, info in fields_of(model).items():
         for path in _alias_paths(info):
-            value = _at(values, path) if len(path) > 1 and path[0] not in fields_of(model) else _MISSING
-            if value is not _MISSING and name not in {**values, **found}:
-                found[name] = value
-                used.setdefault(str(path[0]), set()).add(path[1])
-    for key, known in used.items():
+            if len(path) <= 1 or path[0] in fields_of(model):
+                continue
+            value = _value_at(values, path)
+            is_set_already = name in values or name in extracted
+            if value is not _MISSING and not is_set_already:
+                extracted[name] = value
+                used_keys_by_table.setdefault(str(path[0]), set()).add(path[1])
+    for key, used_keys in used_keys_by_table.items():
         table = values.pop(key)
-        if isinstance(table, dict) and (others := {name: value for name, value in table.items() if name not in known}):
-            values[key] = others  # no field reads these, so they are refused later
-    return found
+        if isinstance(table, dict) and (
+            unused := {name: value for name, value in table.items() if name not in used_keys}
+        ):
+            values[key] = unused  # no field reads these, so they are refused later
+    return extracted
 
 
-_MISSING = object()
-
-
-def _at(values: Any, path: KeyPath) -> Any:
+def _value_at(values: Any, path: KeyPath) -> Any:
+    """Return the value at `path` in nested tables and lists, or `_MISSING`."""
     for step in path:
         try:
             values = values[step]
@@ -114,44 +139,44 @@ def _at(values: Any, path: KeyPath) -> Any:
     return values
 
 
-def _put(tree: Any, path: KeyPath, value: Any) -> None:
+def _set_value_at(tree: Any, path: KeyPath, value: Any) -> None:
     """Set the value at `path`, and create the tables and lists that lead there."""
     step, rest = path[0], path[1:]
     if isinstance(tree, list):
         tree.extend([None] * (int(step) + 1 - len(tree)))
     if rest:
-        inner = _at(tree, (step,))
+        inner = _value_at(tree, (step,))
         if inner is None or inner is _MISSING:
             inner = {} if isinstance(rest[0], str) else []
-        _put(inner, rest, value)
+        _set_value_at(inner, rest, value)
         value = inner
     tree[step] = value
 
 
-def _inside_for_pydantic(annotation: Any, value: Any) -> Any:
+def _translate_inner_models(annotation: Any, value: Any) -> Any:
     """Apply `for_pydantic` to the models in a value, also within lists and tables."""
-    model = _model(annotation)
+    model = _only_model(annotation)
     if isinstance(value, dict):
         if model is not None:
             return for_pydantic(model, value)
-        values = _element_type(annotation, 2)
-        return {name: _inside_for_pydantic(values, each) for name, each in value.items()}
+        value_type = _element_type(annotation, of_list=False)
+        return {name: _translate_inner_models(value_type, each) for name, each in value.items()}
     if isinstance(value, list):
-        return [_inside_for_pydantic(_element_type(annotation, 1), each) for each in value]
+        return [_translate_inner_models(_element_type(annotation, of_list=True), each) for each in value]
     return value
 
 
-def _named(annotation: Any, path: Sequence[str | int]) -> list[str | int]:
+def _path_with_names(annotation: Any, path: Sequence[str | int]) -> list[str | int]:
     """Return `path` with the names of fields instead of aliases."""
     if not path:
         return []
-    model = _model(annotation)
-    found = None if model is None else _field_at(model, path)
-    if model is None or found is None:
-        elements = _element_type(annotation, 1 if isinstance(path[0], int) else 2)
-        return [path[0], *_named(elements, path[1:])]
-    name, length = found
-    return [name, *_named(fields_of(model)[name].annotation, path[length:])]
+    model = _only_model(annotation)
+    field_and_length = None if model is None else _field_at(model, path)
+    if model is None or field_and_length is None:
+        element_type = _element_type(annotation, of_list=isinstance(path[0], int))
+        return [path[0], *_path_with_names(element_type, path[1:])]
+    name, length = field_and_length
+    return [name, *_path_with_names(fields_of(model)[name].annotation, path[length:])]
 
 
 def _field_at(model: type[BaseModel], path: Sequence[str | int]) -> tuple[str, int] | None:
@@ -159,19 +184,23 @@ def _field_at(model: type[BaseModel], path: Sequence[str | int]) -> tuple[str, i
     if path and path[0] in fields_of(model):
         return str(path[0]), 1
     for name, info in fields_of(model).items():
-        for known in _alias_paths(info):
-            if tuple(path[: len(known)]) == known:
-                return name, len(known)
+        for alias_path in _alias_paths(info):
+            if tuple(path[: len(alias_path)]) == alias_path:
+                return name, len(alias_path)
     return None
 
 
-def _model(annotation: Any) -> type[BaseModel] | None:
+def _only_model(annotation: Any) -> type[BaseModel] | None:
     """Return the one model that an annotation allows; None if it allows none, or several."""
-    found = [kind for kind in alternatives(annotation) if isinstance(kind, type) and issubclass(kind, BaseModel)]
-    return found[0] if len(found) == 1 else None
+    models = [
+        member for member in alternatives(annotation) if isinstance(member, type) and issubclass(member, BaseModel)
+    ]
+    return models[0] if len(models) == 1 else None
 
 
-def _element_type(annotation: Any, arguments: int) -> Any:
-    """Return the type of the elements of a list (`arguments` = 1) or a table (2); None if it is not clear."""
-    found = [args[-1] for kind in alternatives(annotation) if len(args := get_args(kind)) == arguments]
-    return found[0] if len(found) == 1 else None
+def _element_type(annotation: Any, *, of_list: bool) -> Any:
+    """Return X for `list[X]`, or without `of_list` for `dict[K, X]`. Return None if that type is not clear."""
+    argument_count = 1 if of_list else 2
+    type_arguments = [get_args(member) for member in alternatives(annotation)]
+    candidates = [arguments[-1] for arguments in type_arguments if len(arguments) == argument_count]
+    return candidates[0] if len(candidates) == 1 else None

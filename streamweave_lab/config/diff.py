@@ -1,4 +1,9 @@
-"""Compare two configurations: which fields differ, and which of these changes a running graph cannot take."""
+"""Compare two configurations: which fields differ, and which of these changes a running graph cannot take.
+
+Only "live" fields, those declared with `sw.live`, can change during a run. The result of a comparison is a `Plan`. A
+run makes one before each change of its configuration, and applies all of it or, if anything is refused, nothing.
+`streamweave-lab config diff` prints one. Values of secrets never appear in a plan.
+"""
 
 from __future__ import annotations
 
@@ -40,50 +45,62 @@ class Plan:
     refused: tuple[str, ...] = ()
     """A sentence for each change that a running graph cannot take. If there is one, nothing is applied."""
     notes: tuple[str, ...] = ()
-    """A sentence for each value that is gone from its file or the environment, and for each without effect, because a
-    change at run time or a variable of the process overrides it."""
+    """Remarks that do not prevent the change. They name values that were removed from their file or the environment,
+    and values that have no effect because a change at run time or an environment variable overrides them."""
 
     def __str__(self) -> str:
-        return "\n".join([*(map(str, self.changes) if self.changes else ["no change"]), *self.notes])
+        lines = [str(change) for change in self.changes] if self.changes else ["no change"]
+        return "\n".join([*lines, *self.notes])
 
 
 def plan(old: BaseModel, new: BaseModel) -> Plan:
     """Return what would change if `new` replaced `old` in a run."""
     if set(fields_of(type(old))) != set(fields_of(type(new))):
-        have, want = type(new).__name__, type(old).__name__
-        return Plan(refused=(f"a {have} cannot replace the {want} with which this run was started: pass a {want}",))
-    changes = tuple(_differences(old, new, "", False))
-    removed: dict[str, str] = {}
-    notes: tuple[str, ...] = ()
+        new_class, old_class = type(new).__name__, type(old).__name__
+        return Plan(
+            refused=(
+                f"a {new_class} cannot replace the {old_class} with which this run was started: pass a {old_class}",
+            )
+        )
+    changes = tuple(_differences(old, new, prefix="", in_live_section=False))
+    removed: dict[str, str] = {}  # the former source of each field that has fallen back to its default
+    override_notes: tuple[str, ...] = ()
     if isinstance(old, Config) and isinstance(new, Config):
-        removed, notes = removed_settings(old, new), overridden_in(new)
-    missing = tuple(
-        f"{name} is no longer set {where_from(place)}, so its default is used" for name, place in removed.items()
+        removed, override_notes = removed_settings(old, new), overridden_in(new)
+    removal_notes = tuple(
+        f"{name} is no longer set {where_from(source)}, so its default is used" for name, source in removed.items()
     )
     refused = tuple(_refusal(change, removed) for change in changes if not change.live)
-    return Plan(changes, refused, (*missing, *notes))
+    return Plan(changes, refused, (*removal_notes, *override_notes))
 
 
 def plan_change(make: Callable[[Config], Config], present: Config) -> tuple[Config, Plan]:
-    """Return the configuration that `make` returns for `present`, and the difference.
+    """Derive a new configuration by calling `make(present)`. Return the configuration to use, and the plan.
 
-    If the change is refused, return `present` and the reasons.
+    If `make` raises ConfigError, or the run cannot take the result, the configuration to use is still `present`, and
+    the plan has the reasons.
     """
     try:
         new = make(present)
     except ConfigError as error:
         return present, Plan(refused=error.problems)
     if not isinstance(new, type(present)):
-        have, want = type(new).__name__, type(present).__name__
+        new_class, old_class = type(new).__name__, type(present).__name__
         return present, Plan(
-            refused=(f"the run was started with a {want}, not a {have}; start it again to change this",)
+            refused=(f"the run was started with a {old_class}, not a {new_class}; start it again to change this",)
         )
     planned = plan(present, new)
-    return (present if planned.refused else new), planned
+    if planned.refused:
+        return present, planned
+    return new, planned
 
 
 def describe_differences(old: Mapping[str, Any], new: Mapping[str, Any], prefix: str = "") -> Iterator[str]:
-    """Yield a sentence for each field in which two results of `Config.public` differ, even of different classes."""
+    """Yield a sentence for each field in which two configurations differ.
+
+    Both are plain nested dicts, as `Config.public` returns them. So they may be of different classes, such as that in a
+    checkpoint and today's.
+    """
     for name in dict.fromkeys((*old, *new)):
         before, after = old.get(name), new.get(name)
         if isinstance(before, dict) and isinstance(after, dict):
@@ -96,23 +113,27 @@ def describe_differences(old: Mapping[str, Any], new: Mapping[str, Any], prefix:
             yield f"{prefix}{name}: {short(before)} → {short(after)}"
 
 
-def _differences(old: BaseModel, new: BaseModel, prefix: str, live: bool) -> Iterator[Change]:
+def _differences(old: BaseModel, new: BaseModel, prefix: str, in_live_section: bool) -> Iterator[Change]:
+    """Yield a Change for each field that differs, also in nested models. `prefix` begins their dotted names."""
     for name, info in fields_of(type(new)).items():
         before, after = getattr(old, name), getattr(new, name)
-        alive = live or is_live(info)
+        can_change = in_live_section or is_live(info)
         if isinstance(before, BaseModel) and isinstance(after, BaseModel):
-            yield from _differences(before, after, f"{prefix}{name}.", alive)
+            yield from _differences(before, after, f"{prefix}{name}.", can_change)
         elif not same_value(before, after):
-            yield _change(Leaf(prefix + name, info, alive), before, after)
+            yield _masked_change(Leaf(prefix + name, info, can_change), before, after)
 
 
-def _change(leaf: Leaf, before: Any, after: Any) -> Change:
+def _masked_change(leaf: Leaf, before: Any, after: Any) -> Change:
+    """Return the Change of one field, with its secrets masked."""
     if leaf.secret:
-        before, after = (None if value is None else MASK for value in (before, after))
+        before = None if before is None else MASK
+        after = None if after is None else MASK
     return Change(leaf.name, mask_secrets(before), mask_secrets(after), leaf.live)
 
 
 def _refusal(change: Change, removed: Mapping[str, str]) -> str:
+    """Return the sentence that refuses the change of a field that is not live."""
     if change.field in removed:
         return (
             f"{change.field}: is no longer set {where_from(removed[change.field])}, and cannot change to its default "

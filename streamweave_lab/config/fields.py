@@ -1,4 +1,12 @@
-"""The fields of a configuration model by dotted name, such as "sink.path"."""
+"""Treat a nested pydantic model as a flat list of fields with dotted names, such as "sink.path".
+
+Files, environment variables and changes at run time all set single fields, so the rest of this folder merges and
+compares flat dicts. `flatten` and `unflatten` convert between the two shapes. Three terms are used:
+
+- a "section" is a field whose type is another model, such as `sink`;
+- a "leaf" is any other field: it has a value, such as `sink.path`;
+- a "live" field was declared with `sw.live`, or is inside a section that was. Only these can change during a run.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +22,9 @@ from pydantic.fields import FieldInfo
 from streamweave_lab.config.aliases import alternatives, by_name, fields_of, spellings
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.typehints import annotations_of, as_written
+
+_CLASS_VAR = re.compile(r"(\w+\.)?ClassVar\b")
+"""Matches an annotation that declares a class variable, and so no field."""
 
 
 @dataclass(frozen=True)
@@ -32,11 +43,11 @@ class Leaf:
 
     @property
     def holds_secret(self) -> bool:
-        """Whether the value may contain a secret."""
+        """Whether the value is a secret or may contain one, as a list of models with a password does."""
         return _is_secret(self.info.annotation, within=True)
 
     @property
-    def choices(self) -> int:
+    def type_count(self) -> int:
         """The number of types that the value can have, not counting None."""
         return len([kind for kind in alternatives(self.info.annotation) if kind is not type(None)])
 
@@ -49,12 +60,12 @@ class Leaf:
 def leaves(model: type[BaseModel], prefix: str = "", live: bool = False) -> Iterator[Leaf]:
     """Yield all leaves of `model` in the order of declaration. In a live section all fields are live."""
     for name, info in fields_of(model).items():
-        alive = live or is_live(info)
-        inner = section(info)
-        if inner is None:
-            yield Leaf(prefix + name, info, alive)
+        can_change = live or is_live(info)
+        section_model = section(info)
+        if section_model is None:
+            yield Leaf(prefix + name, info, can_change)
         else:
-            yield from leaves(inner, f"{prefix}{name}.", alive)
+            yield from leaves(section_model, f"{prefix}{name}.", can_change)
 
 
 def is_live(info: FieldInfo) -> bool:
@@ -69,28 +80,40 @@ def section(info: FieldInfo) -> type[BaseModel] | None:
     A model that contains itself, as in a tree, counts as a value, because its fields have no end.
     """
     models = [kind for kind in alternatives(info.annotation) if isinstance(kind, type) and issubclass(kind, BaseModel)]
-    others = [kind for kind in alternatives(info.annotation) if kind not in (*models, type(None))]
-    return models[0] if len(models) == 1 and not others and models[0] not in _models_within(models[0]) else None
+    other_types = [kind for kind in alternatives(info.annotation) if kind not in (*models, type(None))]
+    if len(models) != 1 or other_types:
+        return None
+    (model,) = models
+    contains_itself = model in _models_within(model)
+    return None if contains_itself else model
 
 
 def section_names(model: type[BaseModel], prefix: str = "") -> Iterator[str]:
     """Yield the dotted names of all sections."""
     for name, info in fields_of(model).items():
-        inner = section(info)
-        if inner:
+        section_model = section(info)
+        if section_model:
             yield prefix + name
-            yield from section_names(inner, f"{prefix}{name}.")
+            yield from section_names(section_model, f"{prefix}{name}.")
 
 
-def aliases_of(model: type[BaseModel], prefix: str = "", aliased: Sequence[str] = ()) -> Iterator[tuple[str, str]]:
-    """Yield (dotted name with aliases, dotted name of the field) for every way to write a field with aliases."""
+def aliases_of(
+    model: type[BaseModel], prefix: str = "", alias_prefixes: Sequence[str] = ()
+) -> Iterator[tuple[str, str]]:
+    """Yield (alias, field), both as dotted names, for every other way to write the name of a leaf.
+
+    A section may have aliases too. The recursion passes its own name as `prefix`, and the others as `alias_prefixes`.
+    """
     for name, info in fields_of(model).items():
-        inner = section(info)
-        own, *others = [start + each for start in (prefix, *aliased) for each in spellings(name, info)]
-        if inner:
-            yield from aliases_of(inner, f"{own}.", [f"{other}." for other in others])
+        section_model = section(info)
+        # The first combination has no alias in it: it is the field's own dotted name.
+        own_name, *aliases = [
+            start + spelling for start in (prefix, *alias_prefixes) for spelling in spellings(name, info)
+        ]
+        if section_model:
+            yield from aliases_of(section_model, f"{own_name}.", [f"{alias}." for alias in aliases])
         else:
-            yield from ((other, own) for other in others)
+            yield from ((alias, own_name) for alias in aliases)
 
 
 def flatten(model: type[BaseModel], values: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
@@ -98,23 +121,29 @@ def flatten(model: type[BaseModel], values: Mapping[str, Any], prefix: str = "")
 
     Values that belong to no field of `model` are included under their dotted name.
     """
-    found: dict[str, Any] = {}
+    flat: dict[str, Any] = {}
     for name, value in by_name(model, values).items():
         info = fields_of(model).get(name)
-        inner = section(info) if info else None
-        if isinstance(value, BaseModel) and inner:
+        section_model = section(info) if info else None
+        if isinstance(value, BaseModel) and section_model:
             value = dict(iter(value))  # not dict(value), because a field may be named `keys`
-        if inner and isinstance(value, Mapping):
-            found |= flatten(inner, value, f"{prefix}{name}.")
+        if section_model and isinstance(value, Mapping):
+            flat |= flatten(section_model, value, f"{prefix}{name}.")
         else:
-            found[prefix + name] = value
-    return found if prefix else _without_aliases(model, found)
+            flat[prefix + name] = value
+    is_top_level = not prefix
+    return _without_aliases(model, flat) if is_top_level else flat
 
 
-def _without_aliases(model: type[BaseModel], found: dict[str, Any]) -> dict[str, Any]:
+def values_of(config: BaseModel) -> dict[str, Any]:
+    """Return the values of a model by dotted name. Secrets are not masked."""
+    return flatten(type(config), dict(iter(config)))  # not dict(config), because a field may be named `keys`
+
+
+def _without_aliases(model: type[BaseModel], flat: dict[str, Any]) -> dict[str, Any]:
     """Translate aliases in names that were dotted already, as in `changed(**{"to.maxRows": 3})`."""
-    names = {alias: name for alias, name in aliases_of(model) if name not in found}
-    return {names.get(name, name): value for name, value in found.items()}
+    name_by_alias = {alias: name for alias, name in aliases_of(model) if name not in flat}
+    return {name_by_alias.get(name, name): value for name, value in flat.items()}
 
 
 def unflatten(values: Mapping[str, Any]) -> dict[str, Any]:
@@ -122,22 +151,26 @@ def unflatten(values: Mapping[str, Any]) -> dict[str, Any]:
     tree: dict[str, Any] = {}
     for name, value in values.items():
         *sections, last = name.split(".")
-        inner: Any = tree
+        table: Any = tree
         for part in sections:
-            inner = inner.setdefault(part, {}) if isinstance(inner, dict) else inner
-        if isinstance(inner, dict):
-            inner[last] = value
+            if isinstance(table, dict):
+                table = table.setdefault(part, {})
+        if isinstance(table, dict):
+            table[last] = value
     return tree
 
 
 def defaults(model: type[BaseModel], given: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the default values of the sections of which `given` has some fields."""
-    found: dict[str, Any] = {}
+    """Return, by dotted name, the default values of those sections of which `given` sets some fields.
+
+    With `sink: Sink = Sink(mode="a")`, setting only "sink.path" must keep that mode, which pydantic alone would lose.
+    """
+    flat: dict[str, Any] = {}
     for name, info in fields_of(model).items():
-        whole = info.get_default(call_default_factory=False)
-        if isinstance(whole, BaseModel) and any(key.startswith(f"{name}.") for key in given):
-            found |= flatten(model, {name: whole})
-    return found
+        default = info.get_default(call_default_factory=False)
+        if isinstance(default, BaseModel) and any(key.startswith(f"{name}.") for key in given):
+            flat |= flatten(model, {name: default})
+    return flat
 
 
 def live_fields(model: type[BaseModel], environ: Mapping[str, str]) -> tuple[str, ...]:
@@ -146,41 +179,44 @@ def live_fields(model: type[BaseModel], environ: Mapping[str, str]) -> tuple[str
     return tuple(leaf.name for leaf in leaves(model) if leaf.live and leaf.name.partition(".")[0] not in overridden)
 
 
-def without_effect(model: type[BaseModel], given: Iterable[str], environ: Mapping[str, str]) -> tuple[str, ...]:
-    """Return a sentence for each section of which a field is `given`, although a variable overrides the section."""
-    given = tuple(given)
+def without_effect(model: type[BaseModel], set_fields: Iterable[str], environ: Mapping[str, str]) -> tuple[str, ...]:
+    """Return a warning for each section that is among `set_fields` in vain, because a variable overrides it."""
+    set_fields = tuple(set_fields)
     return tuple(
-        f"{name}: has no effect, because {' or '.join(before)} overrides it; remove that, and restart the run"
-        for name, before in _overridden_sections(model, environ).items()
-        if any(each.startswith(f"{name}.") for each in given)
+        f"{name}: has no effect, because {' or '.join(overriders)} overrides it; remove that, and restart the run"
+        for name, overriders in _overridden_sections(model, environ).items()
+        if any(each.startswith(f"{name}.") for each in set_fields)
     )
 
 
 def _overridden_sections(model: type[BaseModel], environ: Mapping[str, str]) -> dict[str, tuple[str, ...]]:
-    """Return for each section that a variable of the process overrides that variable, and the option for the same.
+    """Return the sections that a variable in `environ` overrides as a whole, each with the names of what overrides it.
 
-    STREAMWEAVE_LOG, for example, overrides the section of the log. A section names them in `goes_before`.
+    The class of such a section lists these names in its attribute `goes_before`: first the variable, then the option
+    that sets it. For the log's section they are ("STREAMWEAVE_LOG", "--log").
     """
-    before = {name: getattr(section(info), "goes_before", ()) for name, info in fields_of(model).items()}
-    return {name: known for name, known in before.items() if known and known[0] in environ}
+    overridden = {}
+    for name, info in fields_of(model).items():
+        overriders = getattr(section(info), "goes_before", ())
+        if overriders and overriders[0] in environ:
+            overridden[name] = overriders
+    return overridden
 
 
 def refuse_shadows(model: type, base: type) -> None:
     """Check that no field of `model` hides an attribute of `base`, such as a method. Raises: ConfigError."""
-    own = [name for name in vars(base) if not name.startswith("_")]
-    shadows = [
+    base_names = [name for name in vars(base) if not name.startswith("_")]
+    problems = [
         f"{name}: cannot name a field, because every Config has a {name} of its own; use another name, such as {name}_"
-        for name, kind in annotations_of(model).items()
-        if name in own and not _CLASS_VAR.match(as_written(kind))
+        for name, annotation in annotations_of(model).items()
+        if name in base_names and not _CLASS_VAR.match(as_written(annotation))
     ]
-    if shadows:
-        raise ConfigError(f"class {model.__name__}", tuple(shadows))
-
-
-_CLASS_VAR = re.compile(r"(\w+\.)?ClassVar\b")
+    if problems:
+        raise ConfigError(f"class {model.__name__}", tuple(problems))
 
 
 def _is_secret(annotation: Any, within: bool = False) -> bool:
+    """Return whether a secret type occurs in `annotation`. With `within`, also look at the fields of its models."""
     if annotation in (SecretStr, SecretBytes):
         return True
     if within and isinstance(annotation, type) and issubclass(annotation, BaseModel):
@@ -192,12 +228,12 @@ def _is_secret(annotation: Any, within: bool = False) -> bool:
 @lru_cache(maxsize=256)
 def _models_within(model: type[BaseModel]) -> frozenset[type[BaseModel]]:
     """Return all models that a value of `model` can contain, however deep."""
-    found: set[type[BaseModel]] = set()
+    models: set[type[BaseModel]] = set()
     todo: list[Any] = [info.annotation for info in fields_of(model).values()]
     while todo:
         annotation = todo.pop()
         todo += get_args(annotation)
-        if isinstance(annotation, type) and issubclass(annotation, BaseModel) and annotation not in found:
-            found.add(annotation)
+        if isinstance(annotation, type) and issubclass(annotation, BaseModel) and annotation not in models:
+            models.add(annotation)
             todo += [info.annotation for info in fields_of(annotation).values()]
-    return frozenset(found)
+    return frozenset(models)

@@ -1,5 +1,9 @@
 """Describe a configuration as a form, and read what was entered in one.
 
+The console's tab Settings draws an input for each `Setting` of a `Form`. `form_of` makes the form from a configuration,
+and `read_entries` turns the entered texts into changes for `run.configure`. Only "live" fields, those declared with
+`sw.live`, can be edited. Names are dotted, as in "sink.path", where `sink` is a "section": a nested model.
+
 Every value of a form is a text, because a browser would round large whole numbers. A form has no secrets and no
 defaults.
 """
@@ -27,13 +31,18 @@ from streamweave_lab.errors import ConfigError, user_failure
 Kind = Literal["integer", "number", "boolean", "choice", "text", "texts", "numbers", "json"]
 
 _NOT_LIVE = "Cannot change during a run. Start the run again to change it, or declare it with sw.live()."
-_SECRET = "A secret is never shown or edited here. Change it at its source, or with run.configure()."  # noqa: S105
+_SECRET = "A secret is never shown or edited here. Change it at its source, or with run.configure()."  # noqa: S105 - a hint
 _OVERRIDDEN = "A variable or an option of the process overrides it. Remove that, and start the run again."
-_NO_TEXT = "Its type cannot be written as text. Change it with run.configure()."
+_NOT_WRITABLE = "Its type cannot be written as text. Change it with run.configure()."
 
-_KINDS: dict[str, Kind] = {"integer": "integer", "number": "number", "boolean": "boolean", "string": "text"}
-_LISTS: dict[str, Kind] = {"string": "texts", "integer": "numbers", "number": "numbers"}
+_KIND_BY_TYPE: dict[str, Kind] = {"integer": "integer", "number": "number", "boolean": "boolean", "string": "text"}
+"""The kind of a field, by its type in JSON Schema."""
+_KIND_BY_ITEM_TYPE: dict[str, Kind] = {"string": "texts", "integer": "numbers", "number": "numbers"}
+"""The kind of a list, by the type of its items in JSON Schema."""
 _LIMITS = {"minimum": "ge", "exclusiveMinimum": "gt", "maximum": "le", "exclusiveMaximum": "lt", "multipleOf": "step"}
+"""Our name of each limit, by its keyword in JSON Schema."""
+_MAX_EXACT_NUMBER = 2**53
+"""From here on, a browser rounds whole numbers. Such limits are left out."""
 
 
 @dataclass(frozen=True)
@@ -45,12 +54,14 @@ class Setting:
     """"texts" and "numbers" are lists with one item in each line. All other kinds except "text" are written as JSON."""
     value: str | None = None
     source: str = ""
+    """Where the value came from, such as "default" or "file plant.toml"."""
     description: str = ""
     optional: bool = False
     """Whether the value may be None."""
     limits: Mapping[str, float] = field(default_factory=dict)
     """Of a number: "ge", "gt", "le" and "lt", and the "step" of which it is a multiple."""
     choices: tuple[str, ...] = ()
+    """The allowed values of a "choice", each as JSON."""
     fixed: str = ""
     """Why the form cannot change it; "" if it can."""
 
@@ -66,14 +77,16 @@ class Form:
 
 def form_of(config: Config) -> Form:
     """Return the form of a configuration. A section that is None is one field, which is written as JSON."""
-    declared, values, live = _declared(type(config)), config.public(), live_fields_of(config)
+    declared = _declared_settings(type(config))
+    values = config.public()
+    live = live_fields_of(config)  # without those that an environment variable overrides
     overridden = {leaf.name for leaf in leaves(type(config)) if leaf.live and leaf.name not in live}
     settings = []
     for name, source in config.provenance().items():
-        blank = declared.get(name, Setting(name, fixed=_NO_TEXT))
+        unfilled = declared.get(name, Setting(name, fixed=_NOT_WRITABLE))
         if name in overridden:
-            blank = replace(blank, fixed=_OVERRIDDEN)
-        settings.append(_filled(blank, values, source))
+            unfilled = replace(unfilled, fixed=_OVERRIDDEN)
+        settings.append(_with_value(unfilled, values, source))
     sections = (setting.name.rpartition(".")[0] for setting in settings)
     return Form(tuple(settings), {name: declared[name].description for name in sections if name in declared})
 
@@ -81,11 +94,13 @@ def form_of(config: Config) -> Form:
 def guess_form(values: Mapping[str, Any], sources: Mapping[str, str], live: Iterable[str]) -> Form:
     """Return a form for public values whose class is not known. It has no limits, choices or descriptions."""
     kinds: dict[type, Kind] = {bool: "boolean", int: "number", float: "number", str: "text"}
-    changeable, settings = set(live), []
+    changeable = set(live)
+    settings = []
     for name, source in sources.items():
-        value, fixed = _value_at(values, name), "" if name in changeable else _NOT_LIVE
-        blank = Setting(name, kinds.get(type(value), "json"), optional=value is None, fixed=fixed)
-        settings.append(_filled(blank, values, source))
+        value = _value_at(values, name)
+        fixed = "" if name in changeable else _NOT_LIVE
+        unfilled = Setting(name, kinds.get(type(value), "json"), optional=value is None, fixed=fixed)
+        settings.append(_with_value(unfilled, values, source))
     return Form(tuple(settings))
 
 
@@ -94,16 +109,16 @@ def read_entries(form: Form, entered: Mapping[str, Any]) -> dict[str, Any]:
 
     Raises: ConfigError naming each field that the form cannot change, or whose text cannot be read.
     """
-    known = {setting.name: setting for setting in form.settings}
+    setting_by_name = {setting.name: setting for setting in form.settings}
     changes, problems = {}, []
     for name, text in entered.items():
-        if name not in known:
-            problems.append(unknown_key(name, list(known), "given in the form"))
-        elif known[name].fixed:
-            problems.append(f"{name}: {known[name].fixed}")
+        if name not in setting_by_name:
+            problems.append(unknown_key(name, list(setting_by_name), "given in the form"))
+        elif setting_by_name[name].fixed:
+            problems.append(f"{name}: {setting_by_name[name].fixed}")
         else:
             try:
-                changes[name] = None if text is None else _read(known[name].kind, str(text))
+                changes[name] = None if text is None else _parse_value(setting_by_name[name].kind, str(text))
             except (ValueError, RecursionError) as error:
                 problems.append(f'{name} = {short(text)}: must be JSON, such as 5, "a" or {{"a": [1]}}; {error}')
     if problems:
@@ -113,116 +128,139 @@ def read_entries(form: Form, entered: Mapping[str, Any]) -> dict[str, Any]:
 
 def problems_by_field(form: Form, problems: Iterable[str]) -> dict[str, list[str]]:
     """Sort the sentences of a refusal by the field with which they begin. All others are under ""."""
-    found: dict[str, list[str]] = {}
+    by_field: dict[str, list[str]] = {}
     for problem in problems:
-        names = (s.name for s in form.settings if problem.startswith((f"{s.name}:", f"{s.name} = ", f"{s.name}.")))
-        found.setdefault(next(names, ""), []).append(problem.replace(", given at run time", ""))
-    return found
+        names = (setting.name for setting in form.settings)
+        subjects = (name for name in names if problem.startswith((f"{name}:", f"{name} = ", f"{name}.")))
+        by_field.setdefault(next(subjects, ""), []).append(problem.replace(", given at run time", ""))
+    return by_field
 
 
 # --- Types ---
 
 
 @lru_cache(maxsize=32)
-def _declared(model: type[BaseModel], prefix: str = "", live: bool = False) -> dict[str, Setting]:
+def _declared_settings(model: type[BaseModel], prefix: str = "", live: bool = False) -> dict[str, Setting]:
     """Return all fields and sections of a class, without values."""
-    found: dict[str, Setting] = {}
+    settings: dict[str, Setting] = {}
     for name, info in fields_of(model).items():
-        leaf, inner = Leaf(prefix + name, info, live or is_live(info)), section(info)
-        blank = Setting(leaf.name, optional=True) if inner else _typed(leaf.name, info)
-        fixed = _NOT_LIVE if not leaf.live else _SECRET if leaf.holds_secret else blank.fixed
-        found[leaf.name] = replace(blank, description=info.description or "", fixed=fixed)
-        if inner:
-            found |= _declared(inner, f"{leaf.name}.", leaf.live)
-    return found
+        leaf = Leaf(prefix + name, info, live or is_live(info))
+        section_model = section(info)
+        unfilled = Setting(leaf.name, optional=True) if section_model else _setting_for_type(leaf.name, info)
+        if not leaf.live:
+            fixed = _NOT_LIVE
+        elif leaf.holds_secret:
+            fixed = _SECRET
+        else:
+            fixed = unfilled.fixed
+        settings[leaf.name] = replace(unfilled, description=info.description or "", fixed=fixed)
+        if section_model:
+            settings |= _declared_settings(section_model, f"{leaf.name}.", leaf.live)
+    return settings
 
 
 class _WithoutDefaults(GenerateJsonSchema):
+    """Generates a JSON schema that leaves out default values."""
+
     def default_schema(self, schema: Any) -> dict[str, Any]:
         return self.generate_inner(schema["schema"])
 
 
-def _typed(name: str, info: FieldInfo) -> Setting:
+def _setting_for_type(name: str, info: FieldInfo) -> Setting:
     """Return the kind, limits and choices of a field. Its JSON schema has them in one place, however it is declared."""
     annotation: Any = Annotated[(info.annotation, *info.metadata)] if info.metadata else info.annotation
     try:
-        whole = TypeAdapter(annotation).json_schema(schema_generator=_WithoutDefaults)
-    except user_failure():
-        return Setting(name, fixed=_NO_TEXT)
+        field_schema = TypeAdapter(annotation).json_schema(schema_generator=_WithoutDefaults)
+    except user_failure():  # whatever a user's own type may raise
+        return Setting(name, fixed=_NOT_WRITABLE)
 
     def resolved(schema: dict[str, Any]) -> dict[str, Any]:
-        return {**whole.get("$defs", {}).get(schema.get("$ref", "").rpartition("/")[2], {}), **schema}
+        """Return `schema` together with the definition that its "$ref" points to, if it has one."""
+        definition_name = schema.get("$ref", "").rpartition("/")[2]
+        definition = field_schema.get("$defs", {}).get(definition_name, {})
+        return {**definition, **schema}
 
-    every = [resolved(each) for each in whole.get("anyOf", [whole])]
-    types = [each for each in every if each.get("type") != "null"]
-    blank = Setting(name, optional=len(types) < len(every))
-    if types and all("enum" in each or "const" in each for each in types):
-        choices = [choice for each in types for choice in each.get("enum", [each.get("const")])]
-        texts = tuple(_json(choice) for choice in choices if choice is not None)
-        return replace(blank, kind="choice", choices=texts, optional=blank.optional or None in choices)
-    if len(types) != 1:
-        return blank
-    schema = whole | types[0]
+    alternatives = [resolved(each) for each in field_schema.get("anyOf", [field_schema])]
+    not_null = [each for each in alternatives if each.get("type") != "null"]
+    unfilled = Setting(name, optional=len(not_null) < len(alternatives))
+    if not_null and all("enum" in each or "const" in each for each in not_null):
+        choices = [choice for each in not_null for choice in each.get("enum", [each.get("const")])]
+        texts = tuple(_as_json(choice) for choice in choices if choice is not None)
+        return replace(unfilled, kind="choice", choices=texts, optional=unfilled.optional or None in choices)
+    if len(not_null) != 1:
+        return unfilled
+    schema = field_schema | not_null[0]
     if isinstance(schema.get("items"), dict):
-        return replace(blank, kind=_LISTS.get(str(resolved(schema["items"]).get("type")), "json"))
+        return replace(unfilled, kind=_KIND_BY_ITEM_TYPE.get(str(resolved(schema["items"]).get("type")), "json"))
     # After a validator, pydantic writes a limit under its own short name.
-    given = {word: schema.get(key, schema.get(word)) for key, word in _LIMITS.items()}
-    limits = {word: limit for word, limit in given.items() if isinstance(limit, int | float) and abs(limit) < 2**53}
-    return replace(blank, kind=_KINDS.get(str(schema.get("type")), "json"), limits=limits)
+    raw_limits = {limit_name: schema.get(keyword, schema.get(limit_name)) for keyword, limit_name in _LIMITS.items()}
+    limits = {
+        limit_name: limit
+        for limit_name, limit in raw_limits.items()
+        if isinstance(limit, int | float) and abs(limit) < _MAX_EXACT_NUMBER
+    }
+    return replace(unfilled, kind=_KIND_BY_TYPE.get(str(schema.get("type")), "json"), limits=limits)
 
 
 # --- Values ---
 
 
 def _value_at(values: Any, name: str) -> Any:
+    """Return the value with a dotted name in nested dicts, or None."""
     for part in name.split("."):
         values = values.get(part) if isinstance(values, Mapping) else None
     return values
 
 
-def _filled(blank: Setting, values: Mapping[str, Any], source: str) -> Setting:
-    value = _value_at(values, blank.name)
+def _with_value(unfilled: Setting, values: Mapping[str, Any], source: str) -> Setting:
+    """Return the setting `unfilled` with its source, and with its value from `values` as text."""
+    value = _value_at(values, unfilled.name)
     if value is None:
-        return replace(blank, source=source, optional=True)
-    kind, text = blank.kind, _written(blank.kind, value)
-    # A box would change some values, such as a text with a line break or a list with an empty text.
-    if kind in ("text", "texts", "numbers") and (_read(kind, text) != value or _breaks_box(kind, text)):
-        kind, text = "json", _json(value)
+        return replace(unfilled, source=source, optional=True)
+    kind = unfilled.kind
+    text = _format_value(kind, value)
+    # An input box would change some values, such as a text with a line break or a list with an empty text. Use JSON.
+    if kind in ("text", "texts", "numbers") and (_parse_value(kind, text) != value or _breaks_box(kind, text)):
+        kind, text = "json", _as_json(value)
     # The mask would replace the secret if a value with it were sent back.
-    fixed = blank.fixed or (_SECRET if MASK in text else "")
-    return replace(blank, kind=kind, value=text.encode(errors="backslashreplace").decode(), source=source, fixed=fixed)
+    fixed = unfilled.fixed or (_SECRET if MASK in text else "")
+    valid_text = text.encode(errors="backslashreplace").decode()  # escapes lone surrogates
+    return replace(unfilled, kind=kind, value=valid_text, source=source, fixed=fixed)
 
 
 def _breaks_box(kind: Kind, text: str) -> bool:
+    """Return whether `text` has line ends that a browser's input box would drop or change."""
     return "\r" in text or (kind == "text" and "\n" in text)
 
 
-def _written(kind: Kind, value: Any) -> str:
+def _format_value(kind: Kind, value: Any) -> str:
+    """Return a value as the text in its input. This is the reverse of `_parse_value`."""
     if kind in ("texts", "numbers") and isinstance(value, list):
-        return "\n".join(_written("text" if kind == "texts" else "number", item) for item in value)
+        return "\n".join(_format_value("text" if kind == "texts" else "number", item) for item in value)
     if kind == "number":
-        return _json(value).removesuffix(".0")
-    return str(value) if kind == "text" else _json(value)
+        return _as_json(value).removesuffix(".0")
+    return str(value) if kind == "text" else _as_json(value)
 
 
-def _read(kind: Kind, text: str) -> Any:
+def _parse_value(kind: Kind, text: str) -> Any:
+    """Return the value that an entered text means. Raises: ValueError for wrong JSON."""
     if kind in ("texts", "numbers"):
-        return [line if kind == "texts" else _number(line) for line in text.split("\n") if line.strip()]
+        return [line if kind == "texts" else _parse_number(line) for line in text.split("\n") if line.strip()]
     if kind in ("integer", "number"):
-        return _number(text)
+        return _parse_number(text)
     return text if kind == "text" else json.loads(text)
 
 
-def _number(text: str) -> int | float | str:
-    """Return the number in a text, or else the text, of which the run then says what is wrong with it."""
-    for kind in (int, float):
+def _parse_number(text: str) -> int | float | str:
+    """Return the finite number in `text`, or else `text` itself, which the run then refuses with its own message."""
+    for parse in (int, float):
         try:
-            number: float = kind(text)
+            number: float = parse(text)
         except ValueError:
             continue
         return number if isinstance(number, int) or isfinite(number) else text
     return text
 
 
-def _json(value: Any) -> str:
+def _as_json(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False)

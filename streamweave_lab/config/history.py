@@ -1,4 +1,12 @@
-"""The configuration versions of one run, and how to return to an earlier one."""
+"""The configuration versions of one run, and how to return to an earlier one.
+
+The engine adds a `Version` to the run's `History` at the start and for each requested change, also a refused one. Users
+see it as `run.history`. With `--history FILE`, versions are also written to that file, the "journal", so that they
+outlive the process. Secrets are never written there.
+
+A rollback picks its target with `History.before` or `History.of`, and builds the configuration with `restore_version`.
+Field names are dotted, as in "sink.path".
+"""
 
 from __future__ import annotations
 
@@ -8,8 +16,9 @@ from pathlib import Path
 from typing import Any, Literal, get_args
 
 from streamweave_lab.config.diff import Change
-from streamweave_lab.config.fields import flatten, leaves, unflatten
-from streamweave_lab.config.layers import Layers, Origin, migrate
+from streamweave_lab.config.fields import flatten, leaves, unflatten, values_of
+from streamweave_lab.config.layers import Layers, Origin
+from streamweave_lab.config.migrations import migrate
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import same_value
 from streamweave_lab.config.sources import Layer
@@ -32,8 +41,8 @@ class Version:
     version: int | None
     """Its number among the configurations that were in force; None for a refused one."""
     outcome: Outcome
-    """"started": the run was started with it. "proposed": not decided yet. "applied". "refused". "rolled_back": the run
-    did worse with it. "failed": the run failed with it."""
+    """How the request ended: "proposed" while that is not decided, then "applied" or "refused". An applied one becomes
+    "rolled_back" if the run did worse with it, or "failed" if the run failed. The run's first one is "started"."""
     at: float
     """When it was requested, in seconds since 1970-01-01 UTC."""
     who: str = "code"
@@ -46,7 +55,7 @@ class Version:
     sources: Mapping[str, str] = field(default_factory=dict)
     """Where each value came from, by dotted name."""
     epoch: int | None = None
-    """The first epoch in which it was in force."""
+    """The first epoch in which it was in force. An epoch is the time between two barriers in the stream."""
     restores: int | None = None
     """The version whose values it restored."""
     notes: tuple[str, ...] = ()
@@ -78,12 +87,13 @@ class History:
 
     def __init__(self) -> None:
         self.versions: tuple[Version, ...] = ()
-        """Always replaced as a whole."""
+        """The newest first. It is always replaced as a whole, so readers need no lock."""
         self.keeper: Callable[[Version], None] | None = None
         """Writes a version to the journal, when it is proposed and when its outcome is known. It may block."""
         self.place: str | None = None
-        """The journal."""
+        """The path of the journal; None without one."""
         self._configs: dict[int, Config] = {}
+        """The real configurations, with their secrets, by `Version.id`. Only this process's versions have one."""
 
     def __iter__(self) -> Iterator[Version]:
         return iter(self.versions)
@@ -106,23 +116,24 @@ class History:
         self.versions = tuple(sorted((version, *others), key=lambda each: -each.id))[:KEPT]
         if config is not None:
             self._configs[version.id] = config
-        there = {each.id for each in self.versions if each.outcome != "refused"}
-        self._configs = {id_: kept for id_, kept in self._configs.items() if id_ in there}
+        ids_to_keep = {each.id for each in self.versions if each.outcome != "refused"}
+        self._configs = {id_: config_of_id for id_, config_of_id in self._configs.items() if id_ in ids_to_keep}
 
     def goes_on(self, earlier: tuple[Version, ...], started: Version) -> None:
-        """Continue the history of `earlier` processes with `started`, the only version of this one."""
-        kept = list(self._configs.values())[-1:]
-        self._configs.clear()
+        """Put the versions of `earlier` processes, from the journal, before `started`, the only version of this one."""
+        started_config = next(reversed(self._configs.values()), None)
+        self._configs.clear()  # `started` may have another id now
         self.versions = tuple(sorted(earlier, key=lambda each: -each.id))[: KEPT - 1]
-        self.put(started, *kept)
+        self.put(started, started_config)
 
     def of(self, number: int) -> Version:
         """Return the version with that number. Raises: ConfigError naming those to which a rollback can return."""
         for version in self.versions:
             if version.version == number and version.was_in_force:
                 return version
-        there = ", ".join(str(number) for number in sorted({v.version or 0 for v in self.versions if v.was_in_force}))
-        raise ConfigError("rollback", (f"version {number} is not in the history; there are {there or 'none'}",))
+        numbers = sorted({version.version or 0 for version in self.versions if version.was_in_force})
+        listed = ", ".join(map(str, numbers))
+        raise ConfigError("rollback", (f"version {number} is not in the history; there are {listed or 'none'}",))
 
     def config_of(self, version: Version) -> Config | None:
         """Return the configuration itself, with its secrets, if this process has had it."""
@@ -136,53 +147,69 @@ class History:
 
         Raises: ConfigError if there is none.
         """
-        restored = {v.version: v.restores for v in self.versions if v.was_in_force and v.restores}
-        effective = number
-        while effective in restored:
-            effective = restored[effective]
-        earlier = [v.version for v in self.versions if v.version and v.version < effective and v.was_in_force]
-        sound = [v.version for v in self.versions if v.version in earlier and v.outcome in ("started", "applied")]
-        if not sound:
-            raise ConfigError("rollback", (f"there is no version before version {effective} to return to",))
-        return max(number for number in sound if number is not None)
+        restored_by_version = {
+            each.version: each.restores for each in self.versions if each.was_in_force and each.restores
+        }
+        original = number
+        while original in restored_by_version:
+            original = restored_by_version[original]
+        earlier = [
+            each.version for each in self.versions if each.version and each.version < original and each.was_in_force
+        ]
+        candidates = [
+            each.version for each in self.versions if each.version in earlier and each.outcome in ("started", "applied")
+        ]
+        if not candidates:
+            raise ConfigError("rollback", (f"there is no version before version {original} to return to",))
+        return max(number for number in candidates if number is not None)
 
 
-def restore_version(present: Config, version: Version, kept: Config | None) -> tuple[Config, tuple[str, ...]]:
+def restore_version(present: Config, version: Version, old_config: Config | None) -> tuple[Config, tuple[str, ...]]:
     """Return a configuration with the values of `version`, and a sentence for each secret that was not restored.
 
-    Secrets stay as they are in `present`, because an old one may have been revoked. `kept` is the configuration of that
-    version, if this process has had it; else the values come from the journal.
+    Secrets stay as they are in `present`, because an old one may have been revoked. `old_config` is the configuration
+    of that version, if this process has had it; else the values come from the journal.
 
     Raises: ConfigError if the values are not valid now, or have another schema version and cannot be migrated.
     """
-    model, number = type(present), version.version
-    now = flatten(model, dict(iter(present)))
-    then = flatten(model, dict(iter(kept))) if kept is not None else _from_journal(model, version)
-    secrets = [leaf.name for leaf in leaves(model) if leaf.holds_secret]
-    values = {name: value for name, value in then.items() if name not in secrets}
-    values |= {name: now[name] for name in secrets if name in now and not _within(name, values)}
-    sources = present.provenance()
-    places = {
-        name: sources.get(name, "runtime") if name in now and now[name] == value else f"version {number}"
-        for name, value in values.items()
+    model = type(present)
+    number = version.version
+    present_values = values_of(present)
+    old_values = (
+        flatten(model, dict(iter(old_config))) if old_config is not None else _values_from_journal(model, version)
+    )
+    secret_fields = [leaf.name for leaf in leaves(model) if leaf.holds_secret]
+    values = {name: value for name, value in old_values.items() if name not in secret_fields}
+    values |= {
+        name: present_values[name]
+        for name in secret_fields
+        if name in present_values and not _is_inside_set_section(name, values)
     }
-    layers = Layers(model)
+    sources = present.provenance()
+    places = {}  # where each value comes from: one that does not change keeps its source
+    for name, value in values.items():
+        is_unchanged = name in present_values and present_values[name] == value
+        places[name] = sources.get(name, "runtime") if is_unchanged else f"version {number}"
+    layers = Layers(model)  # validates the values, with the same messages as for a file
     layers.add(Layer(values, places), f"in version {number}")
     built: Config = layers.build(f"version {number}")
-    built._origin = _origin(present, version, values, layers.merged.places)
-    return built, tuple(_notes(now, then if kept is not None else None, secrets, number))
+    built._origin = _restored_origin(present, version, values, layers.merged.places)
+    return built, tuple(
+        _notes_on_secrets(present_values, old_values if old_config is not None else None, secret_fields, number)
+    )
 
 
 def changed_secrets(old: Config, new: Config) -> list[str]:
     """Return the names of the fields that contain secrets and differ."""
-    before, after = flatten(type(old), dict(iter(old))), flatten(type(new), dict(iter(new)))
+    before, after = values_of(old), values_of(new)
     names = [leaf.name for leaf in leaves(type(new)) if leaf.holds_secret]
     return [name for name in names if not same_value(before.get(name), after.get(name))]
 
 
-def _from_journal(model: type[Config], version: Version) -> dict[str, Any]:
-    masked = {leaf.name for leaf in leaves(model) if leaf.holds_secret}
-    values = {name: value for name, value in flatten(model, version.values).items() if name not in masked}
+def _values_from_journal(model: type[Config], version: Version) -> dict[str, Any]:
+    """Return the values of a version of an earlier process by dotted name: without secrets, and migrated."""
+    secret_fields = {leaf.name for leaf in leaves(model) if leaf.holds_secret}
+    values = {name: value for name, value in flatten(model, version.values).items() if name not in secret_fields}
     content = {**unflatten(values), "schema_version": version.schema_version}
     try:
         return flatten(model, migrate(content, model, model.schema_version, model.migrations, Path("the history")))
@@ -190,8 +217,8 @@ def _from_journal(model: type[Config], version: Version) -> dict[str, Any]:
         raise ConfigError(f"version {version.version}", error.problems) from None
 
 
-def _within(name: str, values: dict[str, Any]) -> bool:
-    """Return whether `values` has a whole section that contains `name`, perhaps as None."""
+def _is_inside_set_section(name: str, values: dict[str, Any]) -> bool:
+    """Return whether `values` has one value, perhaps None, for a whole nested model that contains the field `name`."""
     while "." in name:
         name = name.rpartition(".")[0]
         if name in values:
@@ -199,20 +226,34 @@ def _within(name: str, values: dict[str, Any]) -> bool:
     return False
 
 
-def _origin(present: Config, version: Version, values: dict[str, Any], places: dict[str, str]) -> Origin:
-    before = present._origin or Origin()
-    runtime = {name: values[name] for name, source in version.sources.items() if source == "runtime" and name in values}
-    secret = {leaf.name for leaf in leaves(type(present)) if leaf.holds_secret}
-    runtime |= {name: value for name, value in before.runtime.items() if name in secret}
-    return Origin(before.path, before.environ, runtime, places, before.files)
+def _restored_origin(present: Config, version: Version, values: dict[str, Any], places: dict[str, str]) -> Origin:
+    """Return the record of where a restored configuration comes from, which a later reload uses.
+
+    It names the same file and environment as `present`. Its changes at run time, which override these, are those that
+    `version` had, and the present ones of secrets.
+    """
+    present_origin = present._origin or Origin()
+    runtime_changes = {
+        name: values[name] for name, source in version.sources.items() if source == "runtime" and name in values
+    }
+    secret_fields = {leaf.name for leaf in leaves(type(present)) if leaf.holds_secret}
+    runtime_changes |= {name: value for name, value in present_origin.runtime.items() if name in secret_fields}
+    return Origin(present_origin.path, present_origin.environ, runtime_changes, places, present_origin.files)
 
 
-def _notes(now: dict[str, Any], then: dict[str, Any] | None, secrets: list[str], number: int | None) -> list[str]:
-    if then is None:
+def _notes_on_secrets(
+    present_values: dict[str, Any], old_values: dict[str, Any] | None, secret_fields: list[str], number: int | None
+) -> list[str]:
+    """Return a sentence for each secret that a rollback does not restore. `old_values` is None if it is not known."""
+    if old_values is None:
         return [
             f"{name} stays as it is now, because secrets are not written to the journal"
-            for name in secrets
-            if now.get(name) is not None
+            for name in secret_fields
+            if present_values.get(name) is not None
         ]
-    changed = [name for name in secrets if name in now and not same_value(now[name], then.get(name))]
+    changed = [
+        name
+        for name in secret_fields
+        if name in present_values and not same_value(present_values[name], old_values.get(name))
+    ]
     return [f"{name} has changed since version {number}, but secrets stay as they are now" for name in changed]

@@ -1,11 +1,17 @@
-"""Combine the settings of all sources, later ones over earlier ones, and validate the result once."""
+"""Combine the settings of all sources, later ones over earlier ones, and validate the result once.
+
+`Config.load` calls `read_config`, which stacks three layers over the class's defaults: the file, the environment, and
+the changes made at run time. A `Layer` holds the values of one source by dotted name, such as "sink.path", where `sink`
+is a "section" (a nested model) and `path` a "leaf" (a field with a value). It also holds each value's "place": a text
+that names its source, such as "file plant.toml", "environment STREAMWEAVE_LIMIT" or "runtime".
+
+Problems are collected as sentences, so that one ConfigError names all of them. No sentence may quote a secret.
+"""
 
 from __future__ import annotations
 
 import os
-import sys
-from collections.abc import Callable, Iterator, Mapping
-from copy import deepcopy
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
@@ -24,25 +30,31 @@ from streamweave_lab.config.fields import (
     leaves,
     section_names,
     unflatten,
+    values_of,
     without_effect,
 )
 from streamweave_lab.config.messages import describe_errors, printable, short, unknown_key, without_secrets
+from streamweave_lab.config.migrations import Migration, migrate, version_problem
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.config.sources import Layer, has_variable, in_environment, in_file, parse_file, variable_of
 from streamweave_lab.errors import ConfigError, user_failure
-from streamweave_lab.installation import PACKAGE, install_command, upgrade_advice
 from streamweave_lab.showing import show_error
 
 M = TypeVar("M", bound=BaseModel)
 
+_UNDO = "to undo that change, roll back to an earlier version and reload, or restart the run"
+
 
 @dataclass(frozen=True)
 class Origin:
-    """Where a configuration was read from. A node's state may have a Config in it, so its fields keep their names."""
+    """Where a configuration was read from, so that it can be read again.
+
+    Do not rename these fields: they may be in a checkpoint, as part of a Config in a node's state.
+    """
 
     path: Path | None = None
     environ: Mapping[str, str] | None = field(default=None, repr=False)
-    """None: the environment of this process, which cannot be pickled."""
+    """The variables to read. None stands for `os.environ`, which cannot be pickled."""
     runtime: Mapping[str, Any] = field(default_factory=dict, repr=False)
     """Changes made at run time, by dotted name. They override file and environment."""
     places: Mapping[str, str] = field(default_factory=dict)
@@ -52,7 +64,7 @@ class Origin:
     hidden: tuple[str, ...] = ()
     """A sentence for each value without effect: a change at run time or a variable of the process overrides it."""
     read: int = field(default_factory=partial(next, count(1)), compare=False)
-    """Grows with each reading in this process: so a file that was read again differs from an earlier version."""
+    """A serial number within this process. It tells which of two configurations was read later."""
 
 
 def read_config(
@@ -75,16 +87,22 @@ def read_config(
     environ = os.environ if origin.environ is None else origin.environ
     layers.add(in_environment(environ, layers.leaves, layers.aliases), "in the environment")
     title = str(origin.path) if origin.path else "environment"
-    below, places = _try_to_build(layers, title) if origin.runtime else None, dict(layers.merged.places)
+    # Keep what file and environment alone give, to report the values that changes at run time override.
+    without_runtime = _try_to_build(layers, title) if origin.runtime else None
+    places_without_runtime = dict(layers.merged.places)
     layers.add(Layer(dict(origin.runtime), dict.fromkeys(origin.runtime, "runtime")), "given at run time")
     built = layers.build(title)
-    files = ((origin.path,) if origin.path else ()) + tuple(layers.merged.files)
-    hidden = (*_overridden(layers.leaves, below, places, built), *without_effect(model, layers.merged.places, environ))
+    own_file = (origin.path,) if origin.path else ()
+    files = (*own_file, *layers.merged.files)
+    hidden = (
+        *_override_notes(layers.leaves, without_runtime, places_without_runtime, built),
+        *without_effect(model, layers.merged.places, environ),
+    )
     return built, Origin(origin.path, origin.environ, origin.runtime, layers.merged.places, files, hidden)
 
 
 def where_from(place: str) -> str:
-    """Return a source, as `Config.provenance` names it, for the end of a sentence."""
+    """Return a place as the end of a sentence: "file plant.toml" becomes "in plant.toml"."""
     kind, _, which = place.partition(" ")
     if kind in ("file", "environment"):
         return f"in {which}"
@@ -98,16 +116,17 @@ class Layers:
         self.model = model
         self.leaves: dict[str, Leaf] = {leaf.name: leaf for leaf in leaves(model)}
         self.aliases = dict(aliases_of(model))
+        """The dotted name of a field, by each of its aliases."""
         self.merged = Layer()
         self._sections = set(section_names(model))
 
     def add(self, layer: Layer, where: str) -> None:
-        """Put `layer` over the earlier ones. A name that is not a field becomes a problem."""
+        """Put `layer` over the earlier ones. Unknown names become problems, which say `where`, such as "in a.toml"."""
         merged = self.merged
         merged.problems += layer.problems
         merged.files += layer.files
-        merged.withheld |= layer.withheld
-        merged.unread += layer.unread
+        merged.reserved_variables |= layer.reserved_variables
+        merged.unreadable_secrets += layer.unreadable_secrets
         for name, value in layer.values.items():
             if name in self.aliases:  # it was not translated, because the field is set by its name too
                 twice = f"{printable(name)}: is another name of {self.aliases[name]}, which is set as well, {where}"
@@ -116,41 +135,54 @@ class Layers:
             if name not in self.leaves and name not in self._sections:
                 merged.problems.append(unknown_key(name, list(self.leaves), where))
                 continue
-            for below in [n for n in merged.values if n.startswith(f"{name}.")]:
-                del merged.values[below]
-            for above in [n for n in merged.values if name.startswith(f"{n}.") and merged.values[n] is None]:
-                del merged.values[above]  # a section that was None, and has some fields now
+            self._drop_values_replaced_by(name)
             merged.put(name, value, layer.places[name])
 
+    def _drop_values_replaced_by(self, name: str) -> None:
+        """Before `name` is set, drop the fields inside it if it is a section, and a None for a section around it."""
+        values = self.merged.values
+        for earlier in list(values):
+            is_inside = earlier.startswith(f"{name}.")
+            is_empty_parent = name.startswith(f"{earlier}.") and values[earlier] is None
+            if is_inside or is_empty_parent:
+                del values[earlier]
+
     def build(self, title: str) -> Any:
-        """Return the validated model. Raises: ConfigError with every problem."""
-        problems, values = list(self.merged.problems), self.merged.values
-        problems += [_withheld(*pair) for pair in self.merged.withheld.items() if pair[0] not in values]
+        """Return the validated model. Raises: ConfigError with every problem, and with `title` as its source."""
+        problems = list(self.merged.problems)
+        values = self.merged.values
+        for name, variable in self.merged.reserved_variables.items():
+            if name not in values:
+                problems.append(_reserved_variable_problem(name, variable))
         built = None
         try:
             complete = unflatten(defaults(self.model, values) | values)
             built = self.model.model_validate(for_pydantic(self.model, complete))
         except ValidationError as error:
-            wrong = without_secrets(describe_errors(self.model, error, self._place), values, self.model)
-            unread = tuple(f"{name}: is required" for name in self.merged.unread)  # another problem says why already
-            problems += [problem for problem in wrong if not problem.startswith(unread)]
+            invalid = without_secrets(describe_errors(self.model, error, self._describe_place), values, self.model)
+            # A secret whose file cannot be read has its problem already. Do not call it missing too.
+            duplicates = tuple(f"{name}: is required" for name in self.merged.unreadable_secrets)
+            problems += [problem for problem in invalid if not problem.startswith(duplicates)]
         except UnicodeEncodeError:  # pydantic does not say where
             problems.append("a text in it is not valid Unicode: it has half a character (a lone surrogate)")
         except user_failure() as error:  # a user's validator; pydantic handles only its ValueErrors
-            problems.append(f"a validator of {self.model.__name__} failed: {self._shown(error)}")
+            problems.append(f"a validator of {self.model.__name__} failed: {self._describe_failure(error)}")
         if problems:
             # Not chained to pydantic's error, which quotes values, perhaps secrets.
             raise ConfigError(title, tuple(problems)) from None
         return built
 
-    def _shown(self, error: BaseException) -> str:
+    def _describe_failure(self, error: BaseException) -> str:
         """Return the error and where it was raised; only its type if its text could quote a secret."""
-        quotes = any(leaf.holds_secret for leaf in self.leaves.values())
+        may_quote_secret = any(leaf.holds_secret for leaf in self.leaves.values())
         frame = extract_tb(error.__traceback__)[-1]
-        return f"{type(error).__name__ if quotes else show_error(error)}, in {frame.filename}, line {frame.lineno}"
+        description = type(error).__name__ if may_quote_secret else show_error(error)
+        return f"{description}, in {frame.filename}, line {frame.lineno}"
 
-    def _place(self, field: str) -> str:
-        places, name = self.merged.places, field
+    def _describe_place(self, field: str) -> str:
+        """Return the end of a sentence: where a field or the section around it was set, or that it was not."""
+        places = self.merged.places
+        name = field
         while name and name not in places:
             name = name.rpartition(".")[0]
         if name:
@@ -162,7 +194,8 @@ class Layers:
         return f"and set neither in a file nor as {variable_of(field)}"
 
 
-def _withheld(field: str, variable: str) -> str:
+def _reserved_variable_problem(field: str, variable: str) -> str:
+    """Return the problem of a field whose variable is reserved for the process, as STREAMWEAVE_TOKEN is."""
     return (
         f"{field}: cannot be set by {variable}, which the process itself uses; set it in a file, "
         f"or give the field another name, such as my_{field}"
@@ -170,6 +203,7 @@ def _withheld(field: str, variable: str) -> str:
 
 
 def _try_to_build(layers: Layers, title: str) -> BaseModel | ConfigError:
+    """Return the validated model, or the error instead of raising it."""
     try:
         built: BaseModel = layers.build(title)
     except ConfigError as error:
@@ -177,121 +211,29 @@ def _try_to_build(layers: Layers, title: str) -> BaseModel | ConfigError:
     return built
 
 
-def _overridden(
-    known: Mapping[str, Leaf], below: BaseModel | ConfigError | None, places: Mapping[str, str], built: BaseModel
+def _override_notes(
+    leaf_by_name: Mapping[str, Leaf],
+    without_runtime: BaseModel | ConfigError | None,
+    places_without_runtime: Mapping[str, str],
+    built: BaseModel,
 ) -> Iterator[str]:
-    """Yield a sentence for each value of `below` that changes at run time override, and for each problem they hide."""
-    if isinstance(below, ConfigError):
-        yield from (f"{problem}; a change at run time hides this: {_UNDO}" for problem in below.problems)
-    elif below is not None:
-        now = flatten(type(built), dict(iter(built)))
-        for name, value in flatten(type(below), dict(iter(below))).items():
-            if name in places and value != now.get(name):
-                secret = name in known and known[name].holds_secret
-                under, above = (short(MASK if secret else each) for each in (value, now.get(name)))
-                where = where_from(places[name])
-                yield f"{name}: {under} {where} is overridden by the change at run time to {above}; {_UNDO}"
+    """Yield a sentence for each value of file or environment that a change at run time overrides.
 
-
-_UNDO = "to undo that change, roll back to an earlier version and reload, or restart the run"
-
-
-# --- Files of an older schema version ---
-
-Migration = Callable[[dict[str, Any]], dict[str, Any]]
-"""A pure function from the content of schema version n to that of n + 1."""
-
-
-def migrate(
-    values: Mapping[str, Any], model: type, to: int, migrations: Mapping[int, Migration], path: Path
-) -> dict[str, Any]:
-    """Return the content of a file as schema version `to` has it, without `schema_version`.
-
-    Raises: ConfigError if the version is needed and missing, or newer than `to`, or a migration is missing or fails.
+    `without_runtime` is the configuration without these changes, or the error if that is invalid; then its problems are
+    reported. It is None if there are no such changes.
     """
-    if problem := version_problem(values, to, path):
-        raise ConfigError(str(path), (problem,))
-    values = dict(values)
-    version = values.pop("schema_version", 1)
-    if problem := _too_new(version, model, to, path):
-        raise ConfigError(str(path), (problem,))
-    for step in range(version, to):
-        values = _migrate_once(values, step, version, to, migrations, path)
-    return values
-
-
-def version_problem(values: Mapping[str, Any], to: int, path: Path) -> str:
-    """Return what is wrong with the `schema_version` of a file; "" if it is valid, or needless as `to` is 1."""
-    where, version = f"in {path.name}", values.get("schema_version", 1 if to == 1 else None)
-    if version is None:
-        older = "" if to == 1 else ", or 1 if it was written before the class had a schema_version"
-        return f"schema_version: is required, {where}; write schema_version = {to} at its top{older}"
-    if type(version) is not int or version < 1:
-        return f"schema_version = {short(version)}: must be a whole number from 1 to {to}, {where}"
-    return ""
-
-
-def _too_new(version: int, model: type, to: int, path: Path) -> str:
-    if version <= to:
-        return ""
-    return (
-        f"schema_version = {short(version)}: must be at most {to}, in {path.name}; "
-        f"the file is newer than the {model.__name__} here. " + _what_to_install(model, version)
-    )
-
-
-def _what_to_install(model: type, version: int) -> str:
-    module = model.__module__.partition(".")[0]
-    if module == "__main__":
-        return f"Use the newer definition of {model.__name__}, which has schema_version = {short(version)}"
-    if module == PACKAGE:
-        return f"It is a part of {PACKAGE}: {upgrade_advice()}"
-    package = _installed_package(module)
-    if package is None:  # the user's own file; a package of that name in the registry may be a stranger's
-        return f"Use the newer {model.__module__}, in which {model.__name__} has schema_version = {short(version)}"
-    return f"Install a newer version: {install_command('--upgrade', package)}"
-
-
-def _installed_package(module: str) -> str | None:
-    """Return the installed package that `module` was imported from, if it came from an index."""
-    from importlib.metadata import distribution, packages_distributions  # takes 20 ms, and is needed only here
-
-    file = Path(getattr(sys.modules.get(module), "__file__", None) or "/")
-    names = [
-        name for name in packages_distributions().get(module, []) if not distribution(name).read_text("direct_url.json")
-    ]
-    return next((name for name in names if file.is_relative_to(Path(str(distribution(name).locate_file(""))))), None)
-
-
-def _migrate_once(
-    values: dict[str, Any], step: int, version: Any, to: int, migrations: Mapping[int, Migration], path: Path
-) -> dict[str, Any]:
-    start = f"schema_version = {version}: cannot be migrated to {to}, in {path.name}; "
-    migration = migrations.get(step)
-    if migration is None:
-        raise ConfigError(str(path), (f"{start}there is no migration from {step} to {step + 1}",))
-    try:
-        after: Any = migration(deepcopy(values))
-    except user_failure() as error:
-        # Not chained, because the error may quote a value, and any value may be a secret.
-        why = _without_values(show_error(error, _WHOLE), values)
-        problem = f"{start}the migration from {step} to {step + 1} failed: {why}"
-        raise ConfigError(str(path), (problem,)) from None
-    if not isinstance(after, dict):
-        returned = "None" if after is None else f"a {type(after).__name__}"
-        raise ConfigError(str(path), (f"{start}the migration from {step} to {step + 1} returned {returned}",))
-    return after
-
-
-_WHOLE = 1_000_000
-"""Characters of an error. A shorter text could end within a value, and the rest of that would not be masked."""
-
-
-def _without_values(text: str, content: Any) -> str:
-    """Mask every text of `content` that `text` quotes."""
-    if isinstance(content, str) and content:
-        return text.replace(content, MASK).replace(repr(content)[1:-1], MASK)
-    inner = content.values() if isinstance(content, dict) else content if isinstance(content, list) else ()
-    for value in inner:
-        text = _without_values(text, value)
-    return text
+    if isinstance(without_runtime, ConfigError):
+        yield from (f"{problem}; a change at run time hides this: {_UNDO}" for problem in without_runtime.problems)
+    elif without_runtime is not None:
+        effective = values_of(built)
+        for name, value in values_of(without_runtime).items():
+            if name in places_without_runtime and value != effective.get(name):
+                is_secret = name in leaf_by_name and leaf_by_name[name].holds_secret
+                overridden_text, effective_text = (
+                    short(MASK if is_secret else each) for each in (value, effective.get(name))
+                )
+                where = where_from(places_without_runtime[name])
+                yield (
+                    f"{name}: {overridden_text} {where} is overridden by the change at run time "
+                    f"to {effective_text}; {_UNDO}"
+                )

@@ -1,20 +1,27 @@
-"""Describe problems of a configuration in sentences: the field, its value, the limit, the place and a remedy."""
+"""Describe the problems of a configuration in sentences that a user can act on.
+
+`describe_errors` rewrites the errors of pydantic's validation. A sentence has the field's dotted name, its value, the
+rule that it breaks, its source, and a hint if there is one:
+
+    limit = -1: must be greater than 0, in plant.toml
+
+No sentence may show a secret. A "leaf" is a field with a value, as opposed to a section, which is a nested model.
+Problems travel as plain texts in `ConfigError.problems`; two subclasses of `str` mark those that are not the fault of
+the values, because they affect how a command reports them.
+"""
 
 from __future__ import annotations
 
-import json
-import re
-import unicodedata
 from collections.abc import Callable, Iterable, Mapping
 from difflib import get_close_matches
-from shlex import quote
-from typing import Any, get_args
+from typing import Any
 
 from pydantic import BaseModel, SecretStr, ValidationError
 from pydantic_core import ErrorDetails
 
 from streamweave_lab.config.aliases import dotted_name
 from streamweave_lab.config.fields import Leaf, leaves
+from streamweave_lab.config.hints import value_hint
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.showing import show
 
@@ -37,21 +44,26 @@ def all_transient(problems: Iterable[str]) -> bool:
 
 
 def describe_errors(model: type[BaseModel], error: ValidationError, place: Callable[[str], str]) -> tuple[str, ...]:
-    """Return a sentence for each problem that pydantic found; `place` says where the value of a field came from."""
-    known = {leaf.name: leaf for leaf in leaves(model)}
-    limits: dict[tuple[str, str], list[str]] = {}
-    hints: dict[tuple[str, str], str] = {}
+    """Return a sentence for each problem that pydantic found. `place(field)` says where a value came from."""
+    leaf_by_name = {leaf.name: leaf for leaf in leaves(model)}
+    # A value of a union breaks one rule for each alternative. These share a sentence, so group by (subject, where).
+    rules_by_key: dict[tuple[str, str], list[str]] = {}
+    hint_by_key: dict[tuple[str, str], str] = {}
     for problem in error.errors(include_url=False):
-        name, value, limit = _facts(problem, dotted_name(model, problem["loc"]), known)
-        key = (f"{printable(name)}{value}: " if name else "", place(name))
-        limits.setdefault(key, []).append(limit)
-        if (leaf := known.get(name)) and not leaf.holds_secret:
-            hints[key] = value_hint(problem["type"], problem["input"], leaf.info.annotation, key[1])
-    # A union has several limits for one value, one of each alternative.
-    return tuple(
-        f"{start}{' or '.join(dict.fromkeys(found))}{where and ', '}{where}{hints.get((start, where), '')}"
-        for (start, where), found in limits.items()
-    )
+        name, value_text, rule = _sentence_parts(problem, dotted_name(model, problem["loc"]), leaf_by_name)
+        subject = f"{printable(name)}{value_text}: " if name else ""
+        where = place(name)
+        rules_by_key.setdefault((subject, where), []).append(rule)
+        leaf = leaf_by_name.get(name)
+        if leaf and not leaf.holds_secret:  # a hint may quote the value
+            hint_by_key[subject, where] = value_hint(problem["type"], problem["input"], leaf.info.annotation, where)
+    sentences = []
+    for (subject, where), rules in rules_by_key.items():
+        distinct_rules = " or ".join(dict.fromkeys(rules))
+        source = f", {where}" if where else ""
+        hint = hint_by_key.get((subject, where), "")
+        sentences.append(f"{subject}{distinct_rules}{source}{hint}")
+    return tuple(sentences)
 
 
 def unknown_key(name: str, known: list[str], where: str) -> str:
@@ -61,7 +73,9 @@ def unknown_key(name: str, known: list[str], where: str) -> str:
 
 def nearest(name: str, known: list[str]) -> str:
     """Return the end of a sentence about an unknown `name`: the known name that may be meant, or all of them."""
-    close = get_close_matches(name, known, n=1, cutoff=0.6) or [k for k in known if k.split(".")[-1] == name]
+    close = get_close_matches(name, known, n=1, cutoff=0.6)
+    if not close:  # perhaps the section was left out: "path" for "sink.path"
+        close = [dotted for dotted in known if dotted.split(".")[-1] == name]
     if close:
         return f"did you mean {close[0]}?"
     return f"known are {', '.join(known)}" if known else "there are none"
@@ -73,7 +87,7 @@ def short(value: Any) -> str:
 
 
 def printable(name: str, limit: int = 100) -> str:
-    """Return a name from outside for a sentence: in one line, without control characters."""
+    """Return a name that a user wrote, fit for a sentence: in one line, short, and without control characters."""
     name = name if name.isprintable() else ascii(name)[1:-1]
     return name if len(name) <= limit else name[: limit - 1] + "…"
 
@@ -85,42 +99,46 @@ def without_secrets(problems: tuple[str, ...], values: Mapping[str, Any], model:
         if leaf.secret and isinstance(text, SecretStr):
             text = text.get_secret_value()
         if leaf.secret and isinstance(text, str) and text:
-            problems = tuple(p.replace(text, MASK).replace(repr(text)[1:-1], MASK) for p in problems)
+            problems = tuple(problem.replace(text, MASK).replace(repr(text)[1:-1], MASK) for problem in problems)
     return problems
 
 
-def _facts(problem: ErrorDetails, name: str, known: Mapping[str, Leaf]) -> tuple[str, str, str]:
-    """Return the name, the value as " = 5", and the limit of a problem at the field `name`."""
-    kind, value = problem["type"], problem["input"]
-    leaf = next((leaf for leaf in known.values() if f"{name}.".startswith(f"{leaf.name}.")), None)
-    if leaf and leaf.choices > 1:
+def _sentence_parts(problem: ErrorDetails, name: str, leaf_by_name: Mapping[str, Leaf]) -> tuple[str, str, str]:
+    """Return three parts of a sentence: the field's name, its value as " = 5" or "", and the rule that it breaks."""
+    error_type, value = problem["type"], problem["input"]
+    # The location may lead into a value, as "hosts.0" does. Find the leaf that contains it.
+    leaf = next((leaf for leaf in leaf_by_name.values() if f"{name}.".startswith(f"{leaf.name}.")), None)
+    if leaf and leaf.type_count > 1:  # in a union, pydantic adds the name of the alternative to the location
         name = leaf.name
-    describe = _LIMITS.get(kind)
-    limit = describe(problem.get("ctx", {})) if describe else problem["msg"].replace("Input should be", "must be")
-    if leaf and leaf.holds_secret and kind in ("value_error", "assertion_error"):
-        limit = "is not accepted"
+    describe = _RULE_TEXTS.get(error_type)
+    rule = describe(problem.get("ctx", {})) if describe else problem["msg"].replace("Input should be", "must be")
+    if leaf and leaf.holds_secret and error_type in ("value_error", "assertion_error"):
+        rule = "is not accepted"  # the text of a user's validator may quote the secret
     # A table is too long for a sentence, and may have a secret in it.
-    if not name or kind == "missing" or isinstance(value, dict | BaseModel):
-        return name, "", limit
-    # If a section was given as a text or list, a secret may be in that.
-    inner = [k for k in known.values() if k.name.startswith(f"{name}.")] if isinstance(value, str | list) else []
-    masked = any(each.holds_secret for each in ([leaf] if leaf else inner))
-    return name, f" = {MASK if masked else short(value)}", limit
+    if not name or error_type == "missing" or isinstance(value, dict | BaseModel):
+        return name, "", rule
+    if leaf:
+        masked = leaf.holds_secret
+    elif isinstance(value, str | list):  # given for a whole section, so it may contain the secret of any field there
+        masked = any(each.holds_secret for each in leaf_by_name.values() if each.name.startswith(f"{name}."))
+    else:
+        masked = False
+    return name, f" = {MASK if masked else short(value)}", rule
 
 
-def _number(limit: Any) -> Any:
+def _as_written(limit: Any) -> Any:
     """Return a limit as it was written: pydantic turns `gt=0` of a float field into 0.0."""
     return int(limit) if isinstance(limit, float) and limit.is_integer() else limit
 
 
-_LIMITS: dict[str, Callable[[dict[str, Any]], str]] = {
-    "greater_than": lambda c: f"must be greater than {_number(c['gt'])}",
-    "greater_than_equal": lambda c: f"must be at least {_number(c['ge'])}",
-    "less_than": lambda c: f"must be less than {_number(c['lt'])}",
-    "less_than_equal": lambda c: f"must be at most {_number(c['le'])}",
-    "multiple_of": lambda c: f"must be a multiple of {_number(c['multiple_of'])}",
-    "literal_error": lambda c: f"must be {c['expected']}",
-    "enum": lambda c: f"must be {c['expected']}",
+_RULE_TEXTS: dict[str, Callable[[dict[str, Any]], str]] = {
+    "greater_than": lambda ctx: f"must be greater than {_as_written(ctx['gt'])}",
+    "greater_than_equal": lambda ctx: f"must be at least {_as_written(ctx['ge'])}",
+    "less_than": lambda ctx: f"must be less than {_as_written(ctx['lt'])}",
+    "less_than_equal": lambda ctx: f"must be at most {_as_written(ctx['le'])}",
+    "multiple_of": lambda ctx: f"must be a multiple of {_as_written(ctx['multiple_of'])}",
+    "literal_error": lambda ctx: f"must be {ctx['expected']}",
+    "enum": lambda ctx: f"must be {ctx['expected']}",
     "missing": lambda _: "is required",
     "extra_forbidden": lambda _: "is not a known setting",
     "int_parsing": lambda _: "must be a whole number",
@@ -137,144 +155,9 @@ _LIMITS: dict[str, Callable[[dict[str, Any]], str]] = {
     "frozen_set_type": lambda _: "must be a list",
     "dict_type": lambda _: "must be a table of keys and values",
     "model_type": lambda _: "must be a section with keys of its own",
-    "string_too_short": lambda c: f"must have at least {c['min_length']} characters",
-    "string_too_long": lambda c: f"must have at most {c['max_length']} characters",
-    "value_error": lambda c: str(c["error"]),
-    "assertion_error": lambda c: str(c["error"]),
+    "string_too_short": lambda ctx: f"must have at least {ctx['min_length']} characters",
+    "string_too_long": lambda ctx: f"must have at most {ctx['max_length']} characters",
+    "value_error": lambda ctx: str(ctx["error"]),
+    "assertion_error": lambda ctx: str(ctx["error"]),
 }
-"""What is wrong with a value, by pydantic's name of the problem."""
-
-
-# --- Hints for values written as in Python, YAML or a word processor ---
-
-_CURLY = "“”„‟«»‘’‚‛"
-_WORDS = {"true": "true", "yes": "true", "on": "true", "false": "false", "no": "false", "off": "false"}
-_NOTHING = frozenset({"none", "null", "nil", "undefined"})
-_WHERE = re.compile(r"line (\d+),? column (\d+)")
-
-_LONGEST_EXAMPLE = 100
-"""Characters."""
-
-_LISTS = frozenset({"list_type", "tuple_type", "set_type", "frozen_set_type"})
-_TABLES = frozenset({"dict_type", "model_type", "model_attributes_type", "dataclass_type"})
-_SCALARS = frozenset({"float_parsing", "int_parsing", "bool_parsing"})
-"""Pydantic's names of these problems."""
-
-
-def syntax_hint(text: str, problem: str, *, is_json: bool) -> str:
-    """Return how to fix the `problem` that a parser has with `text`, beginning with "; "; "" if that is unknown.
-
-    The text itself is never quoted, because it may be a secret.
-    """
-    found = _WHERE.search(problem)
-    if found is None:
-        return _curly_quotes(text)
-    line = text.split("\n")[int(found[1]) - 1]
-    before, rest = line[: int(found[2]) - 1], line[int(found[2]) - 1 :]
-    if re.search(r"hex value|escape|Unescaped", problem):
-        return "; a backslash in double quotes starts an escape: write two" + ("" if is_json else ", or single quotes")
-    if "trailing comma" in problem:  # Python 3.13 reports this with the place of the comma
-        return f"; {_TRAILING_COMMA}"
-    hint = _quotes(rest, is_json) or _spaces(rest) or _signs(before, rest, is_json)
-    hint = hint or ("" if problem.startswith("Extra data") else _words(rest, is_json))
-    return f"; {hint}" if hint else ""
-
-
-_TRAILING_COMMA = "remove the comma after the last value"
-
-
-def _curly_quotes(text: str) -> str:
-    """Find curly quotes. If one of them should end a text, the parser reports a problem only at the end of the file."""
-    for number, line in enumerate(text.split("\n"), 1):
-        if any(quote in line.partition("#")[0] for quote in _CURLY):
-            return f"; line {number} has curly quotes: write straight ones, \" or '"
-    return ""
-
-
-def _quotes(rest: str, is_json: bool) -> str:
-    if rest[:1] and rest[0] in _CURLY:
-        return 'these are curly quotes: write straight ones, "'
-    return 'JSON has only double quotes: write "' if is_json and rest.startswith("'") else ""
-
-
-def _spaces(rest: str) -> str:
-    if not rest or rest[0].isascii() or unicodedata.category(rest[0]) not in ("Zs", "Cf"):
-        return ""
-    return f"there is an invisible character (U+{ord(rest[0]):04X}): replace it with a space, or remove it"
-
-
-def _signs(before: str, rest: str, is_json: bool) -> str:
-    if rest.startswith(",") and before[-1:].isdigit():
-        return "write a number with a point, such as 1.5"
-    if rest.startswith((":", "=")) and not is_json:
-        return "write key = value"
-    if rest.startswith(".") and not is_json:
-        return "write a digit before and after the point, such as 0.5"
-    if is_json and (before.rstrip().endswith(",") and rest[:1] in "}]"):
-        return _TRAILING_COMMA
-    return "JSON has no comments: remove it" if is_json and rest.startswith(("//", "#", "/*")) else ""
-
-
-def _words(rest: str, is_json: bool) -> str:
-    word = re.match(r"[^\W\d]\w*", rest)
-    if word is None:
-        return ""
-    known = word[0].lower()
-    if known in _WORDS:
-        return f"write {_WORDS[known]}"
-    if known in _NOTHING:
-        return "write null" if is_json else "TOML has no null: leave the line out to use the default"
-    return "a text must be in quotes"
-
-
-def value_hint(kind: str, value: Any, annotation: Any, where: str) -> str:
-    """Return how to write a text that is not the value it should be, beginning with "; "; "" if that is unknown.
-
-    `kind` is pydantic's name of the problem. `where` ends with the name of the variable, if the text came from one.
-    """
-    if not isinstance(value, str):
-        return ""
-    if kind in _LISTS | _TABLES:
-        example = '{"key": "value"}' if kind in _TABLES else _list_example(value, annotation)
-    elif kind in _SCALARS and (scalar := _scalar(value, kind)):
-        example = scalar
-    elif kind in _SCALARS and not value.strip() and "STREAMWEAVE_" in where:
-        return "; unset it to use the default"
-    elif value.strip().lower() in _NOTHING and type(None) in get_args(annotation):
-        example = "null"
-    else:
-        return "; leave out the curly quotes" if value.strip(_CURLY) != value else ""
-    variable = re.search(r"\bSTREAMWEAVE_\w+$", where)
-    return f"; write {variable[0]}={quote(example)}" if variable else f"; write {example}"
-
-
-def _scalar(value: str, kind: str) -> str:
-    """Return the number or truth value in a text with quotes (Docker keeps them), a comment or a decimal comma."""
-    text = value.partition("#")[0].strip().strip("\"'" + _CURLY).strip()
-    if kind == "bool_parsing":
-        return _WORDS.get(text.lower(), "")
-    pattern = r"[-+]?\d+" if kind == "int_parsing" else r"[-+]?\d+([.,]\d+)?"
-    return text.replace(",", ".") if re.fullmatch(pattern, text) else ""
-
-
-def _list_example(value: str, annotation: Any) -> str:
-    text = json.dumps(_items(value, annotation), ensure_ascii=False)
-    return text if len(text) <= _LONGEST_EXAMPLE and text.isprintable() else '["a", "b"]'
-
-
-def _items(value: str, annotation: Any) -> list[Any]:
-    """Split a text at its commas, or else at its spaces, and leave out brackets and quotes."""
-    inner = value.strip().strip("[](){}")
-    parts = inner.split(",") if "," in inner else inner.split()
-    texts = [part.strip().strip("\"'" + _CURLY) for part in parts]
-    kinds = {kind for outer in (annotation, *get_args(annotation)) for kind in get_args(outer)}
-    if str not in kinds and kinds & {int, float}:
-        return [_as_number(text) for text in texts if text]
-    return [text for text in texts if text]
-
-
-def _as_number(text: str) -> Any:
-    try:
-        return json.loads(text)
-    except ValueError:
-        return text
+"""Our wording of each rule, by pydantic's type of the error. Each function gets the error's context, `ctx`."""

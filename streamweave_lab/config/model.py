@@ -1,4 +1,12 @@
-"""Config: the settings of a graph as one frozen, validated value."""
+"""Config: the settings of a graph as one frozen, validated value. Users subclass it as `sw.Config`.
+
+It is a pydantic model that also remembers, in `_origin`, the file and environment that it was read from, the source of
+each value, and the changes made at run time. So `reread` can load it again, and these changes still win. Nothing is
+changed in place: `reread` and `changed` return a new Config.
+
+The functions after the class let the engine and the commands read that record. They are not methods, because each
+method takes a name away from users' fields.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +22,9 @@ from pydantic import BaseModel, ConfigDict, Field, PrivateAttr, model_validator
 from pydantic_core import InitErrorDetails, ValidationError, to_jsonable_python
 
 from streamweave_lab.config.aliases import KeyPath
-from streamweave_lab.config.fields import flatten, leaves, live_fields, refuse_shadows, without_effect
-from streamweave_lab.config.layers import Layers, Migration, Origin, read_config
+from streamweave_lab.config.fields import flatten, leaves, live_fields, refuse_shadows, values_of, without_effect
+from streamweave_lab.config.layers import Layers, Origin, read_config
+from streamweave_lab.config.migrations import Migration
 from streamweave_lab.config.secrets import mask_secrets
 from streamweave_lab.config.sources import Layer
 from streamweave_lab.errors import ConfigError, user_failure
@@ -36,6 +45,12 @@ def live(
 
     `ge`, `le`, `gt` and `lt` limit its value. Pass `...` as `default` for a field that must be set. `alias` is another
     name by which it can be set.
+
+    Only nodes that take the configuration see a change. If no node takes a changed field, the report and the event of
+    the change name it, as far as the code shows that.
+
+    The console shows `description` below the field. There a number with two limits gets a slider, a `Literal` or `Enum`
+    a list of choices, and a `bool` a checkbox. Lists take one item a line, and dicts and unions take JSON.
     """
     extra: dict[str, Any] = {"live": True}
     return Field(default, ge=ge, le=le, gt=gt, lt=lt, description=description, alias=alias, json_schema_extra=extra)
@@ -51,6 +66,9 @@ class Config(BaseModel):
     Values come from the defaults, a file, the environment and changes at run time; later sources override earlier
     ones. A field may be a model itself; the names of its fields are dotted, as in "sink.path". A field of type
     `pydantic.SecretStr` is a secret: it is never shown, and can be read from the file that `<key>_file` names.
+
+    In events, errors and logs, a secret is masked if it has at least 4 characters, also where it is quoted, escaped for
+    a URL or HTML, or in base64.
     """
 
     model_config = ConfigDict(
@@ -69,6 +87,7 @@ class Config(BaseModel):
     """For each older schema version n, a pure function from a file's content to that of version n + 1."""
 
     _origin: Origin | None = PrivateAttr(default=None)
+    """Where the values came from; None if they were passed to the class in code."""
 
     @model_validator(mode="after")
     def _finite(self) -> Self:
@@ -83,14 +102,20 @@ class Config(BaseModel):
     def load(cls, path: str | os.PathLike[str] | None = None, *, environ: Mapping[str, str] = os.environ) -> Self:
         """Read the settings from a TOML or JSON file, if one is named, and from the environment.
 
-        A file needs a `schema_version` once that of the class is above 1. In the environment the field `sink.path` is
-        STREAMWEAVE_SINK__PATH. The process itself uses STREAMWEAVE_TOKEN, _TOKEN_FILE, _URL, _LOG and _METRICS_PORTS,
-        so no field reads them.
+        A file needs a `schema_version` once that of the class is above 1, so that none is read in the wrong shape. A
+        file that is newer than the class is refused.
+
+        In the environment the field `sink.path` is STREAMWEAVE_SINK__PATH, and lists and tables are JSON. The process
+        itself uses STREAMWEAVE_TOKEN, _TOKEN_FILE, _URL, _LOG and _METRICS_PORTS, so no field reads them: set a field
+        called `token` or `url` in a file.
+
+        A secret called `key` may also be in a file of its own: the one that `key_file` names in the configuration file
+        (relative to that), the one that STREAMWEAVE_KEY_FILE names, or `key` in $CREDENTIALS_DIRECTORY.
 
         Raises: ConfigError naming everything that is wrong.
         """
-        own = None if environ is os.environ else environ
-        return cls._read(Origin(Path(path) if path is not None else None, own))
+        custom_environ = None if environ is os.environ else environ  # os.environ itself cannot be pickled
+        return cls._read(Origin(Path(path) if path is not None else None, custom_environ))
 
     def reread(self) -> Self:
         """Read the same file and environment again. Changes made at run time still override them.
@@ -109,15 +134,17 @@ class Config(BaseModel):
 
         Raises: ConfigError naming everything that is wrong with the changes.
         """
-        new = flatten(type(self), changes)
+        flat_changes = flatten(type(self), changes)
         layers = Layers(type(self))
-        layers.add(Layer(flatten(type(self), dict(iter(self))), self.provenance()), "given earlier")
-        layers.add(Layer(new, dict.fromkeys(new, "runtime")), "given at run time")
+        layers.add(Layer(values_of(self), self.provenance()), "given earlier")
+        layers.add(Layer(flat_changes, dict.fromkeys(flat_changes, "runtime")), "given at run time")
         built: Self = layers.build("change at run time")
-        before = self._origin or Origin()
-        runtime = {**before.runtime, **new}
-        hidden = without_effect(type(self), new, _environ(before))
-        built._origin = Origin(before.path, before.environ, runtime, layers.merged.places, before.files, hidden)
+        origin = self._origin or Origin()
+        runtime_changes = {**origin.runtime, **flat_changes}
+        override_notes = without_effect(type(self), flat_changes, _environ(origin))
+        built._origin = Origin(
+            origin.path, origin.environ, runtime_changes, layers.merged.places, origin.files, override_notes
+        )
         return built
 
     def provenance(self) -> dict[str, str]:
@@ -126,8 +153,8 @@ class Config(BaseModel):
         A source is "default", "file flights.toml", "environment STREAMWEAVE_SPEED", "runtime", or "code" for a value
         that was passed to the class.
         """
-        given = dict(self._origin.places) if self._origin else dict.fromkeys(self.model_fields_set, "code")
-        return {name: _place_of(name, given) for name in flatten(type(self), dict(iter(self)))}
+        places = dict(self._origin.places) if self._origin else dict.fromkeys(self.model_fields_set, "code")
+        return {name: _place_of(name, places) for name in values_of(self)}
 
     def public(self) -> dict[str, Any]:
         """Return all values, ready for JSON, with "**********" instead of each secret."""
@@ -136,12 +163,8 @@ class Config(BaseModel):
 
     def fingerprint(self) -> str:
         """Return the sha256 of the values without secrets, in hexadecimal. Equal settings have equal fingerprints."""
-        secret = {leaf.name for leaf in leaves(type(self)) if leaf.secret}
-        values = {
-            name: mask_secrets(value)
-            for name, value in flatten(type(self), dict(iter(self))).items()
-            if name not in secret
-        }
+        secret_fields = {leaf.name for leaf in leaves(type(self)) if leaf.secret}
+        values = {name: mask_secrets(value) for name, value in values_of(self).items() if name not in secret_fields}
         content = {"schema_version": self.schema_version, "values": values}
         text = json.dumps(to_jsonable_python(content, fallback=_as_text), sort_keys=True, separators=(",", ":"))
         return hashlib.sha256(text.encode()).hexdigest()
@@ -150,12 +173,12 @@ class Config(BaseModel):
         """Compare class and values. The sources of the values do not matter."""
         return type(self) is type(other) and self.__dict__ == other.__dict__
 
-    __hash__ = BaseModel.__hash__
+    __hash__ = BaseModel.__hash__  # defining __eq__ would otherwise set it to None
 
     @classmethod
     def _read(cls, origin: Origin) -> Self:
-        built, known = read_config(cls, origin, cls.schema_version, cls.migrations)
-        built._origin = known
+        built, full_origin = read_config(cls, origin, cls.schema_version, cls.migrations)
+        built._origin = full_origin
         return built
 
 
@@ -170,12 +193,17 @@ def overridden_in(config: Config) -> tuple[str, ...]:
 
 
 def removed_settings(old: Config, new: Config) -> dict[str, str]:
-    """Return the settings that are gone from their source: `new`, read later than `old`, has their defaults."""
+    """Return the fields that were removed from their file or the environment, each with that former source.
+
+    These are the fields that `old` got from there, and for which `new`, which was read later, has the default.
+    """
     if old._origin is None or new._origin is None or new._origin.read < old._origin.read:
-        return {}
-    now = new.provenance()
-    given = {name: place for name, place in old.provenance().items() if place not in ("default", "code", "runtime")}
-    return {name: place for name, place in given.items() if now.get(name) == "default"}
+        return {}  # one was made in code, or `new` was read first (`read` is a serial number)
+    new_places = new.provenance()
+    old_places = {
+        name: place for name, place in old.provenance().items() if place not in ("default", "code", "runtime")
+    }
+    return {name: place for name, place in old_places.items() if new_places.get(name) == "default"}
 
 
 def live_fields_of(config: Config) -> tuple[str, ...]:
@@ -184,7 +212,7 @@ def live_fields_of(config: Config) -> tuple[str, ...]:
 
 
 def _as_text(value: object) -> str:
-    """Return the complete `repr`, because fingerprints depend on it."""
+    """Return a value that JSON cannot hold as its complete `repr`. Do not shorten it: fingerprints depend on it."""
     try:
         return repr(value)
     except user_failure():
@@ -192,10 +220,12 @@ def _as_text(value: object) -> str:
 
 
 def _environ(origin: Origin | None) -> Mapping[str, str]:
+    """Return the environment that a configuration was read from; by default that of this process."""
     return os.environ if origin is None or origin.environ is None else origin.environ
 
 
 def _place_of(name: str, places: Mapping[str, str]) -> str:
+    """Return the source of a field, or of the nearest section around it that has one; otherwise "default"."""
     while name and name not in places:
         name = name.rpartition(".")[0]
     return places.get(name, "default")
@@ -209,13 +239,17 @@ def refuse_infinite(model: BaseModel) -> None:
 
     Raises: ValidationError naming each number that is not finite.
     """
-    found = [pair for name, value in model for pair in _infinite(value, (name,)) if len(pair[0]) > 1]
-    if found:
-        errors = [InitErrorDetails(type="finite_number", loc=path, input=number) for path, number in found]
+    errors = []
+    for name, value in model:
+        for path, number in _non_finite_numbers(value, (name,)):
+            if len(path) > 1:  # pydantic has checked the model's own numbers
+                errors.append(InitErrorDetails(type="finite_number", loc=path, input=number))
+    if errors:
         raise ValidationError.from_exception_data(type(model).__name__, errors)
 
 
-def _infinite(value: Any, path: KeyPath) -> Iterator[tuple[KeyPath, float]]:
+def _non_finite_numbers(value: Any, path: KeyPath) -> Iterator[tuple[KeyPath, float]]:
+    """Yield the path and value of each nan or infinity in `value`, except where a model allows it explicitly."""
     match value:
         case float():
             if not isfinite(value):
@@ -224,13 +258,13 @@ def _infinite(value: Any, path: KeyPath) -> Iterator[tuple[KeyPath, float]]:
             if value.model_config.get("allow_inf_nan") is None:  # else pydantic does what the class says
                 for name, inner in value:
                     if not _allows_infinite(type(value), name):
-                        yield from _infinite(inner, (*path, name))
+                        yield from _non_finite_numbers(inner, (*path, name))
         case Mapping():
             for key, inner in value.items():
-                yield from _infinite(inner, (*path, str(key)))
+                yield from _non_finite_numbers(inner, (*path, str(key)))
         case list() | tuple():
             for index, inner in enumerate(value):
-                yield from _infinite(inner, (*path, index))
+                yield from _non_finite_numbers(inner, (*path, index))
 
 
 def _allows_infinite(model: type[BaseModel], name: str) -> bool:

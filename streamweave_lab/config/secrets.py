@@ -1,4 +1,11 @@
-"""Hide the values of secrets in everything that is shown."""
+"""Hide the values of secrets, which are fields of type SecretStr or SecretBytes, in everything that is shown.
+
+There are two ways. `mask_secrets` replaces them by type, in a configuration or a part of it. `Secrets` searches for
+their values in free text, such as an error of a library that quotes a password. Each run has one `Secrets`.
+
+A "plain model" is a pydantic model that is not a Config. It does not validate its defaults, so a field declared as
+SecretStr may hold a bare `str`, which must be hidden all the same.
+"""
 
 from __future__ import annotations
 
@@ -40,16 +47,21 @@ class Secrets:
         self.any = False
         """Whether there is anything to hide."""
         self._spellings: dict[str | bytes, Spellings] = {}
-        """The longest first, because one may be part of another. Any thread may read it: it is replaced as a whole."""
+        """For each secret, the object that finds it in texts. The longest comes first, because it may contain another.
+
+        Any thread may read this dict, because it is replaced as a whole.
+        """
 
     def learn(self, config: BaseModel | None, nodes: Iterable[object] = ()) -> None:
-        """Hide the secrets of `config` too, from now on, and those with which `nodes` were drawn."""
+        """Hide the secrets of `config` too, from now on, and those that were passed to the constructors of `nodes`."""
+        # A connector keeps the login that was passed to its constructor in `_drawn_secrets`.
         holders = [config, *(getattr(node, "_drawn_secrets", None) for node in nodes)]
         known = self._spellings
-        found = {*known, *(secret for secret in _secrets_in(holders) if len(secret) >= SHORTEST)}
-        ordered = sorted(found, key=lambda secret: (-len(secret), repr(secret)))
-        self._spellings = {secret: known.get(secret) or Spellings(secret) for secret in ordered}
-        self.any = bool(ordered)
+        long_enough = [secret for secret in _secrets_in(holders) if len(secret) >= SHORTEST]
+        all_secrets = {*known, *long_enough}
+        longest_first = sorted(all_secrets, key=lambda secret: (-len(secret), repr(secret)))
+        self._spellings = {secret: known.get(secret) or Spellings(secret) for secret in longest_first}
+        self.any = bool(longest_first)
 
     def hide(self, text: str) -> str:
         """Return `text` with the mask instead of each secret of at least four characters.
@@ -63,24 +75,34 @@ class Secrets:
 
 def same_value(one: Any, other: Any) -> bool:
     """Return whether two values are equal. A secret equals its bare text, which a plain model's default may be."""
-    first, second = (
-        each.get_secret_value() if isinstance(each, SecretStr | SecretBytes) else each for each in (one, other)
-    )
-    return bool(first == second)
+    return bool(_revealed(one) == _revealed(other))
+
+
+def _revealed(value: Any) -> Any:
+    return value.get_secret_value() if isinstance(value, SecretStr | SecretBytes) else value
 
 
 def _fields(model: BaseModel) -> Iterator[tuple[str, Any]]:
-    """Yield the fields of a model. A plain model does not validate defaults, so a secret may still be a bare text."""
+    """Yield the name and value of each field of a model, with bare secrets wrapped in SecretStr or SecretBytes."""
     declared = type(model).model_fields
     for name, value in model:
-        kinds = alternatives(declared[name].annotation) if name in declared and isinstance(value, str | bytes) else ()
-        if (SecretStr in kinds or SecretBytes in kinds) and type(value) not in kinds:
+        if name in declared and _is_bare_secret(value, declared[name].annotation):
             yield name, SecretStr(value) if isinstance(value, str) else SecretBytes(value)
         else:
             yield name, value
 
 
+def _is_bare_secret(value: Any, annotation: Any) -> bool:
+    """Return whether `value` is a text or bytes in a field that allows those only as a secret."""
+    if not isinstance(value, str | bytes):
+        return False
+    allowed_types = alternatives(annotation)
+    allows_secret = SecretStr in allowed_types or SecretBytes in allowed_types
+    return allows_secret and type(value) not in allowed_types
+
+
 def _secrets_in(value: Any) -> Iterator[str | bytes]:
+    """Yield the real value of each secret in `value`, however deep."""
     match value:
         case SecretStr() | SecretBytes():
             yield value.get_secret_value()

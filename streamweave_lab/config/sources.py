@@ -1,4 +1,12 @@
-"""Read settings from a TOML or JSON file, the environment and files of secrets, and collect every problem."""
+"""Read settings from a TOML or JSON file, the environment and files of secrets, and collect every problem.
+
+`in_file` and `in_environment` each return a `Layer`: the values of that source by dotted name, such as "sink.path".
+`layers.py` then merges and validates the layers. Both functions get the fields of the Config class as `Leaf` objects by
+dotted name, and `aliases`, which maps each other spelling of a field to that name.
+
+A secret field `key` may be given directly, or through a "pointer" that names a file with the secret: `key_file` in the
+configuration file, or STREAMWEAVE_KEY_FILE. Messages must never quote a secret, even one given as a path by mistake.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +21,8 @@ from typing import Any
 from pydantic import BaseModel
 
 from streamweave_lab.config.fields import Leaf, leaves
-from streamweave_lab.config.messages import ExternalProblem, nearest, printable, short, syntax_hint
+from streamweave_lab.config.hints import syntax_hint
+from streamweave_lab.config.messages import ExternalProblem, nearest, printable, short
 from streamweave_lab.config.text import clean_environ, decode_text, read_secret, read_text, reason_of, strip_secret
 from streamweave_lab.errors import ConfigError
 
@@ -33,10 +42,10 @@ class Layer:
     problems: list[str] = field(default_factory=list)
     files: list[Path] = field(default_factory=list)
     """The files of secrets."""
-    withheld: dict[str, str] = field(default_factory=dict)
-    """The fields that were not read, because their variable (the value here) is one of `OWN`."""
-    unread: list[str] = field(default_factory=list)
-    """The secrets whose file cannot be read."""
+    reserved_variables: dict[str, str] = field(default_factory=dict)
+    """For each field that was not read because its variable is one of `OWN`: the name of that variable."""
+    unreadable_secrets: list[str] = field(default_factory=list)
+    """The names of the secret fields whose file cannot be read."""
 
     def put(self, name: str, value: Any, place: str) -> None:
         """Set one value."""
@@ -72,22 +81,25 @@ def names_set_in(path: Path, content: bytes) -> frozenset[str] | None:
         return None
 
 
-def in_file(values: Mapping[str, Any], known: dict[str, Leaf], aliases: Mapping[str, str], path: Path) -> Layer:
+def in_file(values: Mapping[str, Any], leaf_by_name: dict[str, Leaf], aliases: Mapping[str, str], path: Path) -> Layer:
     """Return the settings of the file `path`, and read the files of secrets that it names.
 
-    `values` is the content by dotted name; `aliases` lead to names in `known`.
+    `values` is the content by dotted name; `aliases` lead to names in `leaf_by_name`.
     """
     place = f"file {path.name}"
-    found = Layer(dict(values), dict.fromkeys(values, place))
-    for spelt, name in [*((name, name) for name in known), *aliases.items()]:
-        pointer = f"{spelt}_file"
-        if known[name].secret and pointer in values and pointer not in known:
-            named = found.values.pop(pointer)
-            if isinstance(named, str):
-                _read_secret(found, name, named, path.parent, place, name in found.values)
+    layer = Layer(dict(values), dict.fromkeys(values, place))
+    own_names = [(name, name) for name in leaf_by_name]
+    for spelling, name in [*own_names, *aliases.items()]:
+        pointer = f"{spelling}_file"
+        if (
+            leaf_by_name[name].secret and pointer in values and pointer not in leaf_by_name
+        ):  # a field may itself be called so
+            path_text = layer.values.pop(pointer)
+            if isinstance(path_text, str):
+                _read_secret(layer, name, path_text, path.parent, place, has_value=name in layer.values)
             else:
-                found.problems.append(f"{pointer}: must be a text, the path of a file, in {path.name}")
-    return found
+                layer.problems.append(f"{pointer}: must be a text, the path of a file, in {path.name}")
+    return layer
 
 
 def _parse(suffix: str, text: str) -> dict[str, Any]:
@@ -120,10 +132,15 @@ def _dotted_names(values: Mapping[str, Any], prefix: str = "") -> Iterator[str]:
 
 
 def _why_unread(path: Path, error: OSError) -> str:
+    """Return why a configuration file cannot be read, and which file may be meant."""
     why, hint = reason_of(error), ""
     if path.is_dir():
-        why, there = "it is a folder", _config_files(path)
-        hint = f"; name a TOML or JSON file in it, such as {path / there[0]}" if there else "; name a TOML or JSON file"
+        why, candidates = "it is a folder", _config_files(path)
+        hint = (
+            f"; name a TOML or JSON file in it, such as {path / candidates[0]}"
+            if candidates
+            else "; name a TOML or JSON file"
+        )
     elif near := get_close_matches(path.name, _config_files(path.parent), n=1):
         hint = f"; did you mean {path.with_name(near[0])}?"
     return f"file {path.name or path} cannot be read: {why}{hint}"
@@ -139,21 +156,25 @@ def _config_files(folder: Path) -> list[str]:
 # --- The environment ---
 
 
-def in_environment(environ: Mapping[str, str], known: dict[str, Leaf], aliases: Mapping[str, str]) -> Layer:
+def in_environment(environ: Mapping[str, str], leaf_by_name: dict[str, Leaf], aliases: Mapping[str, str]) -> Layer:
     """Return the settings in variables such as STREAMWEAVE_SECTION__KEY, and in the credentials of systemd."""
-    found, environ = Layer(), clean_environ(environ)
-    variables = {variable_of(spelt): known[name] for spelt, name in aliases.items()}
-    variables |= {variable_of(name): leaf for name, leaf in known.items()}
-    taken = sorted(OWN & environ.keys())
+    layer = Layer()
+    environ = clean_environ(environ)
+    leaf_by_variable = {variable_of(spelling): leaf_by_name[name] for spelling, name in aliases.items()}
+    leaf_by_variable |= {variable_of(name): leaf for name, leaf in leaf_by_name.items()}
+    reserved = sorted(OWN & environ.keys())
     environ = {name: value for name, value in environ.items() if name not in OWN}
-    for variable, leaf in variables.items():
-        _read_variable(found, variable, leaf, environ, variables)
-    for leaf in known.values():
-        if leaf.secret and leaf.name not in found.places and leaf.name not in found.unread:
-            _read_credential(found, leaf.name, environ.get("CREDENTIALS_DIRECTORY"))
-    found.problems += _misspelt(environ, variables)
-    found.withheld = {meant.name: name for name in taken if (meant := _meant(name, variables)) is not None}
-    return found
+    for variable, leaf in leaf_by_variable.items():
+        _read_variable(layer, variable, leaf, environ, leaf_by_variable)
+    for leaf in leaf_by_name.values():
+        if leaf.secret and leaf.name not in layer.places and leaf.name not in layer.unreadable_secrets:
+            _read_credential(layer, leaf.name, environ.get("CREDENTIALS_DIRECTORY"))
+    layer.problems += _misspelt_variables(environ, leaf_by_variable)
+    for variable in reserved:
+        meant = _field_meant_by(variable, leaf_by_variable)
+        if meant is not None:
+            layer.reserved_variables[meant.name] = variable
+    return layer
 
 
 def variable_of(name: str) -> str:
@@ -176,23 +197,25 @@ def only_in_files(model: type[BaseModel]) -> list[str]:
 
 
 def _read_variable(
-    found: Layer, variable: str, leaf: Leaf, environ: Mapping[str, str], variables: Mapping[str, Leaf]
+    layer: Layer, variable: str, leaf: Leaf, environ: Mapping[str, str], leaf_by_variable: Mapping[str, Leaf]
 ) -> None:
     """Read the value of a field from its variable, or from the file that `<variable>_FILE` names."""
-    if variable in environ and leaf.name in found.values:
-        other = found.places[leaf.name].rpartition(" ")[2]
-        found.problems.append(f"{leaf.name}: is set by both {other} and {variable}; unset one of them")
+    if variable in environ and leaf.name in layer.values:
+        other = layer.places[leaf.name].rpartition(" ")[2]  # a place ends with the name of the variable
+        layer.problems.append(f"{leaf.name}: is set by both {other} and {variable}; unset one of them")
     elif variable in environ:
-        found.put(leaf.name, _value(environ[variable], leaf), f"environment {variable}")
+        layer.put(leaf.name, _parse_variable(environ[variable], leaf), f"environment {variable}")
     pointer = f"{variable}_FILE"
-    if leaf.secret and pointer in environ and pointer not in variables:
-        _read_secret(found, leaf.name, environ[pointer], Path(), f"environment {pointer}", leaf.name in found.values)
+    if leaf.secret and pointer in environ and pointer not in leaf_by_variable:
+        has_value = leaf.name in layer.values
+        _read_secret(layer, leaf.name, environ[pointer], Path(), f"environment {pointer}", has_value=has_value)
 
 
-def _value(text: str, leaf: Leaf) -> Any:
-    """Read lists and tables, which are JSON. The model reads everything else from text."""
+def _parse_variable(text: str, leaf: Leaf) -> Any:
+    """Return the text of a variable, parsed if it is a JSON list, table or null. Pydantic converts all others."""
     text = strip_secret(text) if leaf.secret else text
-    if leaf.takes_text or not (text == "null" or text.lstrip().startswith(("[", "{"))):
+    looks_like_json = text == "null" or text.lstrip().startswith(("[", "{"))
+    if leaf.takes_text or not looks_like_json:
         return text
     try:
         return json.loads(text)
@@ -200,53 +223,72 @@ def _value(text: str, leaf: Leaf) -> Any:
         return text
 
 
-def _meant(variable: str, variables: Mapping[str, Leaf]) -> Leaf | None:
+def _field_meant_by(variable: str, leaf_by_variable: Mapping[str, Leaf]) -> Leaf | None:
     """Return the field that the user may have wanted to set with a variable of `OWN`."""
-    pointed = variables.get(variable.removesuffix("_FILE"))
-    return variables.get(variable) or (pointed if pointed is not None and pointed.secret else None)
+    if variable in leaf_by_variable:
+        return leaf_by_variable[variable]
+    pointed = leaf_by_variable.get(variable.removesuffix("_FILE"))
+    return pointed if pointed is not None and pointed.secret else None
 
 
-def _misspelt(environ: Mapping[str, str], variables: Mapping[str, Leaf]) -> list[str]:
-    """Return a sentence for each variable that must be a mistake. Other programs may use the prefix too."""
-    pointers = {f"{variable}_FILE" for variable, leaf in variables.items() if leaf.secret}
-    sections = {variable.rpartition("__")[0] for variable in variables if "__" in variable}
-    known = list(variables)
-    return [
-        f"{printable(name)}: is not a known setting, in the environment; {nearest(name, known)}"
-        for name in sorted(environ)
-        if name.startswith(PREFIX) and name not in variables and name not in pointers
-        if name.rpartition("__")[0] in sections or get_close_matches(name, known, n=1, cutoff=0.9)
-    ]
+def _misspelt_variables(environ: Mapping[str, str], leaf_by_variable: Mapping[str, Leaf]) -> list[str]:
+    """Return a sentence for each unknown variable that must be a mistake.
+
+    Other programs may use the prefix too. So a variable counts only if it names a known section, or is very like a
+    known variable.
+    """
+    pointers = {f"{variable}_FILE" for variable, leaf in leaf_by_variable.items() if leaf.secret}
+    sections = {variable.rpartition("__")[0] for variable in leaf_by_variable if "__" in variable}
+    known = list(leaf_by_variable)
+    problems = []
+    for name in sorted(environ):
+        if not name.startswith(PREFIX) or name in leaf_by_variable or name in pointers:
+            continue
+        is_in_known_section = name.rpartition("__")[0] in sections
+        if is_in_known_section or get_close_matches(name, known, n=1, cutoff=0.9):
+            problems.append(f"{printable(name)}: is not a known setting, in the environment; {nearest(name, known)}")
+    return problems
 
 
 # --- Files of secrets ---
 
 
-def _read_secret(found: Layer, name: str, named: str, base: Path, place: str, both: bool) -> None:
-    """Read the secret `name` from the file `named`, relative to `base`. `both`: it has a value already."""
+def _read_secret(layer: Layer, name: str, path_text: str, base: Path, place: str, *, has_value: bool) -> None:
+    """Read the secret field `name` from the file `path_text` into `layer`, or add a problem there.
+
+    A relative path starts at `base`. `place` is the source of the pointer. `has_value` says that this source has set
+    the field already.
+    """
+    # "file a.toml" becomes "in a.toml", and "environment X" becomes "by X".
     where = place.replace("file ", "in ", 1).replace("environment ", "by ", 1)
-    if both:
-        found.problems.append(f"{name}: is set both directly and as {name}_file, {where}; use only one of them")
+    if has_value:
+        layer.problems.append(f"{name}: is set both directly and as {name}_file, {where}; use only one of them")
         return
-    path = base / named
-    found.files.append(path)
+    path = base / path_text
+    layer.files.append(path)
     try:
-        found.put(name, read_secret(path), f"secret file named {where}")
+        layer.put(name, read_secret(path), f"secret file named {where}")
     except ValueError as error:  # also raised for a NUL in the path
         which, hint = f"the secret file {printable(str(path), 200)}", ""
-        if not _surely_a_path(named, path, base):
+        if not _is_surely_a_path(path_text, path, base):
             which, hint = "the secret file", f"; {name}_file must be the path of a file, not the secret itself"
-        found.unread.append(name)
-        found.problems.append(ExternalProblem(f"{name}: {which} cannot be read: {error}, named {where}{hint}"))
+        layer.unreadable_secrets.append(name)
+        layer.problems.append(ExternalProblem(f"{name}: {which} cannot be read: {error}, named {where}{hint}"))
 
 
-def _surely_a_path(named: str, path: Path, base: Path) -> bool:
-    """Return whether `named` may be shown: it is clearly a path, not a secret that was written there by mistake."""
-    return named.startswith(("/", "./", "../")) or (path.parent != base and path.parent.is_dir())
+def _is_surely_a_path(path_text: str, path: Path, base: Path) -> bool:
+    """Return whether `path_text` may be shown: it is clearly a path, not a secret that was written there by mistake."""
+    return path_text.startswith(("/", "./", "../")) or (path.parent != base and path.parent.is_dir())
 
 
-def _read_credential(found: Layer, name: str, folder: str | None) -> None:
+def _read_credential(layer: Layer, name: str, folder: str | None) -> None:
+    """Read the secret `name` from the `folder` in which systemd passes credentials, if it has such a file."""
     if folder and (Path(folder) / name).is_file():
         _read_secret(
-            found, name, str(Path(folder).absolute() / name), Path(), "environment CREDENTIALS_DIRECTORY", False
+            layer,
+            name,
+            str(Path(folder).absolute() / name),
+            Path(),
+            "environment CREDENTIALS_DIRECTORY",
+            has_value=False,
         )

@@ -1,4 +1,10 @@
-"""The ways in which programs write a secret: quoted, escaped, percent-encoded and in base64."""
+"""Find a secret in a text, in all the ways in which programs write it: quoted, escaped, percent-encoded or base64.
+
+Errors of libraries and servers may quote a password inside a URL, an SQL statement or an HTTP header. Before a run
+shows such a text, `Secrets.hide` passes it through one `Spellings` for each secret. Quoted and base64 forms are few, so
+they are computed in advance. Escapes of URLs and HTML can differ for each character, so a regular expression finds
+those.
+"""
 
 from __future__ import annotations
 
@@ -17,69 +23,78 @@ class Spellings:
 
     def __init__(self, secret: str | bytes) -> None:
         text = secret if isinstance(secret, str) else secret.decode("utf-8", "surrogateescape")
-        self._text, data = text, _encodings(text)
-        forms = {*_quoted(text), *(form for each in data for form in _of_bytes(each))} - {text}
+        self._text = text
+        forms = set(_quoted_forms(text))
+        for data in _encodings(text):
+            forms.update(_byte_forms(data))
+        forms.discard(text)  # `replace` masks the plain text last
         self._forms = sorted(forms, key=lambda form: (-len(form), form))
-        """The longest first, because one may be part of another."""
-        self._escaped = re.compile("".join(map(_any_escape, text)))
+        """The spellings to search for literally. The longest comes first, because one may be part of another."""
+        self._escaped_pattern = re.compile("".join(map(_escape_pattern, text)))
 
     def replace(self, text: str, mask: str) -> str:
         """Return `text` with `mask` instead of each spelling."""
         for form in self._forms:
             text = text.replace(form, mask)
-        if "%" in text or "+" in text or "&" in text:
-            text = self._escaped.sub(mask, text)
+        if "%" in text or "+" in text or "&" in text:  # every escape has one of these
+            text = self._escaped_pattern.sub(mask, text)
         return text.replace(self._text, mask)
 
 
 def _encodings(text: str) -> set[bytes]:
     """Return a text as UTF-8, and as Latin-1, which HTTP headers use."""
-    found = set()
+    encoded = set()
     for encoding in ("utf-8", "latin-1"):
         with suppress(UnicodeEncodeError):
-            found.add(text.encode(encoding, "surrogateescape"))
-    return found
+            encoded.add(text.encode(encoding, "surrogateescape"))
+    return encoded
 
 
-def _quoted(text: str) -> Iterator[str]:
+def _quoted_forms(text: str) -> Iterator[str]:
     """Yield a text as Python, JSON, SQL and shells write it between quotes."""
-    yield repr(text)[1:-1]
+    yield repr(text)[1:-1]  # the slices here cut off the quotes
     yield repr(text + '"')[1:-2]  # as part of a text that has both kinds of quotes
     for written in (json.dumps(text)[1:-1], json.dumps(text, ensure_ascii=False)[1:-1]):
         yield written
-        yield written.replace("/", "\\/")
+        yield written.replace("/", "\\/")  # some JSON writers escape slashes
+    # SQL: a standard string, a string in which backslashes escape, and a quoted name
     yield text.replace("'", "''")
     yield text.replace("'", "''").replace("\\", "\\\\")
     yield text.replace('"', '""')
+    # Shells: two ways to write it in single quotes, then in double quotes, then without quotes
     yield text.replace("'", "'\"'\"'")
     yield text.replace("'", "'\\''")
     yield re.sub(r'([\\"$`])', r"\\\1", text)
     yield re.sub(r"([^\w@%+=:,./-])", r"\\\1", text)
 
 
-def _of_bytes(data: bytes) -> Iterator[str]:
-    """Yield bytes as Python writes them, and in base64 wherever they are in the encoded whole."""
+def _byte_forms(data: bytes) -> Iterator[str]:
+    """Yield bytes as Python writes them, and as they appear in base64, also as a part of longer data."""
     yield data.decode("utf-8", "backslashreplace")
-    yield repr(data)[2:-1]
+    yield repr(data)[2:-1]  # without b' and '
     yield repr(data + b'"')[2:-2]
-    for before in range(3):
-        whole = b64encode(bytes(before) + data).decode()
-        # A character has six bits, so those at the edges also depend on the neighbours.
-        first, end = (8 * before + 5) // 6, 8 * (before + len(data)) // 6
-        for form in (whole[first:], whole[first:].rstrip("="), whole[first:end]):
+    # Base64 encodes groups of three bytes, so the result depends on whether 0, 1 or 2 bytes of a group come first.
+    for offset in range(3):
+        encoded = b64encode(bytes(offset) + data).decode()
+        # A character has six bits, so those at the edges also depend on the unknown bytes next to the secret.
+        first = (8 * offset + 5) // 6  # the first character without bits of earlier bytes: rounded up
+        end = 8 * (offset + len(data)) // 6  # after the last one without bits of later bytes: rounded down
+        # At the end of the data the secret has padding, or none. In the middle, only the part up to `end` is certain.
+        for form in (encoded[first:], encoded[first:].rstrip("="), encoded[first:end]):
             yield form
             yield form.translate(_URL_SAFE)
             yield form.replace("+", "%2B").replace("/", "%2F").replace("=", "%3D")
 
 
-def _any_escape(character: str) -> str:
+def _escape_pattern(character: str) -> str:
     """Return a pattern for a character in a URL or in HTML. Programs differ in which characters they escape."""
     if character.isascii() and character.isalnum():
         return character
-    ways = ["".join(f"%(?:25)?{byte:02x}" for byte in data) for data in sorted(_encodings(character))]
-    ways += [f"&#0*{ord(character)};", f"&#x0*{ord(character):x};"]
+    # Percent-encoding; "%25" is the percent sign of a text that was encoded twice.
+    escapes = ["".join(f"%(?:25)?{byte:02x}" for byte in data) for data in sorted(_encodings(character))]
+    escapes += [f"&#0*{ord(character)};", f"&#x0*{ord(character):x};"]  # HTML, decimal and hexadecimal
     if character in _ENTITIES:
-        ways.append(f"&{_ENTITIES[character]};")
+        escapes.append(f"&{_ENTITIES[character]};")
     if character == " ":
-        ways.append(r"\+")
-    return f"(?:(?i:{'|'.join(ways)})|{re.escape(character)})"
+        escapes.append(r"\+")
+    return f"(?:(?i:{'|'.join(escapes)})|{re.escape(character)})"

@@ -5,7 +5,7 @@ from typing import Any, ClassVar
 import pytest
 
 from streamweave_lab import Config, live
-from streamweave_lab.config.layers import Migration
+from streamweave_lab.config.migrations import Migration
 from streamweave_lab.errors import ConfigError
 from tests.messages import mentions, wording
 
