@@ -1,4 +1,9 @@
-"""End the command after an error, with a message for the terminal and an exit code."""
+"""End the command after an error, with a message for the terminal and an exit code instead of a traceback.
+
+Every subcommand runs inside `exit_on_errors`. `code_of` chooses the exit code, which tells a supervisor such as systemd
+whether a restart can help. The package's messages are written for Python users, so `as_cli_options` rewrites their
+advice: "allow_changed=True" becomes "--allow-changed".
+"""
 
 from __future__ import annotations
 
@@ -43,14 +48,18 @@ CLI_OPTIONS = {
     r"allow yours with hosts=": "start the run with --allow-host NAME",
     r"give port=0 to take a free one": "take a free one with --serve 0",
 }
-"""What messages advise in Python, and the same as options of the command. A test finds entries that no message has."""
+"""Regular expressions for advice in the package's messages, each with the same advice for the command line.
 
-_PACKAGE, _STDLIB = Path(__file__).parents[1], Path(traceback.__file__).parent
+A test finds entries that no message matches any more.
+"""
 
-_LASTING = (FileExistsError, FileNotFoundError, IsADirectoryError, NotADirectoryError, PermissionError)
-"""Errors that stay until somebody moves, makes or allows something."""
+_PACKAGE = Path(__file__).parents[1]
+_STDLIB = Path(traceback.__file__).parent
 
-_MOST_NAMES = 20
+_PERMANENT_ERRORS = (FileExistsError, FileNotFoundError, IsADirectoryError, NotADirectoryError, PermissionError)
+"""Errors of the system that waiting does not cure: somebody must change a file or a permission."""
+
+_MAX_LISTED_NAMES = 20
 
 
 class LoadError(StreamweaveError):
@@ -65,7 +74,7 @@ def exit_on_errors() -> Iterator[None]:
     except ConfigError as error:
         fail(list_problems(error.source, error.problems), code_of(error))
     except (StreamweaveError, OSError) as error:
-        if isinstance(error, OSError) and error.filename == OUTPUT:
+        if isinstance(error, OSError) and error.filename == OUTPUT:  # standard output cannot be written
             sys.exit(output_lost(error))
         fail(_message(error), code_of(error))
     except SystemExit as error:
@@ -81,21 +90,23 @@ def fail(message: str, code: Exit) -> NoReturn:
 
 
 def code_of(error: Exception) -> Exit:
-    """Return BAD_CONFIG if somebody must change something first, and TRY_AGAIN if waiting may help."""
+    """Return the exit code: BAD_CONFIG if something must be changed, TRY_AGAIN if waiting may help, else FAILED."""
     if isinstance(error, StateError | LoadError):
         from streamweave_lab.state.file_errors import is_outage
 
-        may_pass = isinstance(error.__cause__, OSError | sqlite3.OperationalError) or is_outage(error)
-        lasts = isinstance(error.__cause__, _LASTING) and not isinstance(error, StoreHeldError)
-        return Exit.TRY_AGAIN if may_pass and not lasts else Exit.BAD_CONFIG
+        is_io_problem = isinstance(error.__cause__, OSError | sqlite3.OperationalError) or is_outage(error)
+        # A store that another process holds is free again when that process ends, whatever error showed it.
+        is_permanent = isinstance(error.__cause__, _PERMANENT_ERRORS) and not isinstance(error, StoreHeldError)
+        return Exit.TRY_AGAIN if is_io_problem and not is_permanent else Exit.BAD_CONFIG
     if isinstance(error, ConfigError):
         from streamweave_lab.config.messages import all_transient
 
         return Exit.TRY_AGAIN if all_transient(error.problems) else Exit.BAD_CONFIG
     if isinstance(error, GraphError | MissingExtraError | NotAllowedError):
         return Exit.BAD_CONFIG
-    cause = error.error if isinstance(error, RunFailedError) else error  # the run failed before it had begun
-    if isinstance(cause, _LASTING):
+    # A RunFailedError gets here only if the run failed while it started. Its cause decides.
+    cause = error.error if isinstance(error, RunFailedError) else error
+    if isinstance(cause, _PERMANENT_ERRORS):
         return Exit.BAD_CONFIG
     return Exit.TRY_AGAIN if isinstance(cause, OSError) else Exit.FAILED
 
@@ -119,8 +130,10 @@ def suggest(name: str, known: Iterable[str]) -> str:
     names = list(dict.fromkeys(each for each in known if not each.startswith("_")))
     if near := get_close_matches(name, names, n=1):
         return f"did you mean {near[0]!r}?"
-    more = f" and {len(names) - _MOST_NAMES} more" if len(names) > _MOST_NAMES else ""
-    return f"there are {', '.join(names[:_MOST_NAMES])}{more}" if names else "there is nothing"
+    if not names:
+        return "there is nothing"
+    more = f" and {len(names) - _MAX_LISTED_NAMES} more" if len(names) > _MAX_LISTED_NAMES else ""
+    return f"there are {', '.join(names[:_MAX_LISTED_NAMES])}{more}"
 
 
 def _message(error: Exception) -> str:
@@ -136,13 +149,14 @@ def _user_code_that_exits(error: SystemExit) -> str:
     The exit code of such a call says nothing about a run: a library's `main()` exits with 0 after showing its help.
     """
     frames = traceback.extract_tb(error.__traceback__)
-    if isinstance(error, EndedBySignal) or not frames or _is_ours(frames[-1].filename):
+    if isinstance(error, EndedBySignal) or not frames or _is_in_package(frames[-1].filename):
         return ""
-    users = [frame for frame in frames if not _is_ours(frame.filename) and not _is_library(frame.filename)]
-    return "{0.filename}, line {0.lineno}".format((users or frames)[-1])
+    user_frames = [frame for frame in frames if not _is_in_package(frame.filename) and not _is_library(frame.filename)]
+    caller = user_frames[-1] if user_frames else frames[-1]
+    return f"{caller.filename}, line {caller.lineno}"
 
 
-def _is_ours(file: str) -> bool:
+def _is_in_package(file: str) -> bool:
     return Path(file).is_relative_to(_PACKAGE)
 
 

@@ -1,4 +1,8 @@
-"""The exit codes of the command, and the one that an ended run gives."""
+"""The exit codes of `streamweave-lab`, and how to choose one from the last Status of a run.
+
+Scripts and supervisors rely on these numbers. To "drain" a run is to let it finish the items that it has, and then end.
+To "suspend" it is to end it with its state saved in a checkpoint.
+"""
 
 from __future__ import annotations
 
@@ -15,13 +19,13 @@ class Exit(IntEnum):
     """Exit codes, as in sysexits.h where it has one."""
 
     DRAINED = 0
-    """All items were finished, or dropped as the graph says: late ones, and those that supervision drops."""
+    """Success of any command. For a run: all items were finished, except those that the graph's own rules drop."""
     DROPPED = 3
-    """The end of the run dropped items: it was stopped, its drain ran out of time, or a pipe had more."""
+    """The end of the run dropped items: it was stopped, its drain ran out of time, or a pipe had unread input."""
     FAILED = 70
-    """The run failed, or its end is not in a checkpoint."""
+    """The run failed, or its last checkpoint could not be saved."""
     TRY_AGAIN = 75
-    """The run could not start, or ended before its sources; another try may succeed."""
+    """The run could not start, or ended before its input did; another try may succeed."""
     BAD_CONFIG = 78
     """Something must be changed first, such as the configuration."""
 
@@ -33,15 +37,19 @@ def exit_code(status: Status, *, to_end: bool = False) -> Exit:
         return Exit.FAILED
     if dropped_at_end(status):
         return Exit.DROPPED
-    if how == "not_suspended" or (status.checkpoint is not None and status.checkpoint.problem):
+    checkpoint_failed = status.checkpoint is not None and status.checkpoint.problem
+    if how == "not_suspended" or checkpoint_failed:  # "not_suspended": a suspend could not save the state
         return Exit.FAILED
-    if how == "timed_out" and status.cluster is not None:  # a silent worker cannot say what it has dropped
+    if how == "timed_out" and status.cluster is not None:
+        # The run was on worker processes, and one that no longer answers cannot report what it has dropped.
         return Exit.DROPPED
-    return Exit.TRY_AGAIN if to_end and how != "finished" else Exit.DRAINED
+    if to_end and how != "finished":  # "finished": all sources have reached their end
+        return Exit.TRY_AGAIN
+    return Exit.DRAINED
 
 
 def sentence(status: Status) -> str:
-    """Return how a run ended."""
+    """Return the command's last line, which says how the run ended."""
     return f"run {status.graph} {ended_text(status)}"
 
 

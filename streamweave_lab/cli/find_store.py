@@ -1,4 +1,11 @@
-"""Find the checkpoint store at a path that a command line names."""
+"""Open the checkpoint store that a command line names: a folder, a SQLite file or a PostgreSQL URL.
+
+`state/find_store.py` chooses the kind of store. This file adds the checks that a command needs, and finds out which
+graph is meant. A store can hold several graphs. A graph that ran on several workers is divided into "shards", and each
+shard has its checkpoints under a name of its own, such as "plant.shard-3".
+
+`KEEP` (the default number of checkpoints to keep) and `PLACES` (the kinds of store, in words) are for help texts.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +20,7 @@ import click
 
 from streamweave_lab.errors import StateError
 from streamweave_lab.ops.service_store import refuse_if_left
-from streamweave_lab.state import find_store as places
+from streamweave_lab.state import find_store as state_stores
 from streamweave_lab.state.find_store import KEEP, PLACES
 from streamweave_lab.state.store import Store
 
@@ -21,18 +28,18 @@ from streamweave_lab.state.store import Store
 def store_at(path: str, keep: int = KEEP) -> Store:
     """Return the store at `path`, which may still be missing. It keeps the newest `keep` checkpoints of a graph.
 
-    Raises: StateError for a file that is not a SQLite file, a path that cannot be a store, a folder that its service
-    has left, or a URL with a password; MissingExtraError.
+    Raises: StateError for a file that is not a SQLite file, a path that cannot be a store, an outdated folder, or a URL
+    with a password; MissingExtraError.
     """
-    refuse_if_left(path)
-    store = places.store_at(path, keep)
+    refuse_if_left(path)  # a folder is outdated if its service has moved to a SQLite file next to it
+    store = state_stores.store_at(path, keep)
     if path.startswith(("postgresql://", "postgres://")) and (urlsplit(path).password or "password=" in path):
         raise StateError(
             "the URL of the store has a password, which everybody on this machine could read in the list of processes; "
             "set PGPASSWORD instead, or write it to ~/.pgpass"
         )
     if "://" not in path and Path(path).is_file():
-        _has_checkpoints(Path(path))  # finds a damaged file now, and not when the first checkpoint is written
+        _has_checkpoint_table(Path(path))  # finds a damaged file now, and not when the first checkpoint is written
     return store
 
 
@@ -41,21 +48,21 @@ def existing_store(path: str) -> Store:
     file = Path(path)
     if "://" not in path and not file.exists():
         raise StateError(f"there is no store at {path}")
-    if file.is_file() and not _has_checkpoints(file):
+    if file.is_file() and not _has_checkpoint_table(file):
         raise StateError(f"{path} has no checkpoints: no run has used it as its store")
     return store_at(path)
 
 
 def graphs_in(store: Store, path: str) -> tuple[str, ...]:
     """Return the names of the graphs that have checkpoints in the store. Raises: StateError if there are none."""
-    names: tuple[str, ...] = getattr(store, "graphs", tuple)()
+    names: tuple[str, ...] = store.graphs() if hasattr(store, "graphs") else ()  # not every store can list them
     if not names:
         raise StateError(f"{path} has no checkpoints")
     return names
 
 
 def whole_graphs(graphs: Iterable[str]) -> list[str]:
-    """Return the names of graphs, with that of the whole graph in the place of its shards."""
+    """Return the sorted names of the graphs, where "plant.shard-0" and "plant.shard-1" count as one "plant"."""
     return sorted({re.sub(r"\.shard-\d+$", "", graph) for graph in graphs})
 
 
@@ -68,7 +75,8 @@ def only_graph(store: Store, path: str, *, whole: bool = False) -> str:
     return graphs[0]
 
 
-def _has_checkpoints(path: Path) -> bool:
+def _has_checkpoint_table(path: Path) -> bool:
+    """Return whether a SQLite file has our table of checkpoints. Raises: StateError if it cannot be read."""
     query = "SELECT 1 FROM sqlite_master WHERE name = 'streamweave_checkpoints'"
     try:
         with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True)) as db:

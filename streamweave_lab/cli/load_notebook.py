@@ -1,7 +1,8 @@
 """Load a graph from a notebook by running only those statements of its cells that the graph needs.
 
 The other statements start runs, wait, draw and write files, which would do harm here. A statement is needed if it
-assigns a name that the graph uses, or changes the value of such a name, before the graph is drawn.
+assigns a name that the graph uses, or changes the value of such a name, and comes no later than the last
+assignment of the graph itself. The names that a needed statement reads are then needed too, until nothing is added.
 """
 
 from __future__ import annotations
@@ -22,7 +23,9 @@ from types import CodeType, ModuleType
 from streamweave_lab.cli.errors import LoadError, suggest
 
 _MAGIC = re.compile(r"^(\s*)([%!?].*|[\w.\[\]'\"]+\?{1,2})\s*$")
-_CAPTURED = re.compile(r"^(\s*)([\w.,\s]+)=\s*[%!].*$")
+"""A line in IPython's own syntax: `%time …`, `!ls`, `?name` or `name?`. Group 1 is its indentation."""
+_ASSIGNED_MAGIC = re.compile(r"^(\s*)([\w.,\s]+)=\s*[%!].*$")
+"""A line that assigns the result of such syntax, as in `files = !ls`. Group 2 is the target."""
 
 
 @dataclass(frozen=True)
@@ -48,7 +51,7 @@ class Statement:
 
     @cached_property
     def _scope(self) -> symtable.SymbolTable:
-        return symtable.symtable(ast.unparse(_SameNames().visit(deepcopy(self.tree))), self.cell, "exec")
+        return symtable.symtable(ast.unparse(_NormalizeForSymtable().visit(deepcopy(self.tree))), self.cell, "exec")
 
     @cached_property
     def changes(self) -> set[str]:
@@ -56,15 +59,16 @@ class Statement:
         return set(_changed_names(self.tree))
 
 
-class _SameNames(ast.NodeTransformer):
+class _NormalizeForSymtable(ast.NodeTransformer):
     """Rewrites a statement, keeping its names, so that `symtable` says the same of it on each Python.
 
-    Python 3.14 refuses to await outside a function there, although a cell may. From 3.12 on, the variable of a
-    comprehension counts as assigned by the statement, unless it is that of a generator.
+    The result is only analysed, never run. `await` and `async` are removed, because `symtable` of Python 3.14 refuses
+    them outside a function, although a cell may have them. Comprehensions become generator expressions, because from
+    3.12 on their variables would count as assigned by the statement.
     """
 
     def visit(self, node: ast.AST) -> ast.AST:
-        """Return what stands for a node."""
+        """Return the replacement of a node, or the node itself."""
         self.generic_visit(node)
         match node:
             case ast.Await():
@@ -89,32 +93,35 @@ def run_statements_for(path: Path, *wanted: str) -> ModuleType:
     has written, and the other way round. Raises: LoadError that names the cell.
     """
     cells = dict(_code_cells(path))
-    statements = [Statement(cell, tree) for cell, source in cells.items() for tree in _parsed(cell, source).body]
-    chosen = _needed(statements, set(wanted))
+    statements = [Statement(cell, tree) for cell, source in cells.items() for tree in _parse_cell(cell, source).body]
+    chosen = _needed_statements(statements, set(wanted))
     module = ModuleType("__main__", f"The notebook {path.name}.")
     sys.modules["__main__"] = module
     for statement in chosen:
-        linecache.cache[statement.cell] = (1, None, cells[statement.cell].splitlines(keepends=True), statement.cell)
-        exec(_compiled(statement), vars(module))  # noqa: S102 - the user has named this notebook to run
-    known = [name for statement in statements for name in statement.binds if name != "*"]
+        # Let tracebacks and `inspect` find the cell's text. An entry is (size, time of change, lines, name).
+        lines = cells[statement.cell].splitlines(keepends=True)
+        linecache.cache[statement.cell] = (1, None, lines, statement.cell)
+        exec(_compile_statement(statement), vars(module))  # noqa: S102 - the user has named this notebook to run
+    assigned_names = [name for statement in statements for name in statement.binds if name != "*"]
     for name in wanted:
         if not hasattr(module, name):
-            raise LoadError(f"{path} does not define {name!r}; {suggest(name, known)}")
+            raise LoadError(f"{path} does not define {name!r}; {suggest(name, assigned_names)}")
     return module
 
 
 def _code_cells(path: Path) -> Iterator[tuple[str, str]]:
+    """Yield the name and source of each code cell."""
     try:
         cells = json.loads(path.read_text(encoding="utf-8"))["cells"]
-        found = [(cell["cell_type"], "".join(cell["source"])) for cell in cells]
+        kinds_and_sources = [(cell["cell_type"], "".join(cell["source"])) for cell in cells]
     except (ValueError, KeyError, TypeError) as error:
         raise LoadError(f"{path} is not a notebook of format 4: {error!r}") from None
-    for number, (kind, source) in enumerate(found, 1):
-        if kind == "code" and not source.lstrip().startswith("%%"):
+    for number, (kind, source) in enumerate(kinds_and_sources, 1):
+        if kind == "code" and not source.lstrip().startswith("%%"):  # a cell magic may not be Python at all
             yield f"cell {number} of {path.name}", source
 
 
-def _parsed(cell: str, source: str) -> ast.Module:
+def _parse_cell(cell: str, source: str) -> ast.Module:
     """Parse a cell, without its magics if it has any, because those are not Python."""
     try:
         return ast.parse(source, cell)
@@ -127,33 +134,42 @@ def _parsed(cell: str, source: str) -> ast.Module:
 
 
 def _without_magic(line: str) -> str:
-    return _CAPTURED.sub(r"\1\2= None", _MAGIC.sub(r"\1pass", line))
+    """Replace IPython's syntax in a line by Python that does nothing, so that line numbers stay the same."""
+    return _ASSIGNED_MAGIC.sub(r"\1\2= None", _MAGIC.sub(r"\1pass", line))
 
 
-def _needed(statements: list[Statement], wanted: set[str]) -> list[Statement]:
-    last = max((place for place, each in enumerate(statements) if each.binds & wanted), default=-1)
-    before = statements[: last + 1]
-    names, chosen = set(wanted), set[int]()
-    while more := [place for place, each in enumerate(before) if place not in chosen and _is_needed(each, names)]:
-        chosen.update(more)
-        names |= {name for place in more for name in before[place].reads}
-    return [before[place] for place in sorted(chosen)]
+def _needed_statements(statements: list[Statement], wanted: set[str]) -> list[Statement]:
+    """Return the statements that the names in `wanted` depend on, directly or not, in the notebook's order."""
+    last_assignment = max((index for index, each in enumerate(statements) if each.binds & wanted), default=-1)
+    candidates = statements[: last_assignment + 1]
+    needed_names = set(wanted)
+    chosen: set[int] = set()
+    while True:
+        needed = {index for index, each in enumerate(candidates) if _is_needed(each, needed_names)}
+        if needed == chosen:
+            return [candidates[index] for index in sorted(chosen)]
+        chosen = needed
+        for index in chosen:
+            needed_names |= candidates[index].reads
 
 
 def _is_needed(statement: Statement, names: set[str]) -> bool:
-    if _is_settings(statement.tree) or "*" in statement.binds:
+    if _is_always_needed(statement.tree) or "*" in statement.binds:
         return True
     return bool((statement.binds | statement.changes) & names)
 
 
-def _is_settings(tree: ast.stmt) -> bool:
-    """Return whether the statement defines a Config, which nodes may use without naming it, or changes `sys.path`."""
+def _is_always_needed(tree: ast.stmt) -> bool:
+    """Return whether the statement is always needed.
+
+    That is so if it defines a Config, which nodes may use without naming it, or if it changes `sys.path`.
+    """
     if isinstance(tree, ast.ClassDef):
         return any(ast.unparse(base).endswith("Config") for base in tree.bases)
     return not isinstance(tree, ast.FunctionDef | ast.AsyncFunctionDef) and "sys.path." in ast.unparse(tree)
 
 
-def _compiled(statement: Statement) -> CodeType:
+def _compile_statement(statement: Statement) -> CodeType:
     try:
         return compile(ast.Module([statement.tree], []), statement.cell, "exec", dont_inherit=True)
     except SyntaxError as error:
@@ -163,27 +179,30 @@ def _compiled(statement: Statement) -> CodeType:
 
 
 def _global_names(scope: symtable.SymbolTable) -> set[str]:
+    """Return the global names that a function or class uses, also in those nested in it."""
     own = {each.get_name() for each in scope.get_symbols() if each.is_global()}
     return own.union(*map(_global_names, scope.get_children()))
 
 
 def _changed_names(tree: ast.AST) -> Iterator[str]:
+    """Yield the names on which a statement calls a method, or sets a part. Bodies of definitions do not run yet."""
     match tree:
         case ast.FunctionDef() | ast.AsyncFunctionDef() | ast.ClassDef() | ast.Lambda():
             return
-        case ast.Expr(value=ast.Call(func=ast.Attribute() as place)):
-            yield from _root_name(place)
+        case ast.Expr(value=ast.Call(func=ast.Attribute() as target)):
+            yield from _root_name(target)
         case ast.Attribute(ctx=ast.Store()) | ast.Subscript(ctx=ast.Store() | ast.Del()):
             yield from _root_name(tree)
     for child in ast.iter_child_nodes(tree):
         yield from _changed_names(child)
 
 
-def _root_name(place: ast.AST) -> Iterator[str]:
-    while isinstance(place, ast.Attribute | ast.Subscript):
-        place = place.value
-    if isinstance(place, ast.Name):
-        yield place.id
+def _root_name(target: ast.AST) -> Iterator[str]:
+    """Yield the `x` of `x.a[0].b`, or nothing if the expression does not begin with a name."""
+    while isinstance(target, ast.Attribute | ast.Subscript):
+        target = target.value
+    if isinstance(target, ast.Name):
+        yield target.id
 
 
 __all__ = ["run_statements_for"]

@@ -1,4 +1,8 @@
-"""The command `streamweave-lab`, and the table of its subcommands."""
+"""The entry point of the command `streamweave-lab`, and the table of its subcommands.
+
+A subcommand is imported only when it is used, so that `--help` and short commands start quickly. To add one, write a
+click command in `commands/`, and add a line to `COMMANDS`.
+"""
 
 from __future__ import annotations
 
@@ -26,10 +30,10 @@ from streamweave_lab.cli.streams import whole_process
 class Entry(NamedTuple):
     """Where a command is, and its line in the list of commands."""
 
-    where: str
+    import_path: str
     """The click command, as "module:name"."""
     summary: str
-    """Stands here so that `--help` need not import the command."""
+    """Its line in `--help`. It is repeated here so that the list of commands imports none of them."""
 
 
 class LazyGroup(click.Group):
@@ -48,7 +52,7 @@ class LazyGroup(click.Group):
         entry = self.table.get(cmd_name)
         if entry is None:
             return super().get_command(ctx, cmd_name)
-        module, name = entry.where.split(":")
+        module, name = entry.import_path.split(":")
         command: click.Command = getattr(import_module(module), name)
         return command
 
@@ -57,6 +61,7 @@ class LazyGroup(click.Group):
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Return the command that `args` name. Raises: UsageError with the most similar name."""
         name = args[0]
+        # Parsing is "resilient" during shell completion, where nothing may fail.
         if not ctx.resilient_parsing and not name.startswith("-") and name not in self.list_commands(ctx):
             near = get_close_matches(name, self.list_commands(ctx), n=1)
             hint = f"; did you mean {near[0]!r}?" if near else f"; there are {', '.join(self.list_commands(ctx))}"
@@ -64,13 +69,18 @@ class LazyGroup(click.Group):
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the list of commands from the table."""
-        own = [(name, self.commands[name].get_short_help_str()) for name in self.commands]
+        """Write the list of commands for `--help`, without importing those of the table."""
+        lazy = [(name, entry.summary) for name, entry in self.table.items()]
+        added_directly = [(name, self.commands[name].get_short_help_str()) for name in self.commands]
         with formatter.section("Commands"):
-            formatter.write_dl([*((name, entry.summary) for name, entry in self.table.items()), *own])
+            formatter.write_dl([*lazy, *added_directly])
 
     def main(self, *args: Any, **kwargs: Any) -> Any:
-        """Run the command. Without arguments the process is its own, so it also handles signals and streams."""
+        """Run the command.
+
+        The installed script calls this without arguments. Then the command owns the process, and also sets up its
+        signals and standard streams. A caller that passes arguments, such as a test, keeps its own.
+        """
         if args or kwargs:
             return super().main(*args, **kwargs)
         with whole_process():
@@ -88,9 +98,9 @@ COMMANDS = {
     "quickstart": Entry(f"{PACKAGE}.quickstart:quickstart", "Open JupyterLab on the quickstart notebook."),
     "run": Entry(f"{PACKAGE}.run:run", "Run a graph in this terminal, or as a service."),
     "validate": Entry(f"{PACKAGE}.validate:validate", "Check a graph, its configuration and its surroundings."),
-    "draw": Entry(f"{PACKAGE}.validate:draw", "Draw a graph as text, Mermaid or SVG."),
-    "status": Entry(f"{PACKAGE}.remote:status", "Show the status of a run in another process."),
-    "explain": Entry(f"{PACKAGE}.remote:explain", "Explain why a run is slow, stuck or not ready."),
+    "draw": Entry(f"{PACKAGE}.draw:draw", "Draw a graph as text, Mermaid or SVG."),
+    "status": Entry(f"{PACKAGE}.status:status", "Show the status of a run in another process."),
+    "explain": Entry(f"{PACKAGE}.status:explain", "Explain why a run is slow, stuck or not ready."),
     "diagnose": Entry(f"{PACKAGE}.diagnose:diagnose", "Name the cause of a trouble, and the next runbook."),
     "top": Entry(f"{PACKAGE}.top.command:top", "Watch a run live in the terminal."),
     "drain": Entry(f"{PACKAGE}.remote:drain", "Finish the items in a run, then end it."),

@@ -1,4 +1,8 @@
-"""Start JupyterLab on one notebook."""
+"""Start JupyterLab in this process, and open one notebook in it. The commands `quickstart` and `runbook` use this.
+
+The package has a JupyterLab extension that can run the first cells of a notebook once the page has loaded, up to the
+cell with the tag `TAG`. The request for that reaches the browser in JupyterLab's page configuration.
+"""
 
 from __future__ import annotations
 
@@ -13,20 +17,20 @@ from urllib.parse import quote
 from streamweave_lab.extras import needing
 from streamweave_lab.jupyter.lab.quickstart import TAG
 
-OWN = Path(__file__).parent / "jupyter"
-"""A configuration that turns off news, for this launch only."""
+_CONFIG_FOLDER = Path(__file__).parent / "jupyter"
+"""A folder with Jupyter settings that turn off JupyterLab's announcements, for this launch only."""
 
 _EXTENSION = Path(__file__).parents[1] / "jupyter" / "lab"
 """The package's own copy of the extension. In a checkout it may be newer than the one that pip has installed."""
 
-OPTION = "streamweaveQuickstart"
+_PAGE_CONFIG_KEY = "streamweaveQuickstart"
 """The entry of JupyterLab's page configuration that names the notebook. The extension runs its first cells."""
 
 
 def open_lab(
     notebook: Path, *, run: bool = True, browser: bool = True, port: int | None = None, root: Path | None = None
 ) -> None:
-    """Open `notebook` in JupyterLab, and serve it until the user stops it. With `run`, the cells above the tag run.
+    """Open `notebook` in JupyterLab, and serve it until the user stops it. With `run`, its first cells run.
 
     JupyterLab shows the folder `root`, by default that of the notebook.
 
@@ -34,18 +38,19 @@ def open_lab(
     """
     with needing("opening a notebook", "lab"):
         from jupyterlab.labapp import LabApp
-    folders = [str(OWN), str(_EXTENSION / "config"), os.environ.get("JUPYTER_CONFIG_PATH")]
+    folders = [str(_CONFIG_FOLDER), str(_EXTENSION / "config"), os.environ.get("JUPYTER_CONFIG_PATH")]
     os.environ["JUPYTER_CONFIG_PATH"] = os.pathsep.join(filter(None, folders))
-    server = LabApp.initialize_server(argv=list(_arguments(notebook, root or notebook.parent, browser, port)))
+    server = LabApp.initialize_server(argv=list(_server_arguments(notebook, root or notebook.parent, browser, port)))
     if run:
-        server.web_app.settings["page_config_data"][OPTION] = _request(notebook)
+        server.web_app.settings["page_config_data"][_PAGE_CONFIG_KEY] = _run_request(notebook)
     server.start()
     _make_sure_to_exit()
 
 
-def _arguments(notebook: Path, root: Path, browser: bool, port: int | None) -> Iterator[str]:
+def _server_arguments(notebook: Path, root: Path, browser: bool, port: int | None) -> Iterator[str]:
+    """Yield the command line for Jupyter's server."""
     yield f"--ServerApp.root_dir={root}"
-    # A workspace of its own, so that other open documents are neither in the way nor changed
+    # Use a separate workspace (JupyterLab's layout of tabs), so that the user's own is neither in the way nor changed.
     workspace = "quickstart" if root == notebook.parent else root.name
     path = quote(notebook.relative_to(root).as_posix())
     yield f"--LabApp.default_url=/lab/workspaces/streamweave-{workspace}/tree/{path}"
@@ -66,10 +71,11 @@ def _make_sure_to_exit(seconds: float = 3.0) -> None:
     If Jupyter's server is stopped during a request, it can leave a worker thread of anyio that never ends, and Python
     would wait for it.
     """
-    last_resort = threading.Timer(seconds, os._exit, [0])
-    last_resort.daemon = True
-    last_resort.start()
+    timer = threading.Timer(seconds, os._exit, [0])
+    timer.daemon = True
+    timer.start()
 
 
-def _request(notebook: Path) -> str:
+def _run_request(notebook: Path) -> str:
+    """Return the JSON that asks the extension to run the first cells. A random id tells this launch from others."""
     return json.dumps({"path": notebook.name, "tag": TAG, "launch": secrets.token_hex(8)})

@@ -1,4 +1,11 @@
-"""Options that several commands share, and the run in another process that they name."""
+"""The click options and option types that several subcommands share.
+
+The functions that end in `_option`, `_options` or `_argument` are decorators for a click command. Commands that act on
+a run in another process take `process_options`, and pass their values to `remote_run` or `get_json` to reach it over
+HTTP.
+
+Imports inside functions keep the start of a command, and its `--help`, quick.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +26,7 @@ if TYPE_CHECKING:
 F = TypeVar("F", bound=Callable[..., Any])
 
 SPEC = "GRAPH is module:name, file.py:name or notebook.ipynb:name, where name is a Graph or a function returning one."
+"""The sentence of a help text that explains the argument GRAPH."""
 
 
 class Seconds(click.FloatRange):
@@ -26,17 +34,17 @@ class Seconds(click.FloatRange):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         """Return the seconds."""
-        return super().convert(_without_unit(value, param, ctx), param, ctx)
+        return super().convert(_to_seconds(value, param, ctx), param, ctx)
 
 
 class WholeSeconds(click.IntRange):
-    """The same for whole seconds."""
+    """The type of an option that is a whole number of seconds, or a duration such as 5min."""
 
     name = "whole number of seconds"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         """Return the seconds."""
-        return super().convert(_without_unit(value, param, ctx), param, ctx)
+        return super().convert(_to_seconds(value, param, ctx), param, ctx)
 
 
 class IdOrName(click.types.StringParamType):
@@ -56,8 +64,11 @@ class IdOrName(click.types.StringParamType):
             raise click.BadParameter(str(error), ctx, param) from None
 
 
-def _without_unit(value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-    """Return a duration as the text of its seconds; `int` would cut the fraction off a number."""
+def _to_seconds(value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+    """Return a plain number as it is, and a duration such as "5min" as its seconds.
+
+    The seconds are a text. So click refuses a fraction where it needs a whole number, instead of cutting it off.
+    """
     with suppress(ValueError):
         float(value)
         return value
@@ -68,12 +79,12 @@ def _without_unit(value: Any, param: click.Parameter | None, ctx: click.Context 
 
 
 def graph_argument(command: F) -> F:
-    """Add the argument GRAPH, as `spec`."""
+    """Add the argument GRAPH, which the command gets as `spec`."""
     return click.argument("spec", metavar="GRAPH")(command)
 
 
 def config_options(command: F) -> F:
-    """Add --config, as `file`, and --config-class."""
+    """Add --config, which the command gets as `file`, and --config-class."""
     command = click.option(
         "--config-class", metavar="NAME", help="The Config class; default: the one that the graph's nodes ask for."
     )(command)
@@ -88,7 +99,7 @@ def address_option(help_text: str) -> Callable[[F], F]:
 
 
 def on_term_option(shown: str | bool = True) -> Callable[[F], F]:
-    """Add --on-term. The help has `shown` in the place of the default, if that is a text."""
+    """Add --on-term. A text in `shown` is what the help names as the default."""
     meaning = "What SIGTERM does: finish all items and close windows, or save them in a checkpoint and resume later."
     return click.option(
         "--on-term", type=click.Choice(["drain", "suspend"]), default="drain", show_default=shown, help=meaning
@@ -103,7 +114,7 @@ def chosen_on_term() -> str | None:
 
 
 def json_option(command: F) -> F:
-    """Add --json, as `as_json`."""
+    """Add --json, which the command gets as `as_json`."""
     return click.option("--json", "as_json", is_flag=True, help="Print JSON, for scripts.")(command)
 
 
@@ -161,7 +172,7 @@ def remote_run(url: str | None, token_file: Path | None, ca: Path | None) -> Rem
     from streamweave_lab.http.client.remote_run import attach
 
     with _usage_errors():
-        return attach(_complete(url), token_file=token_file, verify=ca or True)
+        return attach(_full_url(url), token_file=token_file, verify=ca or True)  # True: the system's certificates
 
 
 async def get_json(url: str | None, token_file: Path | None, ca: Path | None, path: str) -> Any:
@@ -171,7 +182,9 @@ async def get_json(url: str | None, token_file: Path | None, ca: Path | None, pa
     from streamweave_lab.http.client.client import HttpClient, RefusedRequest
 
     with _usage_errors():
-        http = HttpClient(client.address(_complete(url)), client.bearer(None, token_file), client.trusted(ca or True))
+        address = client.address(_full_url(url))
+        token = client.bearer(None, token_file)  # from the file, or else from the environment
+        http = HttpClient(address, token, client.trusted(ca or True))
     try:
         return await http.get(path)
     except RefusedRequest as refused:
@@ -180,7 +193,8 @@ async def get_json(url: str | None, token_file: Path | None, ca: Path | None, pa
         await http.close()
 
 
-def _complete(url: str | None) -> str:
+def _full_url(url: str | None) -> str:
+    """Return the value of --url with a scheme. Raises: UsageError if there is no value."""
     if not url:
         raise click.UsageError("say which run: --url http://127.0.0.1:8080, or set STREAMWEAVE_URL")
     return url if "://" in url else f"http://{url}"
@@ -188,6 +202,7 @@ def _complete(url: str | None) -> str:
 
 @contextmanager
 def _usage_errors() -> Iterator[None]:
+    """Turn a ValueError of the HTTP client into a UsageError that names options instead of Python arguments."""
     try:
         yield
     except ValueError as error:
@@ -195,7 +210,8 @@ def _usage_errors() -> Iterator[None]:
 
 
 def _parsed_address(_: click.Context, param: click.Parameter, value: str | None) -> tuple[str, int] | None:
-    from streamweave_lab.cli.service.service import parse_address
+    """Convert the value of --serve to a host and a port. Click calls this."""
+    from streamweave_lab.cli.service.serving import parse_address
 
     try:
         return None if value is None else parse_address(value)

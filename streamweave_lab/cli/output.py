@@ -1,4 +1,8 @@
-"""Print lines, tables and JSON."""
+"""Print the results of commands: lines, tables and JSON.
+
+Names and messages may come from a run's data or from another machine. So every function here escapes characters that
+would control the terminal, and commands print through them instead of `print`.
+"""
 
 from __future__ import annotations
 
@@ -35,18 +39,21 @@ def put_json(value: Any) -> None:
 
 
 def put_document(text: str) -> None:
-    """Print a JSON document."""
+    """Print a text that is JSON already."""
     click.echo(printable_json(text))
 
 
 def put_table(heads: Sequence[str], rows: Iterable[Row], *, title: str = "", right: Iterable[str] = ()) -> None:
-    """Print a table. If standard output is not a terminal, print plain columns without a frame."""
-    drawn = [[_cell(cell) for cell in row] for row in rows]
+    """Print a table. If standard output is not a terminal, print plain columns without a frame.
+
+    In a terminal, the table has the `title`, and the columns whose headings are in `right` are aligned to the right.
+    """
+    cells = [[_cell_text(cell) for cell in row] for row in rows]
     if on_terminal():
-        _put_framed(heads, drawn, title, set(right))
+        _put_framed(heads, cells, title, set(right))
         return
-    widths = [max(map(len, column)) for column in zip(heads, *drawn, strict=True)]
-    for row in [list(heads), *drawn]:
+    widths = [max(map(len, column)) for column in zip(heads, *cells, strict=True)]
+    for row in [list(heads), *cells]:
         say("  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip())
 
 
@@ -55,11 +62,11 @@ def put_facts(facts: dict[str, Any]) -> None:
     width = max(map(len, facts))
     for name, value in facts.items():
         if value is not None:
-            say(f"{name.ljust(width)}  {_cell(value)}")
+            say(f"{name.ljust(width)}  {_cell_text(value)}")
 
 
 def settings(values: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
-    """Yield the dotted name of each setting, and its value as JSON."""
+    """Yield the dotted name of each value in nested dicts, such as "sink.path", and the value as JSON."""
     for name, value in values.items():
         if isinstance(value, Mapping) and value:
             yield from settings(value, f"{prefix}{name}.")
@@ -68,16 +75,18 @@ def settings(values: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str,
 
 
 def when(seconds: float | None) -> str:
-    """Return a wall time as date and time in UTC."""
+    """Return seconds since 1970 as a date and time in UTC, or "-" if the time is not known."""
     if not seconds:
         return "-"
     return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%d %H:%M:%SZ}"
 
 
 size = byte_size
+"""Returns a number of bytes as a short text with a unit."""
 
 
-def _cell(value: Any) -> str:
+def _cell_text(value: Any) -> str:
+    """Return a value as one safe line of text."""
     if isinstance(value, bool):
         return "yes" if value else "no"
     return f"{value:,}" if isinstance(value, int) else printable_line(str(value))
@@ -90,5 +99,5 @@ def _put_framed(heads: Sequence[str], rows: list[list[str]], title: str, right: 
     for head in heads:
         table.add_column(head, justify="right" if head in right else "left", overflow="fold")
     for row in rows:
-        table.add_row(*map(Text, row))  # `_cell` has already escaped them
+        table.add_row(*map(Text, row))  # `_cell_text` has already escaped them
     Console().print(table)

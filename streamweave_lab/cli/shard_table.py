@@ -1,4 +1,7 @@
-"""The table of shards that `status` prints, and its columns, which `top` shows too."""
+"""The table of shards that `streamweave-lab status` prints. `top` shows the same columns in its own layout.
+
+A graph that runs on several worker processes is divided into shards: copies of it that each handle a part of the keys.
+"""
 
 from __future__ import annotations
 
@@ -10,8 +13,10 @@ from streamweave_lab.status.document import ShardStatus, Status
 if TYPE_CHECKING:
     from rich.table import Table
 
-LEFT, RIGHT = ("shard", "state", "worker"), ("epoch", "config", "behind", "checkpoint", "answered")
-"""The headings, by the side to which their columns are aligned."""
+LEFT_HEADINGS = ("shard", "state", "worker")
+"""The headings of the first columns, which are aligned to the left."""
+RIGHT_HEADINGS = ("epoch", "config", "behind", "checkpoint", "answered")
+"""The headings of the other columns, which are aligned to the right."""
 
 
 def framed_shards(status: Status) -> Table:
@@ -20,30 +25,30 @@ def framed_shards(status: Status) -> Table:
     from rich.text import Text
 
     table = Table()
-    for head in (*LEFT, *RIGHT):
-        table.add_column(head, justify="right" if head in RIGHT else "left")
+    for head in (*LEFT_HEADINGS, *RIGHT_HEADINGS):
+        table.add_column(head, justify="right" if head in RIGHT_HEADINGS else "left")
     for shard in status.shards:
         table.add_row(*map(Text, shard_cells(shard, status)))
     return table
 
 
 def shard_cells(shard: ShardStatus, status: Status) -> tuple[str, ...]:
-    """Return the text of each column. Ages are as of the Status."""
+    """Return the text of each column, in the order of the headings. Ages count up to the time of the Status."""
     return (
         str(shard.shard),
         shard.state,
         printable_line(shard.worker),
-        f"{shard.epoch:,}",
+        f"{shard.epoch:,}",  # grows each time that a worker takes the shard over
         "" if shard.config_version is None else f"{shard.config_version:,}",
-        "" if shard.lag is None else duration(shard.lag),
-        _age(shard.committed_at, status),
-        _age(shard.heard_at, status),
+        "" if shard.lag is None else duration(shard.lag),  # how far it is behind in event time
+        _age(shard.committed_at, status),  # its last checkpoint
+        _age(shard.heard_at, status),  # its last answer
     )
 
 
-def _age(wall: float | None, status: Status) -> str:
+def _age(timestamp: float | None, status: Status) -> str:
     # Never below 0: the clocks of other machines may differ.
-    return "" if wall is None else f"{duration(max(0.0, status.taken_at - wall))} ago"
+    return "" if timestamp is None else f"{duration(max(0.0, status.taken_at - timestamp))} ago"
 
 
-__all__ = ["LEFT", "RIGHT", "framed_shards", "shard_cells"]
+__all__ = ["LEFT_HEADINGS", "RIGHT_HEADINGS", "framed_shards", "shard_cells"]

@@ -1,4 +1,9 @@
-"""Standard streams of the command: replace those that were closed, and report output that cannot be written."""
+"""Make the standard streams of the command safe, so that a closed or full one gives a proper exit code.
+
+`whole_process` wraps the whole command. Before it, closed streams are replaced and encodings are set. Standard output
+is also wrapped so that its errors can be told from those of other files: they have `OUTPUT` as their `filename`.
+Whoever catches such an error calls `output_lost` to get the exit code.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +20,13 @@ import click
 
 from streamweave_lab.cli.service.early_signals import TRY_AGAIN, handle_early_signals
 
-UNREAD = 128 + getattr(signal, "SIGPIPE", 13)
-"""The exit code of a command whose output nobody reads any more, as with other commands."""
+BROKEN_PIPE_CODE = 128 + getattr(signal, "SIGPIPE", 13)
+"""The exit code when the reader of our pipe is gone, as after `| head`. Shells report it for a death by SIGPIPE."""
 OUTPUT = "standard output"
 """The `filename` of errors from writing to standard output."""
 
 _STREAMS = (("stdin", "r"), ("stdout", "w"), ("stderr", "w"))
+"""The name and mode of each standard stream, in the order of their file descriptors."""
 
 
 @contextmanager
@@ -32,7 +38,7 @@ def whole_process() -> Iterator[None]:
 
     set_encodings()
     make_stderr_safe()
-    name_output()
+    tag_output_errors()
     code: Any = 0
     try:
         yield
@@ -42,7 +48,7 @@ def whole_process() -> Iterator[None]:
         if error.filename != OUTPUT:
             raise
         code = output_lost(error)
-    sys.exit(flushed(code))
+    sys.exit(flush_output(code))
 
 
 def open_missing_streams() -> None:
@@ -50,15 +56,15 @@ def open_missing_streams() -> None:
 
     Otherwise the next file that is opened gets their number, and what is meant for the stream is written into it.
     """
-    for number, (name, mode) in enumerate(_STREAMS):
+    for descriptor, (name, mode) in enumerate(_STREAMS):
         if getattr(sys, name) is not None:
             continue
-        nothing = os.open(os.devnull, os.O_RDWR)
-        if nothing != number and not _is_open(number):
-            os.dup2(nothing, number)
-            os.close(nothing)
-            nothing = number
-        stream = os.fdopen(nothing, mode, encoding="utf-8", errors="backslashreplace")
+        null_device = os.open(os.devnull, os.O_RDWR)
+        if null_device != descriptor and not _is_open(descriptor):
+            os.dup2(null_device, descriptor)
+            os.close(null_device)
+            null_device = descriptor
+        stream = os.fdopen(null_device, mode, encoding="utf-8", errors="backslashreplace")
         setattr(sys, name, stream)
         setattr(sys, f"__{name}__", stream)
 
@@ -68,12 +74,14 @@ def set_encodings() -> None:
     for stream in (sys.stdout, sys.stderr):
         if not isinstance(stream, io.TextIOWrapper) or stream.encoding.lower() == "utf-8":
             continue
-        is_chosen = sys.platform != "win32" or "PYTHONIOENCODING" in os.environ
-        errors = "backslashreplace" if stream.errors == "strict" or not is_chosen else stream.errors
-        stream.reconfigure(encoding=stream.encoding if is_chosen else "utf-8", errors=errors)
+        if sys.platform == "win32" and "PYTHONIOENCODING" not in os.environ:  # the user has not chosen this encoding
+            stream.reconfigure(encoding="utf-8", errors="backslashreplace")
+        else:
+            errors = "backslashreplace" if stream.errors == "strict" else stream.errors
+            stream.reconfigure(encoding=stream.encoding, errors=errors)
 
 
-class _Output(io.FileIO):
+class _TaggedOutput(io.FileIO):
     """Standard output whose errors have `OUTPUT` as their file name."""
 
     def write(self, data: Any) -> int:
@@ -84,17 +92,17 @@ class _Output(io.FileIO):
             raise
 
 
-def name_output() -> None:
-    """Name standard output in errors from writing to `sys.stdout`, also by a `print` in the graph's code."""
+def tag_output_errors() -> None:
+    """Wrap `sys.stdout` so that its errors have `OUTPUT` as file name, also those of a `print` in user code."""
     stream = sys.stdout
     buffer = getattr(stream, "buffer", None)
-    raw = getattr(buffer, "raw", buffer)
+    raw = getattr(buffer, "raw", buffer)  # with `python -u`, the buffer is the raw file itself
     if not isinstance(stream, io.TextIOWrapper) or type(raw) is not io.FileIO:
         return  # a Windows console, or a stream that replaces standard output
     stream.flush()
-    named: Any = _Output(raw.fileno(), "w", closefd=False)
+    tagged: Any = _TaggedOutput(raw.fileno(), "w", closefd=False)
     sys.stdout = io.TextIOWrapper(
-        named if raw is buffer else io.BufferedWriter(named),
+        tagged if raw is buffer else io.BufferedWriter(tagged),
         encoding=stream.encoding,
         errors=stream.errors,
         line_buffering=stream.line_buffering,
@@ -102,7 +110,7 @@ def name_output() -> None:
     )
 
 
-def flushed(code: Any) -> Any:
+def flush_output(code: Any) -> Any:
     """Flush standard output. Returns `code`, or the exit code for lost output if `code` is 0 and that fails.
 
     Otherwise Python would exit with 120, whatever the result of the command.
@@ -116,23 +124,25 @@ def flushed(code: Any) -> Any:
 
 def output_lost(error: OSError) -> int:
     """Report that standard output cannot be written, unless its reader is gone. Returns the exit code."""
-    with suppress(OSError, ValueError):  # Python flushes again when it exits, and that must succeed
-        nothing = os.open(os.devnull, os.O_WRONLY)
-        os.dup2(nothing, sys.stdout.fileno())
-        os.close(nothing)
+    # Python flushes again when it exits, and that must succeed. So send the rest to the null device.
+    with suppress(OSError, ValueError):
+        null_device = os.open(os.devnull, os.O_WRONLY)
+        os.dup2(null_device, sys.stdout.fileno())
+        os.close(null_device)
+    # Windows reports a pipe without a reader as EINVAL.
     if isinstance(error, BrokenPipeError) or (sys.platform == "win32" and error.errno == errno.EINVAL):
-        return UNREAD
+        return BROKEN_PIPE_CODE
     with suppress(OSError, ValueError):
         click.echo(f"streamweave-lab: {OUTPUT} cannot be written: {error.strerror}", err=True)
     return TRY_AGAIN
 
 
-def _is_open(number: int) -> bool:
+def _is_open(descriptor: int) -> bool:
     try:
-        os.fstat(number)
+        os.fstat(descriptor)
     except OSError:
         return False
     return True
 
 
-__all__ = ["OUTPUT", "flushed", "open_missing_streams", "output_lost", "whole_process"]
+__all__ = ["OUTPUT", "flush_output", "open_missing_streams", "output_lost", "whole_process"]

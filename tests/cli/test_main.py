@@ -18,7 +18,7 @@ HEAVY = ["httpx", "uvicorn", "starlette", "rich.table", "jupyterlab", "streamwea
 
 @pytest.mark.parametrize("name", COMMANDS)
 def test_every_command_in_the_table_is_there_under_its_name(name: str) -> None:
-    module, function = COMMANDS[name].where.split(":")
+    module, function = COMMANDS[name].import_path.split(":")
     command = getattr(import_module(module), function)
     assert isinstance(command, click.Command)
     assert command.name == name

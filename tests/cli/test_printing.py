@@ -14,7 +14,7 @@ import pytest
 from rich.console import Console
 
 import streamweave_lab as sw
-from streamweave_lab.cli.commands.remote import _as_table
+from streamweave_lab.cli.commands.status import _as_table
 from streamweave_lab.cli.output import put_facts, put_json, put_table, size, when
 
 

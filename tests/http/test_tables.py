@@ -297,14 +297,14 @@ def test_an_ended_run_keeps_its_rows_and_never_shows_those_of_the_next(serving: 
 def test_a_service_stays_for_the_last_rows_only_if_it_has_sent_tables(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, has_table: bool
 ) -> None:
-    monkeypatch.setattr(service, "FAREWELL_SECONDS", 0.0)
+    monkeypatch.setattr(service, "LINGER_SECONDS", 0.0)
     monkeypatch.setattr(service, "LAST_ROWS_SECONDS", 3600.0)
     (tmp_path / "token").write_text(TOKEN)
     graph = sw.Graph("g", sw.Replay("in", [1, 2], every=3600) >> sw.Collect("t"))
     local, shown = graph.start(host="thread"), []
     headless = service.Headless(graph, serving=service.Serving("127.0.0.1", 0, tmp_path / "token"))
     monkeypatch.setattr(service, "_finish_requests", lambda: asyncio.sleep(0))
-    monkeypatch.setattr(service.Serving, "tell", lambda _, __, server: shown.append(server.url))
+    monkeypatch.setattr(service.Serving, "announce", lambda _, __, server: shown.append(server.url))
 
     def client_and_end() -> None:
         if has_table:

@@ -7,8 +7,8 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.cli.commands.remote import _drain_result
-from streamweave_lab.cli.commands.top.command import result_of
-from streamweave_lab.cli.commands.top.view import header
+from streamweave_lab.cli.commands.top.controls import result_of
+from streamweave_lab.cli.commands.top.header import header
 from streamweave_lab.cli.exit_codes import exit_code, sentence
 from streamweave_lab.connectors import Lines
 from streamweave_lab.engine.readings.summary import summary_of

@@ -11,7 +11,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import connectors
-from streamweave_lab.cli.commands.top.view import header
+from streamweave_lab.cli.commands.top.header import header
 from streamweave_lab.cli.service.progress_bar import facts
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import ShardedRun, VirtualShards

@@ -222,7 +222,7 @@ def test_every_command_can_be_loaded():
 
 @pytest.mark.parametrize(("text", "name"), [(r"C:\graphs\app.py", ""), (r"C:\graphs\app.py:graph", "graph")])
 def test_the_colon_of_a_drive_does_not_begin_the_name_of_a_graph(text, name):
-    assert Spec.of(text) == Spec(r"C:\graphs\app.py", name)
+    assert Spec.parse(text) == Spec(r"C:\graphs\app.py", name)
 
 
 def test_what_needs_systemd_is_refused(tmp_path):

@@ -1,4 +1,11 @@
-"""The commands `streamweave-lab checkpoints`: list, show, verify and rehearse, and those for savepoints."""
+"""The commands `streamweave-lab checkpoints`: list, show, verify and rehearse. They work on a store, without a run.
+
+A checkpoint is the saved state of all nodes of a graph, with the "position" of each source: how many items it had read.
+It has a number as its id. A savepoint is such a state under a name, which is kept until it is deleted. To "rehearse" is
+to try a resume on copies of the nodes. A graph that ran on several workers has checkpoints for each of its "shards".
+
+`savepoints.py` has the three commands of this group that change a store. `Exit.DRAINED` is 0, the code for success.
+"""
 
 from __future__ import annotations
 
@@ -28,13 +35,16 @@ if TYPE_CHECKING:
     from streamweave_lab.state.store import Checkpoint, Info, Store
 
 FACTS = ("graph", "id", "epoch", "reason", "taken_at", "config", "config_sha256")
+"""The attributes of a checkpoint that `show --json` prints."""
 
 _Verified = tuple[str, int | str, tuple[str, ...]]
 """A graph, the id of a checkpoint or the name of a savepoint, and what is wrong with that."""
 
-_store = click.argument("path", metavar="STORE")
-_graph = click.option("--graph", "name", metavar="NAME", help="The graph's name; default: the only one in the store.")
-_id = click.argument("number", metavar="[ID]", type=int, required=False)
+_store_argument = click.argument("path", metavar="STORE")
+_graph_option = click.option(
+    "--graph", "name", metavar="NAME", help="The graph's name; default: the only one in the store."
+)
+_id_argument = click.argument("number", metavar="[ID]", type=int, required=False)
 
 
 @click.group(cls=LazyGroup, help=f"""Look at checkpoints and savepoints, and rehearse them. STORE is {PLACES}.""")
@@ -49,7 +59,7 @@ for _command in (save, restore, delete):
 @checkpoints.command("list")
 @click.argument("path", metavar="STORE", required=False)
 @click.option("--store", "named", metavar="STORE", help="The same as the argument STORE.")
-@_graph
+@_graph_option
 @click.option("--savepoints", "only_savepoints", is_flag=True, help="List only savepoints; needed with --json.")
 @json_option
 def list_(path: str | None, named: str | None, name: str | None, only_savepoints: bool, as_json: bool) -> None:
@@ -59,58 +69,69 @@ def list_(path: str | None, named: str | None, name: str | None, only_savepoints
         raise click.UsageError("Missing argument 'STORE'.")
     with _opened(path) as store:
         graphs = [name] if name else graphs_in(store, path)
-        found = [] if only_savepoints else [(graph, info) for graph in graphs for info in store.list(graph)]
-        saved = [] if as_json and not only_savepoints else _savepoints(store, graphs)
-        if not (found or saved or only_savepoints):
-            raise _no_checkpoint(store, path, str(name))
+        listed = [] if only_savepoints else [(graph, info) for graph in graphs for info in store.list(graph)]
+        lists_savepoints = only_savepoints or not as_json  # one JSON list has only one kind of entry
+        savepoints = _savepoints_of(store, graphs) if lists_savepoints else []
+        if not (listed or savepoints or only_savepoints):
+            raise _no_checkpoint_error(store, path, str(name))
     if as_json:
-        put_json([*({"graph": graph, **asdict(info)} for graph, info in found), *map(asdict, saved)])
+        put_json([*({"graph": graph, **asdict(info)} for graph, info in listed), *map(asdict, savepoints)])
         return
-    if found:
+    if listed:
         heads = ("graph", "id", "taken", "reason", "epoch", "size", "state")
-        put_table(heads, [_row(graph, info) for graph, info in found], right=("id", "epoch", "size"))
-    if saved:
-        rows = [(s.graph, s.name, when(s.taken_at), s.shards or "-", size(s.bytes), _state(s.problems)) for s in saved]
+        put_table(heads, [_checkpoint_row(graph, info) for graph, info in listed], right=("id", "epoch", "size"))
+    if savepoints:
+        rows = [
+            (
+                each.graph,
+                each.name,
+                when(each.taken_at),
+                each.shards or "-",
+                size(each.bytes),
+                _integrity_text(each.problems),
+            )
+            for each in savepoints
+        ]
         put_table(("graph", "savepoint", "taken", "shards", "size", "state"), rows, right=("shards", "size"))
     elif only_savepoints:
         say(f"{path} has no savepoints")
 
 
 @checkpoints.command()
-@_store
-@_id
-@_graph
+@_store_argument
+@_id_argument
+@_graph_option
 @json_option
 def show(path: str, number: int | None, name: str | None, as_json: bool) -> None:
     """Show one checkpoint, by default the newest intact one: time, reason, configuration, and each node's state."""
     with _opened(path) as store:
-        found = _one(store, path, name, number)
+        checkpoint = _read_checkpoint(store, path, name, number)
     if as_json:
-        put_json({name: getattr(found, name) for name in FACTS} | {"nodes": _nodes(found)})
+        put_json({fact: getattr(checkpoint, fact) for fact in FACTS} | {"nodes": _node_facts(checkpoint)})
         return
     put_facts(
         {
-            "graph": found.graph,
-            "id": found.id,
-            "epoch": found.epoch,
-            "reason": found.reason,
-            "taken": when(found.taken_at),
-            "size": size(found.bytes),
+            "graph": checkpoint.graph,
+            "id": checkpoint.id,
+            "epoch": checkpoint.epoch,
+            "reason": checkpoint.reason,
+            "taken": when(checkpoint.taken_at),
+            "size": size(checkpoint.bytes),
         }
     )
     rows = [
-        (node, size(len(state.data)), state.version, _or_dash(found.positions.get(node)))
-        for node, state in found.nodes.items()
+        (node, size(len(state.data)), state.version, _or_dash(checkpoint.positions.get(node)))
+        for node, state in checkpoint.nodes.items()
     ]
     put_table(("node", "state", "version", "position"), rows, right=("state", "version", "position"))
-    for field, value in settings(found.config or {}):
+    for field, value in settings(checkpoint.config or {}):
         say(f"{field} = {value}")
 
 
 @checkpoints.command()
-@_store
-@_id
-@_graph
+@_store_argument
+@_id_argument
+@_graph_option
 @json_option
 def verify(path: str, number: int | None, name: str | None, as_json: bool) -> None:
     """Read one checkpoint, or all checkpoints and savepoints, and compare all checksums.
@@ -118,17 +139,17 @@ def verify(path: str, number: int | None, name: str | None, as_json: bool) -> No
     Exit codes: 0 everything is intact, 70 something is damaged.
     """
     with _opened(path) as store:
-        found = _problems(store, path, name, number)
+        results = _verify_state(store, path, name, number)
     if as_json:
-        put_json([{"graph": graph, "id": id_, "problems": problems} for graph, id_, problems in found])
+        put_json([{"graph": graph, "id": id_, "problems": problems} for graph, id_, problems in results])
     else:
-        for graph, id_, problems in found:
+        for graph, id_, problems in results:
             say(f"{graph} {id_}: {'; '.join(problems) or 'intact'}")
-    sys.exit(Exit.FAILED if any(problems for *_, problems in found) else Exit.DRAINED)
+    sys.exit(Exit.FAILED if any(problems for *_, problems in results) else Exit.DRAINED)
 
 
 @checkpoints.command()
-@_store
+@_store_argument
 @click.argument("spec", metavar="GRAPH")
 @click.option(
     "--resume",
@@ -178,55 +199,69 @@ def rehearse(
     from streamweave_lab.launch.resume import rehearse as rehearsal
 
     target = load(spec, config_class)
-    known = config_class_of(target, config_class, file)
-    config = known.load(file) if known else None
+    config_type = config_class_of(target, config_class, file)
+    config = config_type.load(file) if config_type else None
     graph = target.graph(config)
     with _opened(path) as store:
-        found, what = _to_rehearse(store, path, graph.name, number)
-        chosen = found if isinstance(number, int) else number
+        checkpoint, label = _to_rehearse(store, path, graph.name, number)
+        chosen = checkpoint if isinstance(number, int) else number
         report = rehearsal(
             graph, chosen, items=items, config=config, allow_changed=allow_changed, store=store, shards=shards
         )
     if as_json:
-        put_json({"id": found.id, **asdict(report)})
+        put_json({"id": checkpoint.id, **asdict(report)})
     else:
-        rows = [(node, outcome, _or_dash(found.positions.get(node))) for node, outcome in report.outcomes.items()]
+        rows = [(node, outcome, _or_dash(checkpoint.positions.get(node))) for node, outcome in report.outcomes.items()]
         if rows:
             put_table(("node", "outcome", "position"), rows, right=("position",))
         if report.shadow is not None:
             _put_shadow(report.shadow)
+        # `going_back` says what a return to a savepoint does to the output of each sink.
         for sentence in (*report.going_back.values(), *report.problems):
             say(as_cli_options(sentence))
         can = "can" if report.ready else "cannot"
-        where = "" if shards is None else f" on {how_many(shards, 'shard') if shards else 'one loop'}"
-        taken = "" if what.endswith(" UTC") else f" of {when(found.taken_at)}"  # a backup is named by its time
-        say(f"{graph.name} {can} resume{where} from {what}{taken}")
+        time_clause = (
+            "" if label.endswith(" UTC") else f" of {when(checkpoint.taken_at)}"
+        )  # a backup is named by its time
+        say(f"{graph.name} {can} resume{_where_clause(shards)} from {label}{time_clause}")
     sys.exit(Exit.DRAINED if report.ready else Exit.FAILED)
 
 
+def _where_clause(shards: int | None) -> str:
+    """Return the value of --shards in words. With 0, the graph runs in one process, on one event loop."""
+    if shards is None:
+        return ""
+    if shards == 0:
+        return " on one loop"
+    return f" on {how_many(shards, 'shard')}"
+
+
 def _to_rehearse(store: Store, path: str, graph: str, number: int | str | None) -> tuple[Checkpoint, str]:
-    """Return the state to rehearse, and what it is called. That of shards has the sums of their positions."""
+    """Return the checkpoint to rehearse, and its name for messages.
+
+    For a graph with shards, return the newest of their checkpoints, with the sums of their positions.
+    """
     from streamweave_lab.cluster.resuming.finding import find
 
-    state = find(store, graph, True if number is None else number)
+    state = find(store, graph, True if number is None else number)  # True: the newest
     if state is None:
-        raise _no_checkpoint(store, path, graph)
+        raise _no_checkpoint_error(store, path, graph)
     positions = Counter[str]()
-    for part in state.parts.values():
+    for part in state.parts.values():  # one checkpoint for each shard, or only one
         positions.update(part.positions)
     newest = max(state.parts.values(), key=lambda part: part.id)
     return replace(newest, positions=positions), state.label
 
 
 def _put_shadow(shadow: Shadow) -> None:
-    """Print what would happen to the next items."""
+    """Print the result of a shadow run: a trial with the next items, in which sinks count instead of writing."""
     say("\nshadow run, which counts items instead of writing them")
     rows: list[tuple[Any, ...]] = [
         (node, "read", items, "") for node, items in shadow.came_in.items() if node not in shadow.not_run
     ]
     for node, items in shadow.would_come_out.items():
-        first = shadow.first[node]
-        rows.append((node, "would write", items, ", ".join(first) + (", …" if items > len(first) else "")))
+        first_items = shadow.first[node]
+        rows.append((node, "would write", items, ", ".join(first_items) + (", …" if items > len(first_items) else "")))
     rows += [(node, "rejected", items, "") for node, items in shadow.refused.items()]
     rows += [(node, "late", items, "") for node, items in shadow.late.items()]
     rows += [(node, "not run", "", why) for node, why in shadow.not_run.items()]
@@ -239,56 +274,67 @@ def _opened(path: str) -> Iterator[Store]:
         yield store
 
 
-def _one(store: Store, path: str, name: str | None, number: int | None) -> Checkpoint:
+def _read_checkpoint(store: Store, path: str, name: str | None, number: int | None) -> Checkpoint:
+    """Return the checkpoint with the id `number`, or the newest intact one. Raises: StateError."""
     graph = name or only_graph(store, path)
     if number is not None:
         return store.read(graph, number)
-    found = store.latest(graph)
-    if found is None:
-        raise _no_checkpoint(store, path, graph)
-    return found
+    checkpoint = store.latest(graph)
+    if checkpoint is None:
+        raise _no_checkpoint_error(store, path, graph)
+    return checkpoint
 
 
-def _problems(store: Store, path: str, name: str | None, number: int | None) -> list[_Verified]:
+def _verify_state(store: Store, path: str, name: str | None, number: int | None) -> list[_Verified]:
+    """Verify the checkpoint with the id `number`, or all checkpoints and savepoints."""
     if number is not None:
         graph = name or only_graph(store, path)
         return [(graph, number, store.verify(graph, number))]
     graphs = [name] if name else graphs_in(store, path)
-    found: list[_Verified] = [(graph, info.id, info.problems) for graph in graphs for info in store.list(graph)]
-    return found + [(each.graph, each.name, each.problems) for each in _savepoints(store, graphs)]
+    results: list[_Verified] = [(graph, info.id, info.problems) for graph in graphs for info in store.list(graph)]
+    return results + [(each.graph, each.name, each.problems) for each in _savepoints_of(store, graphs)]
 
 
-def _savepoints(store: Store, graphs: Iterable[str]) -> list[Savepoint]:
+def _savepoints_of(store: Store, graphs: Iterable[str]) -> list[Savepoint]:
     from streamweave_lab.state.savepoints import list_savepoints
 
     return [each for graph in whole_graphs(graphs) for each in list_savepoints(store, graph)]
 
 
-def _no_checkpoint(store: Store, path: str, graph: str) -> StateError:
-    return StateError(f"{path} has no checkpoint of graph {graph!r}, only of {_names(graphs_in(store, path))}")
+def _no_checkpoint_error(store: Store, path: str, graph: str) -> StateError:
+    return StateError(f"{path} has no checkpoint of graph {graph!r}, only of {_quoted_names(graphs_in(store, path))}")
 
 
-def _nodes(found: Checkpoint) -> dict[str, Any]:
+def _node_facts(checkpoint: Checkpoint) -> dict[str, Any]:
+    """Describe the saved state of each node, for JSON."""
     return {
         node: {
             "bytes": len(state.data),
             "version": state.version,
             "encoding": state.encoding,
-            "position": found.positions.get(node),
+            "position": checkpoint.positions.get(node),
         }
-        for node, state in found.nodes.items()
+        for node, state in checkpoint.nodes.items()
     }
 
 
-def _names(graphs: tuple[str, ...]) -> str:
+def _quoted_names(graphs: tuple[str, ...]) -> str:
     return ", ".join(map(repr, graphs))
 
 
-def _row(graph: str, info: Info) -> tuple[Any, ...]:
-    return graph, info.id, when(info.taken_at), info.reason or "-", info.epoch, size(info.bytes), _state(info.problems)
+def _checkpoint_row(graph: str, info: Info) -> tuple[Any, ...]:
+    return (
+        graph,
+        info.id,
+        when(info.taken_at),
+        info.reason or "-",
+        info.epoch,
+        size(info.bytes),
+        _integrity_text(info.problems),
+    )
 
 
-def _state(problems: tuple[str, ...]) -> str:
+def _integrity_text(problems: tuple[str, ...]) -> str:
     return "; ".join(problems) or "intact"
 
 

@@ -1,4 +1,9 @@
-"""The command `streamweave-lab cluster status`: what a store knows of a graph on several workers."""
+"""The command `streamweave-lab cluster status`: show what a store knows of a graph that runs on several workers.
+
+Such a graph is divided into "shards": copies that each handle a part of the keys. Workers note in the store, a
+database, which shard they run and what they have committed. `ShardLog` reads these tables, so this command works even
+when no worker answers. A shard's "epoch" grows each time that a worker takes it over.
+"""
 
 from __future__ import annotations
 
@@ -38,14 +43,18 @@ def status(path: str, name: str | None, as_json: bool) -> None:
     with closing(existing_store(path)) as store:
         if not isinstance(store, TransactionalStore):
             raise StateError(f"{path} is a folder, which cannot keep the state of several workers")
-        log = ShardLog(store, _chosen(store.graphs(), name, repr(store)))
-        record, waiting = log.record(), log.waiting()
-        found = [_facts(log, shard, waiting.get(shard.shard, 0)) for shard in log.shards()]
+        log = ShardLog(store, _choose_graph(store.graphs(), name, repr(store)))
+        run_record = log.record()  # about the run as a whole; None if it never ran on several shards
+        waiting_items = (
+            log.waiting()
+        )  # for each shard, the items that others have sent it and that it has not taken yet
+        shards = [_shard_facts(log, shard, waiting_items.get(shard.shard, 0)) for shard in log.shards()]
     if as_json:
-        put_json({"graph": log.graph, **({} if record is None else asdict(record)), "shards": found})
+        run_facts = {} if run_record is None else asdict(run_record)
+        put_json({"graph": log.graph, **run_facts, "shards": shards})
         return
-    if record is not None:
-        say(f"{log.graph}: {record.shards} shards, run {record.run}, configuration {record.config_version}")
+    if run_record is not None:
+        say(f"{log.graph}: {run_record.shards} shards, run {run_record.run}, configuration {run_record.config_version}")
     say(f"The checkpoints of shard N are those of the graph {log.graph}.shard-N in {store!r}.")
     rows = [
         (
@@ -58,16 +67,21 @@ def status(path: str, name: str | None, as_json: bool) -> None:
             each["waiting"],
             ", ".join(f"{source} {position:,}" for source, position in each["positions"].items()),
         )
-        for each in found
+        for each in shards
     ]
     heads = ("shard", "last known", "worker", "epoch", "last commit", "checkpoint", "waiting", "sources")
     put_table(heads, rows, right=("shard", "epoch", "checkpoint", "waiting"))
 
 
-def _chosen(stored: tuple[str, ...], name: str | None, path: str) -> str:
+def _choose_graph(stored_names: tuple[str, ...], name: str | None, path: str) -> str:
+    """Return the graph to show: the one called `name`, or the only one that has shards. Raises: StateError.
+
+    The store has the checkpoints of each shard under a name such as "plant.shard-3", from which `graph_in` takes
+    "plant".
+    """
     from streamweave_lab.cluster.plan.shard_graph import graph_in
 
-    graphs = sorted({graph for each in stored if (graph := graph_in(each))})
+    graphs = sorted({graph for each in stored_names if (graph := graph_in(each))})
     if not graphs:
         raise StateError(f"no graph has run on several workers with {path} as its store")
     if name is None and len(graphs) > 1:
@@ -77,10 +91,10 @@ def _chosen(stored: tuple[str, ...], name: str | None, path: str) -> str:
     return name or graphs[0]
 
 
-def _facts(log: ShardLog, shard: ShardRecord, waiting: int) -> dict[str, Any]:
+def _shard_facts(log: ShardLog, shard: ShardRecord, waiting: int) -> dict[str, Any]:
     """Return what is known of a shard, with the position of each source at its last commit."""
     facts: dict[str, Any] = asdict(shard) | {
-        "state": "at work" if shard.last_status is None else "ended",
+        "state": "at work" if shard.last_status is None else "ended",  # a shard writes its last Status when it ends
         "waiting": waiting,
         "positions": {},
     }

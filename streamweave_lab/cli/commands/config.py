@@ -1,4 +1,9 @@
-"""The commands `streamweave-lab config`: show, diff, history and rollback."""
+"""The commands `streamweave-lab config`: show, diff, history and rollback.
+
+Most work in two ways. Given a GRAPH or a FILE, they read files on this machine. Otherwise they ask the run at --url
+over HTTP. Settings have dotted names, such as "sink.path", and only "live" ones can change during a run. `Exit.DRAINED`
+is 0, the code for success.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,7 @@ if TYPE_CHECKING:
     from streamweave_lab.config.diff import Plan
     from streamweave_lab.config.model import Config
 
-_spec = click.argument("spec", metavar="[GRAPH]", required=False)
+_optional_graph = click.argument("spec", metavar="[GRAPH]", required=False)
 
 
 @click.group(cls=LazyGroup)
@@ -40,7 +45,7 @@ def config() -> None:
 
 
 @config.command()
-@_spec
+@_optional_graph
 @config_options
 @process_options
 @json_option
@@ -61,13 +66,16 @@ def show(
     notes = list[str]()
     if spec is None:
         document = asyncio.run(get_json(url, token_file, ca, "/config"))
-        values, sources, live = settings(document["values"]), document["sources"], set(document.get("live", ()))
+        values = settings(document["values"])
+        sources = document["sources"]
+        live = set(document.get("live", ()))
     else:
         from streamweave_lab.config.model import live_fields_of, overridden_in
         from streamweave_lab.config.sources import only_in_files
 
         loaded = _load_config(spec, file, config_class)
-        values, sources = settings(loaded.public()), loaded.provenance()
+        values = settings(loaded.public())  # with secrets masked
+        sources = loaded.provenance()
         notes = [*only_in_files(type(loaded)), *overridden_in(loaded)]
         live = set(live_fields_of(loaded))
         document = {
@@ -87,7 +95,7 @@ def show(
 
 
 @config.command()
-@_spec
+@_optional_graph
 @config_options
 @click.option(
     "--against",
@@ -115,12 +123,14 @@ def diff(
     """
     if spec is None:
         run = remote_run(url, token_file, ca)
-        plan: Plan = run.ask("plan").result()
+        plan: Plan = run.ask("plan").result()  # what a reload would change
     else:
-        from streamweave_lab.config.diff import plan as planned
+        from streamweave_lab.config.diff import plan as compare
 
         new = _load_config(spec, file, config_class)
-        plan = planned(type(new).load(against) if against else type(new).load(environ={}), new)
+        # Without a file and with an empty environment, `load` returns the defaults.
+        old = type(new).load(against) if against else type(new).load(environ={})
+        plan = compare(old, new)
     if as_json:
         put_json({"changes": plan.changes, "refused": plan.refused, "notes": plan.notes})
     else:
@@ -181,34 +191,40 @@ def rollback(
 
 
 def _load_config(spec: str, file: Path | None, config_class: str | None) -> Config:
+    """Return the configuration that a run of the graph `spec` would get from `file` and the environment."""
     from streamweave_lab.cli.load_graph import load
 
     target = load(spec, config_class)
-    known = target.config_class(config_class, file=file or Path())
-    if known is None:
+    # Only whether there is a `file` matters here. Pretend so, to find a class with required settings too.
+    config_type = target.config_class(config_class, file=file or Path())
+    if config_type is None:
         raise ConfigError(spec, ("its nodes do not ask for a configuration; if it takes one, say --config-class NAME",))
-    return known.load(file)
+    return config_type.load(file)
 
 
 def _saved_versions(path: Path) -> list[dict[str, Any]]:
+    """Return the versions in a file of `run --history`, in the form in which a run sends them."""
     from streamweave_lab.ops.config.journal import Journal
 
     if not path.exists():
         raise ConfigError(str(path), ("there is no such file; name the one that was given to `run --history`",))
-    return [version.public() for version in Journal(path, None).versions()]
+    return [version.public() for version in Journal(path, None).versions()]  # None: of whichever graph
 
 
 def _source_of(name: str, sources: dict[str, str]) -> str:
+    """Return where a setting came from. If it has no entry, that of the nearest section around it counts."""
     while name and name not in sources:
         name = name.rpartition(".")[0]
     return sources.get(name, "default")
 
 
 def _summary(version: dict[str, Any]) -> str:
+    """Return the last column of `history`: what a version changed, remarks, and the reason that was given."""
     changes = [f"{each['field']}: {each['old']!r} → {each['new']!r}" for each in version["changes"]]
-    back = [f"as version {version['restores']}"] if version.get("restores") else []
+    restored = [f"as version {version['restores']}"] if version.get("restores") else []
     why = f"({version['why']})" if version["why"] else ""
-    return " ".join(filter(None, ["; ".join([*back, *changes, *version["notes"]]), why]))
+    details = "; ".join([*restored, *changes, *version["notes"]])
+    return " ".join(part for part in (details, why) if part)
 
 
 __all__ = ["config"]

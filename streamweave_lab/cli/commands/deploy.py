@@ -1,4 +1,11 @@
-"""The commands `streamweave-lab deploy`: write files for Kubernetes, systemd or Prometheus into a folder."""
+"""The commands `streamweave-lab deploy`: write files for Kubernetes, systemd or Prometheus into a folder.
+
+Each command loads the user's graph and describes it as a `Deployment`: its name, port, configuration, secrets and time
+limits. The code in `ops/deploy/` makes the files from that. The command writes them, prints their paths on stdout, and
+prints notes and the next steps on stderr. It applies nothing.
+
+A command takes the options that it needs itself by name, and passes the others on in `**options`.
+"""
 
 from __future__ import annotations
 
@@ -26,12 +33,12 @@ from streamweave_lab.ops.deploy.shutdown import ShutdownTimes
 
 Command = Callable[..., Any]
 
-_TIMES = ShutdownTimes()
+_DEFAULT_TIMES = ShutdownTimes()
 
 
 def _target_options(command: Command) -> Command:
     """Add the options of all three commands."""
-    return _with(
+    return _add_options(
         command,
         [
             click.argument("target", metavar="GRAPH"),
@@ -57,7 +64,7 @@ def _target_options(command: Command) -> Command:
 
 def _service_options(command: Command) -> Command:
     """Add the options of commands that deploy a process."""
-    return _with(
+    return _add_options(
         command,
         [
             click.option(
@@ -69,7 +76,7 @@ def _service_options(command: Command) -> Command:
             click.option(
                 "--drain-timeout",
                 type=Seconds(),
-                default=_TIMES.drain,
+                default=_DEFAULT_TIMES.drain,
                 show_default=True,
                 metavar="SECONDS",
                 help="How long a drain may take before the remaining items are dropped.",
@@ -85,7 +92,7 @@ def _service_options(command: Command) -> Command:
             click.option(
                 "--checkpoint-timeout",
                 type=Seconds(),
-                default=_TIMES.checkpoint,
+                default=_DEFAULT_TIMES.checkpoint,
                 show_default=True,
                 metavar="SECONDS",
                 help="How long the last checkpoint may take.",
@@ -93,7 +100,7 @@ def _service_options(command: Command) -> Command:
             click.option(
                 "--margin",
                 type=Seconds(),
-                default=_TIMES.margin,
+                default=_DEFAULT_TIMES.margin,
                 show_default=True,
                 metavar="SECONDS",
                 help="How long the process itself needs to exit.",
@@ -116,7 +123,8 @@ def _service_options(command: Command) -> Command:
     )
 
 
-def _with(command: Command, options: list[Any]) -> Command:
+def _add_options(command: Command, options: list[Any]) -> Command:
+    """Apply click's decorators to `command`, so that `--help` lists the options in this order."""
     for option in reversed(options):
         command = option(command)
     return command
@@ -153,7 +161,7 @@ def deploy() -> None:
 @click.option("--job", is_flag=True, help="Write a Job, for a graph whose sources end. SIGTERM then suspends it.")
 @click.option("--pod-monitor", is_flag=True, help="Also write a PodMonitor for the Prometheus operator.")
 @cluster_options
-def kubernetes(target: str, folder: Path, image: str, pre_stop: int, **asked: Any) -> None:
+def kubernetes(target: str, folder: Path, image: str, pre_stop: int, **options: Any) -> None:
     """Write a StatefulSet or a Job, and what it needs, for Kubernetes 1.30 or newer.
 
     GRAPH is module:graph or file.py:graph, as in the image. The grace period is the sum of the times for preStop,
@@ -162,26 +170,26 @@ def kubernetes(target: str, folder: Path, image: str, pre_stop: int, **asked: An
     """
     from streamweave_lab.ops.deploy.kubernetes.manifests import Kubernetes, manifests
 
-    cluster = take_cluster(asked)
-    own, asked = _deployment(target, pre_stop, asked)
-    found = Kubernetes(own, image, cluster=cluster, **asked)
-    _write(folder, manifests(found))
-    namespace = f" -n {found.namespace}" if found.namespace else ""
-    _say(
-        *(f"note: {note}" for note in (*found.notes(), *own.notes(to_end=found.job))),
-        can_change(image) and f"note: {image} can change; use a tag that never does, to be able to go back",
-        "first, once:",
-        f"  kubectl create secret generic {own.name}-token{namespace} --from-file=token=FILE",
-        own.secrets
-        and f"  kubectl create secret generic {own.name}-secrets{namespace} "
-        + " ".join(f"--from-file={name}=FILE" for name in own.secrets),
-        found.cluster
-        and f"  kubectl create secret generic {own.name}-tls{namespace} "
-        "--from-file=ca.crt=FILE --from-file=tls.crt=FILE --from-file=tls.key=FILE",
-        found.cluster and f"  kubectl create secret generic {own.name}-database{namespace} --from-env-file=FILE",
-        found.cluster and "  (with the lines url=postgresql://USER@HOST/DATABASE and password=PASSWORD)",
-        f"then: {found.apply} {shlex.quote(str(folder))}",
-    )
+    cluster = take_cluster(options)
+    deployment, options = _load_deployment(target, options, pre_stop=pre_stop)
+    setup = Kubernetes(deployment, image, cluster=cluster, **options)
+    _write(folder, manifests(setup))
+    namespace = f" -n {setup.namespace}" if setup.namespace else ""
+    _advise(*(f"note: {note}" for note in (*setup.notes(), *deployment.notes(to_end=setup.job))))
+    if can_change(image):
+        _advise(f"note: {image} can change; use a tag that never does, to be able to go back")
+    create_secret = f"  kubectl create secret generic {deployment.name}"
+    _advise("first, once:", f"{create_secret}-token{namespace} --from-file=token=FILE")
+    if deployment.secrets:
+        from_files = " ".join(f"--from-file={name}=FILE" for name in deployment.secrets)
+        _advise(f"{create_secret}-secrets{namespace} {from_files}")
+    if setup.cluster:
+        _advise(
+            f"{create_secret}-tls{namespace} --from-file=ca.crt=FILE --from-file=tls.crt=FILE --from-file=tls.key=FILE",
+            f"{create_secret}-database{namespace} --from-env-file=FILE",
+            "  (with the lines url=postgresql://USER@HOST/DATABASE and password=PASSWORD)",
+        )
+    _advise(f"then: {setup.apply} {shlex.quote(str(folder))}")
 
 
 @deploy.command()
@@ -213,7 +221,7 @@ def kubernetes(target: str, folder: Path, image: str, pre_stop: int, **asked: An
 )
 @click.option("--sqlite", is_flag=True, help="Keep the state in a SQLite file instead of a folder, as workers do.")
 @click.option("--systemd-version", type=int, help="The version on the target machine; default: this machine's, or 253.")
-def systemd(target: str, folder: Path, executable: Path | None, systemd_version: int | None, **asked: Any) -> None:
+def systemd(target: str, folder: Path, executable: Path | None, systemd_version: int | None, **options: Any) -> None:
     """Write a systemd unit.
 
     GRAPH is module:graph or file.py:graph. From systemd 253 on, the unit has Type=notify-reload. Before that it has
@@ -223,23 +231,29 @@ def systemd(target: str, folder: Path, executable: Path | None, systemd_version:
 
     if sys.platform == "win32":
         raise click.UsageError("Windows has no systemd, and a unit needs the paths of Linux; write it there or in WSL")
-    version = systemd_version or _systemd_here() or NOTIFY_RELOAD
-    own, asked = _deployment(target, 0, asked)
-    unit = Systemd(own, str(executable or _executable()), version, **asked)
+    version = systemd_version or _local_systemd_version() or NOTIFY_RELOAD  # the first version with Type=notify-reload
+    deployment, options = _load_deployment(target, options, pre_stop=0)
+    unit = Systemd(deployment, str(executable or _executable()), version, **options)
     _write(folder, units(unit))
-    kind = "notify-reload" if version >= NOTIFY_RELOAD else "notify"
-    place = f"/etc/streamweave/{own.name}"
-    _say(
-        *(f"note: {note}" for note in (*unit.notes(), *own.notes())),
-        *(f"note: {stray}" for stray in own.files_outside(f"/var/lib/streamweave/{own.name}")),
-        asked["working_directory"] is None and _only_here(target),
-        f"written for systemd {version} (Type={kind}); --systemd-version writes for another",
-        f"first, once: install -d {place}, with the token in {place}/token (mode 0600)"
-        + "".join(f", and {name} in {place}/{name}" for name in own.secrets),
-        own.config and f"then: install -m 644 {shlex.quote(str(folder / own.config.name))} {place}/",
-        f"then: install -m 644 {shlex.quote(f'{folder / own.name}.service')} /etc/systemd/system/ && "
+    service_type = "notify-reload" if version >= NOTIFY_RELOAD else "notify"
+    config_folder = f"/etc/streamweave/{deployment.name}"
+    _advise(
+        *(f"note: {note}" for note in (*unit.notes(), *deployment.notes())),
+        *(f"note: {note}" for note in deployment.files_outside(f"/var/lib/streamweave/{deployment.name}")),
+    )
+    if options["working_directory"] is None and (import_note := _note_if_not_installed(target)):
+        _advise(import_note)
+    _advise(
+        f"written for systemd {version} (Type={service_type}); --systemd-version writes for another",
+        f"first, once: install -d {config_folder}, with the token in {config_folder}/token (mode 0600)"
+        + "".join(f", and {name} in {config_folder}/{name}" for name in deployment.secrets),
+    )
+    if deployment.config:
+        _advise(f"then: install -m 644 {shlex.quote(str(folder / deployment.config.name))} {config_folder}/")
+    _advise(
+        f"then: install -m 644 {shlex.quote(f'{folder / deployment.name}.service')} /etc/systemd/system/ && "
         f"systemctl daemon-reload && "
-        f"systemctl enable --now {own.name}",
+        f"systemctl enable --now {deployment.name}",
     )
 
 
@@ -265,61 +279,68 @@ def systemd(target: str, folder: Path, executable: Path | None, systemd_version:
 @click.option(
     "--runbooks", metavar="URL", help="The address of docs/failures.md, so that each alert links to its procedure."
 )
-def prometheus(target: str, folder: Path, targets: tuple[str, ...], **asked: Any) -> None:
+def prometheus(target: str, folder: Path, targets: tuple[str, ...], **options: Any) -> None:
     """Write a scrape configuration and alert rules."""
     from streamweave_lab.ops.deploy.alerts import scrape_files
 
-    named = asked["config_class"]
-    found = load(target, named)
-    kind = found.config_class(named) if found.takes_config else None
-    graph = found.graph(_with_placeholders(kind, asked["settings"]))
-    own = deployment_of(graph, target, name=asked["name"], port=asked["port"])
-    _write(folder, scrape_files(own, targets, asked["interval"], asked["runbooks"]))
-    _say(f"check with: promtool check config {folder / 'prometheus.yml'}")
+    class_name = options["config_class"]
+    loaded = load(target, class_name)
+    config_type = loaded.config_class(class_name) if loaded.takes_config else None
+    graph = loaded.graph(_with_placeholders(config_type, options["settings"]))
+    deployment = deployment_of(graph, target, name=options["name"], port=options["port"])
+    _write(folder, scrape_files(deployment, targets, options["interval"], options["runbooks"]))
+    _advise(f"check with: promtool check config {folder / 'prometheus.yml'}")
 
 
-def _deployment(target: str, pre_stop: int, asked: Mapping[str, Any]) -> tuple[Deployment, dict[str, Any]]:
-    """Return what to deploy, and the remaining options."""
-    more = dict(asked)
-    take = more.pop
-    del more["on_term"]
-    shutdown = ShutdownTimes(take("drain_timeout"), take("checkpoint_timeout"), pre_stop, take("margin"))
-    path, named = take("settings"), take("config_class")
-    found = load(target, named)
-    kind = found.config_class(named)
-    config = None if path is None else read_config_file(path, kind)
-    graph = found.graph(_with_placeholders(kind, path)) if found.takes_config else found.graph()
-    own = deployment_of(
+def _load_deployment(target: str, options: Mapping[str, Any], *, pre_stop: int) -> tuple[Deployment, dict[str, Any]]:
+    """Load the graph, and return its Deployment and the options that this has not used up.
+
+    `pre_stop` is the number of seconds that Kubernetes waits before it sends SIGTERM.
+    """
+    remaining = dict(options)
+    del remaining["on_term"]  # `chosen_on_term` below also tells whether it was left out
+    shutdown = ShutdownTimes(
+        remaining.pop("drain_timeout"), remaining.pop("checkpoint_timeout"), pre_stop, remaining.pop("margin")
+    )
+    path = remaining.pop("settings")
+    class_name = remaining.pop("config_class")
+    loaded = load(target, class_name)
+    config_type = loaded.config_class(class_name)
+    config = None if path is None else read_config_file(path, config_type)
+    graph = loaded.graph(_with_placeholders(config_type, path)) if loaded.takes_config else loaded.graph()
+    deployment = deployment_of(
         graph,
         target,
-        name=take("name"),
+        name=remaining.pop("name"),
         shutdown=shutdown,
         config=config,
-        config_class=kind,
-        class_name=named,
-        port=take("port"),
+        config_class=config_type,
+        class_name=class_name,
+        port=remaining.pop("port"),
         on_term=chosen_on_term(),
-        logins=take("logins"),
+        logins=remaining.pop("logins"),
     )
-    return own, more
+    return deployment, remaining
 
 
-def _with_placeholders(kind: type[Config] | None, path: Path | None = None) -> Config | None:
+def _with_placeholders(config_type: type[Config] | None, path: Path | None = None) -> Config | None:
     """Return the configuration with placeholders for secrets, which are not known here."""
-    return None if kind is None else kind.load(path, environ=placeholder_secrets(kind))
+    return None if config_type is None else config_type.load(path, environ=placeholder_secrets(config_type))
 
 
-def _systemd_here() -> int | None:
-    """Return the version of systemd on this machine."""
+def _local_systemd_version() -> int | None:
+    """Return the version of systemd on this machine; None if it has none."""
     program = shutil.which("systemctl")
     if program is None:
         return None
-    said = subprocess.run([program, "--version"], capture_output=True, text=True, check=False, timeout=10).stdout  # noqa: S603
-    found = re.match(r"systemd (\d+)", said)
-    return int(found[1]) if found else None
+    output = subprocess.run(  # noqa: S603 - the arguments are fixed
+        [program, "--version"], capture_output=True, text=True, check=False, timeout=10
+    ).stdout
+    match = re.match(r"systemd (\d+)", output)
+    return int(match[1]) if match else None
 
 
-def _only_here(target: str) -> str | None:
+def _note_if_not_installed(target: str) -> str | None:
     """Return a note if the graph's module is only found because it is in this folder, where no unit starts."""
     module = sys.modules.get(target.partition(":")[0])
     here = Path.cwd()
@@ -336,16 +357,17 @@ def _executable() -> Path:
 
 
 def _write(folder: Path, files: Mapping[str, str]) -> None:
+    """Write the files, given as text by name, print their paths, and warn of other files in the folder."""
     for path in write_files(folder, files):
         say(path)
     if others := other_files(folder, files):
         names = ", ".join(path.name for path in others)
-        _say(f"note: {folder} also has {names}, which this call did not write; remove them if an earlier one did")
+        _advise(f"note: {folder} also has {names}, which this call did not write; remove them if an earlier one did")
 
 
-def _say(*lines: object) -> None:
+def _advise(*lines: str) -> None:
     """Print notes and next steps on stderr, because stdout has the list of files."""
-    for line in filter(None, lines):
+    for line in lines:
         say(line, err=True)
 
 

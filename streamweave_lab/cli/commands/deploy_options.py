@@ -1,4 +1,9 @@
-"""The options of `streamweave-lab deploy kubernetes` for a graph on several pods."""
+"""The options of `streamweave-lab deploy kubernetes --cluster`, which runs one graph on several pods.
+
+The graph is then divided into "shards": copies that each handle a part of the keys, and that move between the worker
+pods. `cluster_options` adds the options to the command, and `take_cluster` collects their values in a `Cluster`, whose
+fields have the same names.
+"""
 
 from __future__ import annotations
 
@@ -15,31 +20,50 @@ from streamweave_lab.ops.deploy.kubernetes.cluster import Cluster
 _DEFAULT = Cluster()
 _OPTIONS = (
     click.option(
-        "--cluster", is_flag=True,
+        "--cluster",
+        is_flag=True,
         help="Run the graph on several pods, with its state in PostgreSQL: write a coordinator, a Dask scheduler and "
         "workers. --cpu is for each worker.",
     ),
     click.option(
-        "--workers", type=click.IntRange(1), default=_DEFAULT.workers, show_default=True, metavar="N",
+        "--workers",
+        type=click.IntRange(1),
+        default=_DEFAULT.workers,
+        show_default=True,
+        metavar="N",
         help="With --cluster: the least number of workers.",
     ),
     click.option(
-        "--max-workers", type=click.IntRange(1), default=_DEFAULT.max_workers, show_default=True, metavar="N",
+        "--max-workers",
+        type=click.IntRange(1),
+        default=_DEFAULT.max_workers,
+        show_default=True,
+        metavar="N",
         help="With --cluster: the greatest number of workers. An autoscaler adds them when the graph is behind.",
     ),
     click.option(
-        "--shards", type=click.IntRange(1), metavar="N",
+        "--shards",
+        type=click.IntRange(1),
+        metavar="N",
         help="With --cluster: among how many shards to divide the graph; default: 16, or as before.",
     ),
     click.option(
-        "--target-backlog", type=click.IntRange(0), default=_DEFAULT.target_backlog, show_default=True, metavar="ITEMS",
+        "--target-backlog",
+        type=click.IntRange(0),
+        default=_DEFAULT.target_backlog,
+        show_default=True,
+        metavar="ITEMS",
         help="With --cluster: add workers if more items wait outside for each of them; 0: ignore the backlog.",
     ),
     click.option(
-        "--target-lag", type=WholeSeconds(0), default=_DEFAULT.target_lag, show_default=True, metavar="SECONDS",
+        "--target-lag",
+        type=WholeSeconds(0),
+        default=_DEFAULT.target_lag,
+        show_default=True,
+        metavar="SECONDS",
         help="With --cluster: add workers if the graph is further behind in event time; 0: ignore the lag.",
     ),
-)  # fmt: skip
+)
 
 _NO_VOLUME = "the state is in PostgreSQL, not on a volume; leave this option out"
 _ONLY_ONE_POD = {
@@ -57,19 +81,22 @@ def cluster_options(command: F) -> F:
     return command
 
 
-def take_cluster(asked: dict[str, Any]) -> Cluster | None:
-    """Remove the options of `cluster_options` from `asked`, and return them; None without --cluster.
+def take_cluster(options: dict[str, Any]) -> Cluster | None:
+    """Remove the options of `cluster_options` from `options`, and return them; None without --cluster.
 
     Raises: ConfigError if an option was given that needs --cluster, or that makes no sense with it.
     """
     context = click.get_current_context()
-    given = [name for name in asked if context.get_parameter_source(name) is ParameterSource.COMMANDLINE]
-    wanted = asked.pop("cluster")
-    values = {field.name: asked.pop(field.name) for field in fields(Cluster)}
-    wrong = _ONLY_ONE_POD if wanted else dict.fromkeys(values, "needs --cluster; add it, or leave this option out")
-    if problems := tuple(f"--{name.replace('_', '-')}: {wrong[name]}" for name in given if name in wrong):
+    typed_by_user = [name for name in options if context.get_parameter_source(name) is ParameterSource.COMMANDLINE]
+    is_cluster = options.pop("cluster")
+    cluster_values = {field.name: options.pop(field.name) for field in fields(Cluster)}
+    needing_cluster = dict.fromkeys(cluster_values, "needs --cluster; add it, or leave this option out")
+    problem_by_option = _ONLY_ONE_POD if is_cluster else needing_cluster
+    if problems := tuple(
+        f"--{name.replace('_', '-')}: {problem_by_option[name]}" for name in typed_by_user if name in problem_by_option
+    ):
         raise ConfigError("the options", problems)
-    return Cluster(**values) if wanted else None
+    return Cluster(**cluster_values) if is_cluster else None
 
 
 __all__ = ["cluster_options", "take_cluster"]

@@ -1,4 +1,9 @@
-"""The command `streamweave-lab diagnose`: the cause of a trouble, its evidence, and the next runbook."""
+"""The command `streamweave-lab diagnose`: name the cause of a run's trouble, its evidence, and the next runbook.
+
+A runbook is a notebook that leads an operator through one kind of fault. The diagnosis itself is in
+`runbooks/diagnosis.py`. It looks at whatever is given: the live run over HTTP, the store with its checkpoints and
+history, and the log. This file checks the options, prints the result, and chooses the exit code.
+"""
 
 from __future__ import annotations
 
@@ -54,9 +59,9 @@ def diagnose(
     if url and "://" not in url:
         url = f"http://{url}"
     if store and "://" in store:
-        store_at(store).close()  # it refuses a password on the command line
-    refuse_if_left(store or "")
-    looking = diagnosis.diagnose(
+        store_at(store).close()  # only to refuse a URL with a password, which others could read
+    refuse_if_left(store or "")  # a folder is outdated if its service has moved to a SQLite file next to it
+    diagnosing = diagnosis.diagnose(
         url or "",
         store or "",
         log=log.read() if log else "",
@@ -65,19 +70,22 @@ def diagnose(
         ca_file=ca or "",
     )
     try:
-        found = asyncio.run(looking)
-    except ValueError as error:
+        result = asyncio.run(diagnosing)
+    except ValueError as error:  # a wrong address or certificate; its message names Python arguments
         raise click.UsageError(str(error).replace("verify=", "--ca ").replace("token=", "--token-file")) from None
     if as_json:
-        put_json(found.as_json())
+        put_json(result.as_json())
     else:
-        say(as_cli_options(str(found)))
-        if found.runbook:
-            given = {"--url": url, "--token-file": token_file, "--ca": ca, "--store": store, "--graph": name}
-            options = [str(word) for pair in given.items() if pair[1] for word in pair]
-            fault = found.cause.fault
+        say(as_cli_options(str(result)))
+        if result.runbook:
+            value_by_flag = {"--url": url, "--token-file": token_file, "--ca": ca, "--store": store, "--graph": name}
+            options = []
+            for flag, value in value_by_flag.items():
+                if value:
+                    options += [flag, str(value)]
+            fault = result.cause.fault
             say(f"\nRead what to do in the manual: docs/failures.md#{fault.replace('_', '-')}")
             say(f"Or open the runbook with: {shlex.join(['streamweave-lab', 'runbook', fault, *options])}")
-    if found.cause == diagnosis.Cause.UNKNOWN:
+    if result.cause == diagnosis.Cause.UNKNOWN:
         sys.exit(Exit.TRY_AGAIN)
-    sys.exit(Exit.FAILED if found.is_trouble else Exit.DRAINED)
+    sys.exit(Exit.FAILED if result.is_trouble else Exit.DRAINED)  # DRAINED is 0

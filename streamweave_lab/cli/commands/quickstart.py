@@ -1,4 +1,9 @@
-"""The command `streamweave-lab quickstart`: the first notebook in JupyterLab, or its graph in the terminal."""
+"""The command `streamweave-lab quickstart`: open the first notebook in JupyterLab, or run its graph in the terminal.
+
+The graph is the example in `examples/flights.py`, which computes the delays of airlines from a year of departures. The
+result in the terminal is read from that graph's nodes by their names: "year" has the totals of each airline,
+"cancelled" the flights that never left, and "too_late" counts those that came after their hour was summed up.
+"""
 
 from __future__ import annotations
 
@@ -49,21 +54,25 @@ def quickstart(
     """
     if settings is not None and not headless:
         raise click.UsageError("--config needs --headless; in JupyterLab, the notebook names its own file")
-    sys.exit(_headless(settings) if headless else _in_lab(folder, fresh, not no_browser, port))
+    if headless:
+        sys.exit(_run_in_terminal(settings))
+    sys.exit(_open_in_lab(folder, fresh=fresh, browser=not no_browser, port=port))
 
 
-def _headless(settings: Path | None) -> int:
+def _run_in_terminal(settings: Path | None) -> int:
+    """Run the graph in this terminal, print its result, and return the exit code."""
     from rich.console import Console
 
     from streamweave_lab.cli.service.service import run_headless
     from streamweave_lab.examples.flights import FlightsConfig, flights_graph
     from streamweave_lab.ops.logs.logs import from_environment
 
-    log = from_environment(sys.stderr)
+    log = from_environment(sys.stderr)  # None unless STREAMWEAVE_LOG is set
     run = run_headless(flights_graph(paced=False), FlightsConfig.load(settings), Console(stderr=True))
     if log is not None:
         log.close()
-    status, out = run.status(), Console()
+    status = run.status()
+    out = Console()
     if status.state != "failed":
         out.print(table(run))
         for line in counts(run):
@@ -72,8 +81,10 @@ def _headless(settings: Path | None) -> int:
     return exit_code(status)
 
 
-def _in_lab(folder: Path, fresh: bool, browser: bool, port: int | None) -> int:
-    copy = place(find(), folder.resolve(), fresh=fresh)
+def _open_in_lab(folder: Path, *, fresh: bool, browser: bool, port: int | None) -> int:
+    """Copy the notebook into `folder`, serve it until the user stops JupyterLab, and return the exit code."""
+    packaged_notebook = find()
+    copy = place(packaged_notebook, folder.resolve(), fresh=fresh)  # keeps a copy that the user has changed
     if copy.changed:
         say(
             f"{copy.path} already exists and has been changed, so it opens as it is and nothing runs by itself; "
@@ -84,7 +95,7 @@ def _in_lab(folder: Path, fresh: bool, browser: bool, port: int | None) -> int:
         open_lab(copy.path, run=not copy.changed, browser=browser, port=port)
     except SystemExit as ended:  # Jupyter's server has already printed why
         sys.exit(ended.code)
-    return Exit.DRAINED
+    return Exit.DRAINED  # 0
 
 
 # --- The result in the terminal ---
@@ -92,20 +103,21 @@ def _in_lab(folder: Path, fresh: bool, browser: bool, port: int | None) -> int:
 
 def table(run: LocalRun) -> Table:
     """Return a table of each airline's mean delay, the worst first."""
-    drawn = Table(title="How late airlines left New York in 2013", title_justify="left")
-    drawn.add_column("airline")
-    drawn.add_column("flights", justify="right")
-    drawn.add_column("mean delay (min)", justify="right")
+    delays = Table(title="How late airlines left New York in 2013", title_justify="left")
+    delays.add_column("airline")
+    delays.add_column("flights", justify="right")
+    delays.add_column("mean delay (min)", justify="right")
     airlines: list[AirlineSoFar] = sorted(run["year"].items.values(), key=lambda airline: -airline.mean_delay)
     for airline in airlines:
-        drawn.add_row(airline.carrier, f"{airline.flights:,}", f"{airline.mean_delay:.1f}")
-    return drawn
+        delays.add_row(airline.carrier, f"{airline.flights:,}", f"{airline.mean_delay:.1f}")
+    return delays
 
 
 def counts(run: LocalRun) -> Iterator[str]:
     """Yield sentences that say how many rows went where."""
     status = run.status()
-    rows, flights = (status.node(name).items_out["out"] for name in ("departures", "parse"))
+    rows = status.node("departures").items_out["out"]  # what the node has sent through its main port
+    flights = status.node("parse").items_out["out"]
     yield f"{how_many(rows, 'row')}: {how_many(flights, 'flight')} and {len(run['cancelled'].items):,} cancelled"
     hours = status.node("hourly").items_out["out"]
     too_late = how_many(run["too_late"].count, "flight")

@@ -1,4 +1,8 @@
-"""The command `streamweave-lab report`: how the recorded runs of a store ended, and their report."""
+"""The command `streamweave-lab report`: say how the runs in a store ended, and write the report of one as HTML.
+
+Besides its checkpoints, a run keeps a "record" in its store: its figures, events and failures over time. This command
+reads only that record, so it needs neither the run nor the graph's code.
+"""
 
 from __future__ import annotations
 
@@ -41,20 +45,22 @@ def report(path: str, name: str | None, number: int | None, file: Path | None, o
     record = _record_at(path, name)
     if number is not None:
         try:
-            index_of_run(number, record)
+            index_of_run(number, record)  # only to check the number before anything is printed
         except ValueError:
             raise click.UsageError(f"--run {number}: the record has no such run; --list shows those it has") from None
     if as_json:
         put_json([asdict(run.end) for run in record.runs])
     else:
-        say(repr(record))
+        say(repr(record))  # a summary of how the runs ended
     if not only_list:
-        written = sw.open_record(record, run=number).report(file or Path(f"{Path(record.graph).name}-report.html"))
+        graph_name = Path(record.graph).name  # a name with slashes must not lead into another folder
+        written = sw.open_record(record, run=number).report(file or Path(f"{graph_name}-report.html"))
         say(f"the report is in {written}", err=True)
 
 
 def _record_at(path: str, name: str | None) -> Record:
-    refuse_if_left(path)
+    """Read the record of the graph `name`, or of the only graph, from the store at a path or URL."""
+    refuse_if_left(path)  # a folder is outdated if its service has moved to a SQLite file next to it
     if "://" not in path:  # without opening the store, which may be damaged
         return read_record(path, name)
     with closing(store_at(path)) as store:

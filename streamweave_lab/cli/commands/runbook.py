@@ -1,4 +1,12 @@
-"""The command `streamweave-lab runbook`: list the runbooks, or open the one for an alert."""
+"""The command `streamweave-lab runbook`: list the runbooks, or open the one for an alert in JupyterLab.
+
+A runbook is a notebook that leads an operator through a fault. A "drill" practises it on a service that the notebook
+starts and breaks itself. The command copies the notebooks, and fills the run's address and store into their parameters.
+
+The names come from `runbooks/catalog.py`. `RUNBOOKS` has the faults that each runbook covers, and `ALERTS` the fault
+behind each Prometheus alert. For any name that a user may give, `FAULT_OF` has the fault and `NOTEBOOK_OF` the
+notebook. `START` is the runbook that finds the cause.
+"""
 
 from __future__ import annotations
 
@@ -57,25 +65,30 @@ def runbook(
     The runbooks are copied into a new folder, with the run's address and store filled in. Keep that folder as the
     record of the incident. No cell runs by itself.
     """
+    # STREAMWEAVE_URL alone must not keep the user from getting the list.
     has_url_option = click.get_current_context().get_parameter_source("url") is ParameterSource.COMMANDLINE
     if name is None and not (has_url_option or store or drill):
-        _list()
+        _print_list()
         return
-    name = _known(name or START)
-    parameters = {} if drill else _parameters(url, store, token_file, ca) | {"graph_name": graph or ""}
+    name = _resolve_name(name or START)
+    parameters: dict[str, str] = {}
+    if not drill:
+        parameters = _parameters(url, store, token_file, ca) | {"graph_name": graph or ""}
     folder.mkdir(parents=True, exist_ok=True)
     prefix = f"{'drill' if drill else 'incident'}-{datetime.now(UTC):%Y%m%d-%H%M}-"
-    copy = Path(mkdtemp(prefix=prefix, dir=folder)).resolve()
-    copy_all(find().parents[2], copy, parameters)
-    notebook = copy / "notebooks" / "runbooks" / f"{NOTEBOOK_OF.get(name, _START_NOTEBOOK)}.ipynb"
+    copy_folder = Path(mkdtemp(prefix=prefix, dir=folder)).resolve()
+    source_root = find().parents[2]  # `find` returns the quickstart notebook, two folders below the root
+    copy_all(source_root, copy_folder, parameters)
+    notebook = copy_folder / "notebooks" / "runbooks" / f"{NOTEBOOK_OF.get(name, _START_NOTEBOOK)}.ipynb"
     if drill and name in FAULT_OF:
         write(with_parameters(read(notebook), {"fault": FAULT_OF[name]}), notebook)
     say(str(notebook))
     if not no_open:
-        open_lab(notebook, run=False, browser=not no_browser, port=port, root=copy)
+        open_lab(notebook, run=False, browser=not no_browser, port=port, root=copy_folder)
 
 
-def _list() -> None:
+def _print_list() -> None:
+    """Print each runbook, with the faults that it covers indented below it, and their alerts."""
     width = max(map(len, FAULT_OF)) + 2
     say(f"{'runbook, and its other names':{width}}  alert")
     say(f"{START:{width}}  if you do not know the cause")
@@ -87,23 +100,28 @@ def _list() -> None:
     say("\nOpen one with `streamweave-lab runbook NAME --url URL`, or practise it with --drill instead of --url.")
 
 
-def _known(given: str) -> str:
-    known = {_simplified(name): name for name in [*FAULT_OF, START]} | {_simplified(_START_NOTEBOOK): START}
-    if found := known.get(_simplified(given)):
-        return found
-    near = [key for key in known if _simplified(given) in key] or get_close_matches(_simplified(given), known, n=1)
+def _resolve_name(given: str) -> str:
+    """Return the catalog's spelling of a name that the user gave. Raises: UsageError with a hint."""
+    name_by_key = {_simplified(name): name for name in [*FAULT_OF, START]} | {_simplified(_START_NOTEBOOK): START}
+    if exact := name_by_key.get(_simplified(given)):
+        return exact
+    near = [key for key in name_by_key if _simplified(given) in key]
+    if not near:
+        near = get_close_matches(_simplified(given), name_by_key, n=1)
     hint = "`streamweave-lab runbook` lists them"
     if near:
-        name = known[near[0]]
+        name = name_by_key[near[0]]
         hint = f"did you mean {ALERTS.get(name, name)}?"
     raise click.UsageError(f"there is no runbook or alert {given!r}; {hint}")
 
 
 def _simplified(name: str) -> str:
+    """Return a key to compare names by: without case, punctuation, ".ipynb" and the alerts' prefix "Streamweave"."""
     return "".join(filter(str.isalnum, name.lower().removesuffix(".ipynb"))).removeprefix("streamweave")
 
 
 def _parameters(url: str | None, store: str | None, token_file: Path | None, ca: Path | None) -> dict[str, str]:
+    """Return the values that tell the notebooks which run to look at. Raises: UsageError."""
     if not (url or store):
         raise click.UsageError("say which run with --url, STREAMWEAVE_URL or --store, or practise with --drill")
     # The kernel starts in another folder, so paths must be absolute.
@@ -120,6 +138,7 @@ def _parameters(url: str | None, store: str | None, token_file: Path | None, ca:
 
 
 def _checked_store(store: str) -> str:
-    if masked(store) != store:
+    """Return a store as a URL or an absolute path. Raises: UsageError if it has a password."""
+    if masked(store) != store:  # `masked` hides the password of a URL
         raise click.UsageError("--store has a password, which would be saved in the notebooks; put it in PGPASSWORD")
     return store if "://" in store else str(Path(store).absolute())

@@ -1,4 +1,8 @@
-"""The commands of `streamweave-lab checkpoints` that make, restore and delete savepoints in a store."""
+"""The commands `streamweave-lab checkpoints save`, `restore` and `delete`, which work on a store, without a run.
+
+A store keeps only the newest few checkpoints of a graph. A savepoint is such a state under a name, which stays until it
+is deleted, so that one can go back to it, for example after a bad upgrade.
+"""
 
 from __future__ import annotations
 
@@ -14,15 +18,15 @@ from streamweave_lab.cli.output import say, size, when
 if TYPE_CHECKING:
     from streamweave_lab.state.store import Store
 
-_store = click.argument("path", metavar="STORE")
-_name = click.argument("name", metavar="NAME")
-_graph = click.option("--graph", metavar="NAME", help="The graph's name; default: the only one in the store.")
+_store_argument = click.argument("path", metavar="STORE")
+_name_argument = click.argument("name", metavar="NAME")
+_graph_option = click.option("--graph", metavar="NAME", help="The graph's name; default: the only one in the store.")
 
 
 @click.command()
-@_store
-@_name
-@_graph
+@_store_argument
+@_name_argument
+@_graph_option
 def save(path: str, name: str, graph: str | None) -> None:
     """Keep the newest state of a run that has ended as the savepoint NAME.
 
@@ -33,15 +37,16 @@ def save(path: str, name: str, graph: str | None) -> None:
     from streamweave_lab.state.savepoints_offline import save_newest
 
     with _opened(path, graph) as (store, graph):
-        log = current_shard_log(store, graph)
-        saved = save_newest(store, graph, name) if log is None else save_stored(log, name)
+        # If the graph last ran on several workers, its state is divided into shards, which are saved together.
+        shard_log = current_shard_log(store, graph)
+        saved = save_newest(store, graph, name) if shard_log is None else save_stored(shard_log, name)
     say(f"{graph}: savepoint {name!r} holds the state of {when(saved.taken_at)} ({size(saved.bytes)})")
 
 
 @click.command()
-@_store
-@_name
-@_graph
+@_store_argument
+@_name_argument
+@_graph_option
 @click.option("--allow-changed", is_flag=True, help="Accept a savepoint of work that an earlier return has given up.")
 def restore(path: str, name: str, graph: str | None, allow_changed: bool) -> None:
     """Make the savepoint NAME the newest checkpoint, so that the next start goes back to it.
@@ -57,9 +62,9 @@ def restore(path: str, name: str, graph: str | None, allow_changed: bool) -> Non
 
 
 @click.command()
-@_store
-@_name
-@_graph
+@_store_argument
+@_name_argument
+@_graph_option
 def delete(path: str, name: str, graph: str | None) -> None:
     """Delete the savepoint NAME. Checkpoints and output stay as they are."""
     from streamweave_lab.state.savepoints import delete_savepoint
@@ -71,5 +76,6 @@ def delete(path: str, name: str, graph: str | None) -> None:
 
 @contextmanager
 def _opened(path: str, graph: str | None) -> Iterator[tuple[Store, str]]:
+    """Open the store, and yield it with the name of the graph: the given one, or the only one in the store."""
     with closing(existing_store(path)) as store:
         yield store, graph or only_graph(store, path, whole=True)

@@ -1,4 +1,13 @@
-"""The commands `streamweave-lab validate` and `draw`."""
+"""The command `streamweave-lab validate`: find everything that would keep `run` from starting, and change nothing.
+
+It takes the options of `run`. The result is a `Validation`, which sorts the problems into three layers:
+
+- `correct`: the configuration cannot be parsed, or has wrong values;
+- `topology`: the graph cannot be loaded, or does not fit the configuration;
+- `environment`: files, the checkpoint store and its state, ports or tokens.
+
+`unchecked` names the layers that could not be checked, because of a problem in another.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from streamweave_lab.cli.commands.run import check_options, resume_from, run_options
+from streamweave_lab.cli.commands.run_options import check_options, resume_from, run_options
 from streamweave_lab.cli.errors import as_cli_options, code_of
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.options import SPEC, config_options, graph_argument, json_option
@@ -22,45 +31,7 @@ from streamweave_lab.extras import needing
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.ops.preflight import Validation
-    from streamweave_lab.state.store import Store
-
-FORMS = ("text", "mermaid", "svg")
-SUFFIXES = {".svg": "svg", ".mmd": "mermaid", ".mermaid": "mermaid", ".txt": "text"}
-
-
-@click.command(help=f"""Draw a graph to stdout, or to a file. {SPEC}""")
-@graph_argument
-@config_options
-@click.option("--as", "form", type=click.Choice(FORMS), help="Default: as the file's name ends, or text.")
-@click.option(
-    "-o", "--output", type=click.Path(path_type=Path), metavar="FILE", help="Write to this file: .svg, .mmd or .txt."
-)
-def draw(spec: str, file: Path | None, config_class: str | None, form: str | None, output: Path | None) -> None:
-    """Draw a graph."""  # `--help` shows the text above
-    from streamweave_lab.cli.load_graph import load
-    from streamweave_lab.config.sources import parse_file
-
-    if form is None and output is not None and output.suffix and output.suffix.lower() not in SUFFIXES:
-        raise click.UsageError(
-            f"-o {output}: {output.suffix} is not a known format; use .svg, .mmd or .txt, or say --as"
-        )
-    target = load(spec, config_class)
-    known = target.config_class(config_class) if target.takes_config else None
-    if known is None and file is not None:
-        parse_file(file)  # this graph needs no configuration, but the user should hear if the file is wrong
-    graph = target.graph(known.load(file) if known else None)
-    drawn = _drawn(graph, form or SUFFIXES.get(output.suffix.lower() if output else "", "text"))
-    if output is None:
-        say(drawn)
-    else:
-        output.write_text(drawn.rstrip("\n") + "\n", encoding="utf-8")
-
-
-def _drawn(graph: Graph, form: str) -> str:
-    return {"text": graph.__str__, "mermaid": graph.mermaid, "svg": graph.svg}[form]()
-
-
-# --- validate ---
+    from streamweave_lab.state.store import Checkpoint, Store
 
 
 @click.command(
@@ -80,18 +51,18 @@ another run is using. So expect 75 while the same graph is running.
 def validate(spec: str, file: Path | None, config_class: str | None, as_json: bool, **options: Any) -> None:
     """Validate a graph."""  # `--help` shows the text above
     check_options(options)
-    name, found = _validation(spec, file, config_class, options)
-    outside = tuple(_problems_of_options(spec, name, found, file, options))
-    found = replace(found, environment=(*found.environment, *outside))
+    name, validation = _load_and_check(spec, file, config_class, options)
+    option_problems = tuple(_problems_of_options(spec, name, validation, file, options))
+    validation = replace(validation, environment=(*validation.environment, *option_problems))
     if as_json:
         layers = ("correct", "topology", "environment", "notes", "unchecked")
-        put_json({"ok": found.ok, **{layer: list(getattr(found, layer)) for layer in layers}})
+        put_json({"ok": validation.ok, **{layer: list(getattr(validation, layer)) for layer in layers}})
     else:
-        say(str(found))
-    sys.exit(Exit(found.exit_code))
+        say(str(validation))
+    sys.exit(Exit(validation.exit_code))
 
 
-def _validation(
+def _load_and_check(
     spec: str, file: Path | None, config_class: str | None, options: dict[str, Any]
 ) -> tuple[str | None, Validation]:
     """Return the name of the graph, if it can be loaded, and what is wrong with it."""
@@ -103,50 +74,64 @@ def _validation(
 
     try:
         store = None if options["checkpoint"] is None else store_at(options["checkpoint"])
-        graph, found = load_and_validate(
+        graph, validation = load_and_validate(
             load(spec, config_class), file, config_class, store, resume_from(options), options["serve"]
         )
-        if graph is not None and found.ok:
-            found = replace(found, environment=tuple(_problems_of_state(graph, found, store, options)))
-        return None if graph is None else graph.name, found
+        if graph is not None and validation.ok:
+            validation = replace(validation, environment=tuple(_problems_of_state(graph, validation, store, options)))
+        name = None if graph is None else graph.name
+        return name, validation
     except ConfigError as error:
         return None, Validation(correct=error.problems, unchecked=("topology", "environment"))
     except StreamweaveError as error:
-        correct = _syntax_problems(file)
-        outside = isinstance(error, StateError) or isinstance(error.__cause__, OSError)
-        layer = "environment" if outside else "topology"
-        others = tuple(each for each in ("correct", "topology", "environment") if each != layer)
-        said = as_cli_options(str(error))
-        problem: dict[str, Any] = {layer: (TransientProblem(said) if code_of(error) is Exit.TRY_AGAIN else said,)}
-        return None, Validation(**{"correct": correct, **problem}, unchecked=others)
+        syntax_problems = _syntax_problems(file)
+        problem = as_cli_options(str(error))
+        if code_of(error) is Exit.TRY_AGAIN:
+            problem = TransientProblem(problem)  # marks it as one that may pass by itself
+        if isinstance(error, StateError) or isinstance(error.__cause__, OSError):
+            return None, Validation(correct=syntax_problems, environment=(problem,), unchecked=("correct", "topology"))
+        return None, Validation(correct=syntax_problems, topology=(problem,), unchecked=("correct", "environment"))
 
 
-def _problems_of_state(graph: Graph, found: Validation, store: Store | None, options: dict[str, Any]) -> Iterator[str]:
-    """Yield why `run` would refuse the stored state, or the graph on workers. This reads all state."""
+def _problems_of_state(
+    graph: Graph, validation: Validation, store: Store | None, options: dict[str, Any]
+) -> Iterator[str]:
+    """Yield why `run` would refuse the stored state, or could not divide the graph among workers."""
     from streamweave_lab.cluster.start import planned_shards
     from streamweave_lab.launch.resume import rehearse
     from streamweave_lab.ops.preflight import begins_anew
     from streamweave_lab.state.savepoint_returns import has_gone_back
 
+    # False: from the beginning. True: from the newest checkpoint. Else a checkpoint's id, or a savepoint's name.
     resume = resume_from(options)
     if store is None or begins_anew(graph.name, store, resume):
         resume = False
     elif isinstance(resume, str) and has_gone_back(store, graph.name, resume):
-        resume = True
+        resume = True  # a repeated command goes back to its savepoint only once
     on_workers = options["workers"] is not None or options["cluster"] is not None
     try:
         shards = planned_shards(graph, store, resume, options["shards"]) if on_workers else 0
         if store is None or not resume:
             return
-        chosen = None if resume is True else resume if isinstance(resume, str) else store.read(graph.name, resume)
+        chosen: Checkpoint | str | None
+        if resume is True:
+            chosen = None
+        elif isinstance(resume, str):
+            chosen = resume
+        else:
+            chosen = store.read(graph.name, resume)
+        # Restore the state into copies of the nodes, as a trial.
         report = rehearse(
-            graph, chosen, config=found.config, allow_changed=options["allow_changed"], store=store, shards=shards
+            graph, chosen, config=validation.config, allow_changed=options["allow_changed"], store=store, shards=shards
         )
     except StateError as error:
         yield f"store: {as_cli_options(str(error))}"
         return
     outcomes = set(report.outcomes.values())
-    if not report.ready and ("differs" not in outcomes or "failed" in outcomes):  # a run does not compare
+    # The trial also saves each restored state again, and says "differs" if that is not the same. A run does not do
+    # this, and would start all the same.
+    only_differs = "differs" in outcomes and "failed" not in outcomes
+    if not report.ready and not only_differs:
         yield from (f"state: {as_cli_options(problem)}" for problem in report.problems)
 
 
@@ -163,10 +148,16 @@ def _syntax_problems(file: Path | None) -> tuple[str, ...]:
 
 
 def _problems_of_options(
-    spec: str, name: str | None, found: Validation, file: Path | None, options: dict[str, Any]
+    spec: str, name: str | None, validation: Validation, file: Path | None, options: dict[str, Any]
 ) -> Iterator[str]:
     """Yield a sentence for each option that `run` would refuse. The store and the port are checked elsewhere."""
-    checks = (_token(name or spec, options), _certificate(options), _history(name, found, options), _log(found))
+    # These are generators, so each does its work, and may raise, only inside the `try` below.
+    checks = (
+        _token_problems(name or spec, options),
+        _certificate_problems(options),
+        _history_problems(name, validation, options),
+        _log_problems(validation),
+    )
     for check in checks:
         try:
             yield from check
@@ -182,49 +173,50 @@ def _problems_of_options(
         yield "--watch-config: there is no file to watch; give one with --config FILE"
 
 
-def _token(name: str, options: dict[str, Any]) -> Iterator[str]:
+def _token_problems(name: str, options: dict[str, Any]) -> Iterator[str]:
     if options["serve"] is None:
         return
     from streamweave_lab.http.server.server import token_for
-    from streamweave_lab.ops.preflight import writable
+    from streamweave_lab.ops.preflight import writable  # yields why a path cannot be written
 
-    (host, _port), file = options["serve"], options["token_file"]
+    host, _port = options["serve"]
+    file = options["token_file"]
     if file is not None and not file.exists():  # `run` creates it
         yield from (f"--token-file {file}: {problem}" for problem in writable(file))
     else:
-        token_for(name, host, None, file)
+        token_for(name, host, None, file)  # raises if the token cannot be read, or one is needed for this host
 
 
-def _certificate(options: dict[str, Any]) -> Iterator[str]:
+def _certificate_problems(options: dict[str, Any]) -> Iterator[str]:
     if options["tls_cert"] is not None:
         from streamweave_lab.http.server.connections import certificate_of
 
         certificate_of(options["tls_cert"], options["tls_key"])
-    yield from ()
+    yield from ()  # a generator like the other checks, although this one only raises
 
 
-def _history(name: str | None, found: Validation, options: dict[str, Any]) -> Iterator[str]:
+def _history_problems(name: str | None, validation: Validation, options: dict[str, Any]) -> Iterator[str]:
     path: Path | None = options["history"]
     if path is None:
         return
     from streamweave_lab.ops.config.journal import Journal
-    from streamweave_lab.ops.preflight import writable
+    from streamweave_lab.ops.preflight import writable  # yields why a path cannot be written
 
     yield from (f"--history {path}: {problem}" for problem in writable(path, made=True))
-    if found.ok and found.config is None:
+    if validation.ok and validation.config is None:
         yield "--history: the run would have no configuration to save; give one with --config FILE"
     if path.is_file():
         Journal(path, name).check()
 
 
-def _log(found: Validation) -> Iterator[str]:
+def _log_problems(validation: Validation) -> Iterator[str]:
     from streamweave_lab.ops.logs.settings import VARIABLE, find_settings, parse_settings
-    from streamweave_lab.ops.preflight import writable
+    from streamweave_lab.ops.preflight import writable  # yields why a path cannot be written
 
-    said = os.environ.get(VARIABLE)  # `--log` sets it too
-    settings = parse_settings(said) if said else find_settings(found.config)
+    from_environment = os.environ.get(VARIABLE)  # `--log` sets it too
+    settings = parse_settings(from_environment) if from_environment else find_settings(validation.config)
     if settings is not None and settings.path is not None and settings.level != "off":
         yield from (f"log: {problem}" for problem in writable(settings.path))
 
 
-__all__ = ["draw", "validate"]
+__all__ = ["validate"]

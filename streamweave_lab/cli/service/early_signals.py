@@ -1,7 +1,11 @@
-"""Handle signals that arrive before a run has begun; from then on `signals.py` does.
+"""Handle signals that arrive while the command is still starting: importing, loading the graph, restoring its state.
 
 The kernel drops signals for which process 1, such as the first process of a container, has no handler. So the package
-installs these handlers before it imports anything else, if it is the command that imports it.
+calls `handle_early_signals` before it imports anything else, if it is the command that imports it. Once the run exists,
+`signals.py` installs its own handlers and calls `EARLY.hand_over()`.
+
+Python runs a signal handler only on the main thread, and only between two bytecodes. So there is also a watcher thread,
+which learns of each signal through a socket, even while the main thread is stuck in code outside Python.
 """
 
 from __future__ import annotations
@@ -22,7 +26,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 if TYPE_CHECKING:
     import socket
 
-SAME_SECONDS = 0.5
+DUPLICATE_SIGNAL_SECONDS = 0.5
 """A second signal within this time counts as the same one, because `timeout` and others send two."""
 UNWIND_SECONDS = 2.0
 """How long the main thread may clean up after a signal before the process is killed."""
@@ -31,6 +35,7 @@ TRY_AGAIN = 75
 """The exit code of a command that may succeed later."""
 
 SIGHUP: signal.Signals | None = getattr(signal, "SIGHUP", None)
+"""None on Windows."""
 
 
 class EndedBySignal(SystemExit):
@@ -40,10 +45,10 @@ class EndedBySignal(SystemExit):
 class EarlySignals:
     """The signal handlers of this process.
 
-    SIGTERM ends the process, and so does SIGINT for the command `run`. The main thread gets an EndedBySignal. If user
-    code catches that, or code outside Python blocks the main thread, another thread ends the process after two seconds.
-    A second signal ends it at once. SIGHUP is kept for the run, because the configuration may have changed since it was
-    read.
+    SIGTERM ends the process, and so does SIGINT for the command `run`: EndedBySignal is raised in the main thread. If
+    user code catches that, or the main thread is stuck, the watcher thread ends the process after two seconds. A second
+    signal ends it at once. SIGHUP is deferred until the run exists, which then reloads its configuration, because that
+    may have changed since it was read.
     """
 
     _wakeup: socket.socket
@@ -52,11 +57,15 @@ class EarlySignals:
     def __init__(self) -> None:
         self._installed: list[signal.Signals] = []
         self._exit_code: int | None = None
-        self._first_at: float | None = None
-        self._kept: list[signal.Signals] = []
-        self._keeps_all = self._over = False
+        """The exit code after a signal; None if this command runs no graph."""
+        self._first_signal_at: float | None = None
+        """When the first signal came that ends the process; None until then."""
+        self._deferred: list[signal.Signals] = []
+        """The signals that wait for the run."""
+        self._defers_all = False
+        self._is_handed_over = False
         self.listener: Callable[[int], None] | None = None
-        """After `hand_over`, is called in a thread with each signal, even while the main thread is blocked."""
+        """If this is set, the watcher thread passes each signal to it, instead of ending the process."""
 
     @property
     def runs_a_graph(self) -> bool:
@@ -65,94 +74,103 @@ class EarlySignals:
 
     @property
     def must_reach_end(self) -> bool:
-        """Whether that command succeeds only if the sources end."""
+        """Whether the command has --to-end, so that it succeeds only if the graph's input ends."""
         return self._exit_code == TRY_AGAIN
 
-    def install(self, exit_code: int | None = None, *, keep_all: bool = False) -> None:
+    def install(self, exit_code: int | None = None, *, defer_all: bool = False) -> None:
         """Handle signals from now on. Call this on the main thread.
 
         Commands that run a graph pass the `exit_code` for a signal that comes before the run. Without it only SIGTERM
-        is handled, and the process ends with the code that shells report for that signal. With `keep_all` no signal
+        is handled, and the process ends with the code that shells report for that signal. With `defer_all` no signal
         ends the process, and the run gets them all; use this if the run begins very soon.
         """
-        self._exit_code, self._keeps_all = exit_code, keep_all
-        for number in (signal.SIGTERM, *((signal.SIGINT, SIGHUP) if exit_code is not None else ())):
-            if (
-                number is not None and signal.getsignal(number) is not signal.SIG_IGN
-            ):  # the parent process wants it ignored
-                signal.signal(number, self._arrived)
-                self._installed.append(number)
-        self._begin_to_watch()
+        self._exit_code = exit_code
+        self._defers_all = defer_all
+        numbers = [signal.SIGTERM]
+        if exit_code is not None:
+            numbers.append(signal.SIGINT)
+            if SIGHUP is not None:
+                numbers.append(SIGHUP)
+        for number in numbers:
+            if signal.getsignal(number) is signal.SIG_IGN:
+                continue  # the parent process wants it ignored, as `nohup` does
+            signal.signal(number, self._on_signal)
+            self._installed.append(number)
+        self._start_watcher()
         if hasattr(os, "register_at_fork"):
-            os.register_at_fork(after_in_child=self._forget)
+            os.register_at_fork(after_in_child=self._reset_in_child)
 
     def hand_over(self) -> list[signal.Signals]:
-        """Stop handling signals, because a run does so now. Returns the signals that were kept for the run."""
-        self._over = True
-        kept, self._kept = self._kept, []
-        return kept
+        """Stop handling signals, because a run does so now. Returns the signals that were deferred for the run."""
+        self._is_handed_over = True
+        deferred = self._deferred
+        self._deferred = []
+        return deferred
 
-    def _arrived(self, number: int, _: FrameType | None) -> None:
-        if self._over:
+    def _on_signal(self, number: int, _: FrameType | None) -> None:
+        """Defer a signal or end the command. This is the signal handler, so it runs on the main thread."""
+        if self._is_handed_over:
             return
-        if number == SIGHUP or self._keeps_all:
-            self._kept.append(signal.Signals(number))
+        if number == SIGHUP or self._defers_all:
+            self._deferred.append(signal.Signals(number))
             return
         now = SYSTEM_CLOCK.now()
-        if self._first_at is None:
-            self._first_at = now
-            self._explain(number)
-            for installed in self._installed:  # Python itself forgets the handlers just before the process ends
+        if self._first_signal_at is None:
+            self._first_signal_at = now
+            self._report_early_end(number)
+            # Python removes our handlers just before it exits. A signal must not change the exit code then.
+            for installed in self._installed:
                 atexit.register(signal.signal, installed, signal.SIG_IGN)
-            raise EndedBySignal(self._code(number))
-        if now - self._first_at > SAME_SECONDS:
+            raise EndedBySignal(self._exit_code_for(number))
+        if now - self._first_signal_at > DUPLICATE_SIGNAL_SECONDS:
             self._end_now(number)
 
-    def _begin_to_watch(self) -> None:
-        import socket  # only now, because the handlers must not wait for it
+    def _start_watcher(self) -> None:
+        import socket  # only now, so that the handlers are installed as early as possible
 
         reading, self._wakeup = socket.socketpair()  # on Windows, Python 3.11 cannot make a pipe non-blocking
-        reading.shutdown(socket.SHUT_WR)  # it may have got the number of a standard stream that was closed
+        # If a standard stream was closed, this socket may have got its descriptor. Let no output be written into it.
+        reading.shutdown(socket.SHUT_WR)
         self._wakeup.setblocking(False)
         signal.set_wakeup_fd(self._wakeup.fileno(), warn_on_full_buffer=False)
         threading.Thread(target=self._watch, args=(reading,), name="early signals", daemon=True).start()
 
     def _watch(self, reading: socket.socket) -> None:
-        """End the process if the main thread does not."""
+        """Run the watcher thread: read each signal's number, and end the process if the main thread does not."""
         while arrived := reading.recv(1):
             number = arrived[0]
             if self.listener is not None:
                 self.listener(number)
                 continue
-            if number not in self._installed or number == SIGHUP or self._keeps_all:
+            if number not in self._installed or number == SIGHUP or self._defers_all:
                 continue
             threading.Event().wait(UNWIND_SECONDS)
-            if self._over or signal.getsignal(number) != self._arrived:
-                continue
-            if self._first_at is None:
-                self._explain(number)
+            if self._is_handed_over or signal.getsignal(number) != self._on_signal:
+                continue  # the run or user code has taken the signal over meanwhile
+            if self._first_signal_at is None:
+                self._report_early_end(number)
             self._end_now(number)
 
-    def _explain(self, number: int) -> None:
+    def _report_early_end(self, number: int) -> None:
         """Write to stderr why no run begins."""
         if self._exit_code is not None:
-            said = f"streamweave-lab: {signal.Signals(number).name} came before the run began; no item was read\n"
+            message = f"streamweave-lab: {signal.Signals(number).name} came before the run began; no item was read\n"
             with suppress(OSError):  # stderr may be closed
-                os.write(2, said.encode())
+                os.write(2, message.encode())
 
-    def _code(self, number: int) -> int:
+    def _exit_code_for(self, number: int) -> int:
         """Return the exit code of the process; without a run to come, the one that shells report for the signal."""
         return 128 + number if self._exit_code is None else self._exit_code
 
     def _end_now(self, number: int) -> None:
-        os._exit(self._code(number))
+        os._exit(self._exit_code_for(number))
 
-    def _forget(self) -> None:
+    def _reset_in_child(self) -> None:
         """Restore the default handlers in a forked process, because `Pool.terminate` and others rely on them."""
         if self._installed and threading.current_thread() is threading.main_thread():
             signal.set_wakeup_fd(-1)
             for number in self._installed:
-                if signal.getsignal(number) == self._arrived:
+                if signal.getsignal(number) == self._on_signal:
                     signal.signal(number, signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL)
 
 
@@ -165,8 +183,8 @@ def handle_early_signals() -> None:
     """Install the handlers that the command line of this process needs. Further calls do nothing."""
     match sys.argv[1:]:
         case ["run", *options]:
-            EARLY.install(TRY_AGAIN if "--to-end" in options else 0)
+            EARLY.install(exit_code=TRY_AGAIN if "--to-end" in options else 0)
         case ["quickstart", *options] if "--headless" in options:
-            EARLY.install(0, keep_all=True)
+            EARLY.install(exit_code=0, defer_all=True)
         case _:
             EARLY.install()

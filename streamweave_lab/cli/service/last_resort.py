@@ -1,6 +1,15 @@
-"""End the command when its time is up, although the user's code blocks the event loop or never returns.
+"""End `streamweave-lab run` by force when its time is up, although user code blocks the event loop or never returns.
 
-The process then ends as in a crash, so the next start continues from the last checkpoint.
+The process then ends as in a crash, so the next start continues from the last checkpoint. A watchdog thread keeps a
+deadline, which is the earliest of these times:
+
+- the drain timeout after a first SIGINT or SIGTERM, which asks the run to finish its items ("drain") and end;
+- the moment of a second such signal;
+- the timeout of an end that was requested in another way, such as over HTTP;
+- the end of the run, if it may have abandoned calls of user code.
+
+Past the deadline, the thread exits the process if the event loop does not answer, a third signal has come, or leftover
+tasks or threads keep it alive. If native code holds the GIL, even this thread cannot run; `faulthandler` covers that.
 """
 
 from __future__ import annotations
@@ -17,7 +26,7 @@ from math import inf
 from typing import Any
 
 from streamweave_lab.cli.exit_codes import Exit, exit_code, sentence
-from streamweave_lab.cli.service.early_signals import EARLY, SAME_SECONDS
+from streamweave_lab.cli.service.early_signals import DUPLICATE_SIGNAL_SECONDS, EARLY
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.base_run import OwnRun
 from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS
@@ -27,120 +36,151 @@ from streamweave_lab.engine.profiling.sources import own_line_of, own_sources
 from streamweave_lab.ops.logs.logs import flush_logs
 from streamweave_lab.status.document import EventStatus, Status
 
-_LOOK_SECONDS = 0.2
+_POLL_SECONDS = 0.2
 _GRACE_SECONDS = 1.5
-"""How long the event loop and the interpreter get to do by themselves what is due."""
-_TIDYING_SECONDS = 20.0
-"""An ended run needs less than this for its clean-ups, its record and its last clients."""
-_LAST_WORDS_SECONDS = 2.0
+"""How long after a deadline the process may still end in the normal way."""
+_CLEAN_UP_SECONDS = 20.0
+"""The longest that an ended run may take to clean up, write its record and answer its last clients."""
+_REPORT_SECONDS = 2.0
+"""How long to wait for the final message to be written."""
 _FROZEN_SECONDS = 5.0
-"""After so many more seconds without a look, some code keeps all threads from running."""
+"""If the watchdog has not run for this long after the grace period, some code keeps all threads from running."""
+_STDERR = 2
+"""The file descriptor."""
 
 
 class LastResort:
     """A thread that watches the time limits of the end. It needs neither the event loop nor the main thread."""
 
     def __init__(self, run: OwnRun, drain_timeout: float, say: Callable[[str], None]) -> None:
-        self._run, self._drain_timeout, self._say = run, drain_timeout, say
+        self._run = run
+        self._drain_timeout = drain_timeout
+        self._say = say
+        """Prints a sentence for the user."""
         self._loop = asyncio.get_running_loop()
-        self._signals: dict[int, list[float]] = {}
-        """When signals came, by the thread that heard them. The main thread misses them while it is outside Python."""
-        self._limits = {inf}
+        self._signal_times: dict[int, list[float]] = {}
+        """The arrival times of signals, by the id of the thread that reported them.
+
+        Both the main thread and the watcher of `early_signals.py` report each signal, so they are counted apart. The
+        main thread misses signals while it is outside Python.
+        """
+        self._deadlines = {inf}
         """The times by which the command must have ended. Threads and signal handlers only ever add to them."""
-        self._ended_at = self._tidied_at = inf
-        self._asked_at = inf
-        """Since when the event loop owes an answer."""
+        self._ended_at = inf
+        """When the watchdog saw that the run had ended; inf until then."""
+        self._cleaned_up_at = inf
+        """When the command had cleaned up after the run; inf until then."""
+        self._pinged_at = inf
+        """When the oldest unanswered ping was sent to the event loop; inf if there is none."""
 
     @property
-    def _due(self) -> float:
-        return min(tuple(self._limits))
+    def _deadline(self) -> float:
+        return min(tuple(self._deadlines))  # a copy, because another thread may add to the set
 
-    def hear(self, number: int) -> None:
-        """Note a signal. From any thread, or a signal handler."""
+    def note_signal(self, number: int) -> None:
+        """Set a deadline for a signal. Any thread may call this, and so may a signal handler."""
         if number not in (signal.SIGINT, signal.SIGTERM):
             return
-        now, heard = SYSTEM_CLOCK.now(), self._signals.setdefault(threading.get_ident(), [])
-        if number == signal.SIGINT or not heard or now > heard[0] + SAME_SECONDS:
-            heard.append(now)
-            self._limits.add(now if heard[1:] else now + self._drain_timeout)
-            self._guard_against_freezing()
+        now = SYSTEM_CLOCK.now()
+        arrivals = self._signal_times.setdefault(threading.get_ident(), [])
+        is_first = not arrivals
+        if number == signal.SIGTERM and not is_first and now <= arrivals[0] + DUPLICATE_SIGNAL_SECONDS:
+            return  # `timeout` and others send SIGTERM twice
+        arrivals.append(now)
+        self._deadlines.add(now + self._drain_timeout if is_first else now)
+        self._guard_against_freezing()
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        """Watch until the process ends, if it is the command. Leave this block when the run has been tidied up."""
+        """Start the watchdog, which stays until the process ends. Leave this block after the run has been cleaned up.
+
+        This does nothing if the process is not the command, as in a test.
+        """
         if EARLY.runs_a_graph:
-            EARLY.listener = self.hear
+            EARLY.listener = self.note_signal  # its thread reports signals even while the main thread is stuck
             threading.Thread(target=self._watch, name="last resort", daemon=True).start()
         try:
             yield
         finally:
-            self._tidied_at = SYSTEM_CLOCK.now()
+            self._cleaned_up_at = SYSTEM_CLOCK.now()
 
     def _guard_against_freezing(self) -> None:
         """Have Python itself print all stacks and exit with 1, unless this is called again in time."""
-        if EARLY.runs_a_graph and self._loop.is_closed():
+        if not EARLY.runs_a_graph:
+            return
+        if self._loop.is_closed():
             faulthandler.cancel_dump_traceback_later()
-        elif EARLY.runs_a_graph and (due := self._due) < inf:
-            left = min(max(0.0, due - SYSTEM_CLOCK.now()), threading.TIMEOUT_MAX / 2)
-            faulthandler.dump_traceback_later(left + _GRACE_SECONDS + _FROZEN_SECONDS, file=2, exit=True)
-            if self._due < due:  # a signal has come meanwhile
+            return
+        deadline = self._deadline
+        if deadline < inf:
+            # A huge timeout would overflow faulthandler's timer.
+            seconds_left = min(max(0.0, deadline - SYSTEM_CLOCK.now()), threading.TIMEOUT_MAX / 2)
+            faulthandler.dump_traceback_later(seconds_left + _GRACE_SECONDS + _FROZEN_SECONDS, file=_STDERR, exit=True)
+            if self._deadline < deadline:  # a signal has come meanwhile
                 self._guard_against_freezing()
 
     def _watch(self) -> None:
         while True:
-            threading.Event().wait(_LOOK_SECONDS)
+            threading.Event().wait(_POLL_SECONDS)
             now = SYSTEM_CLOCK.now()
             with suppress(RuntimeError):  # the loop is closed
-                if now > self._due:
-                    self._asked_at = min(self._asked_at, now)
-                    self._loop.call_soon_threadsafe(self._answer)
+                if now > self._deadline:
+                    self._pinged_at = min(self._pinged_at, now)
+                    self._loop.call_soon_threadsafe(self._answer_ping)
             self._note_ending(now)
             self._guard_against_freezing()
-            if now > self._due + _GRACE_SECONDS:
-                self._end_if_held(now)
+            if now > self._deadline + _GRACE_SECONDS:
+                self._exit_if_stuck(now)
 
-    def _answer(self) -> None:
-        self._asked_at = inf
+    def _answer_ping(self) -> None:
+        self._pinged_at = inf
 
     def _note_ending(self, now: float) -> None:
+        """Add the deadlines that follow from a request to end the run, and from its end."""
         run = self._run
         if isinstance(run, LocalRun) and (ending := run.execution.requested_end):
-            self._limits.add(ending.began + ending.timeout)
-        if run.settled and self._ended_at == inf:
+            self._deadlines.add(ending.began + ending.timeout)
+        if run.settled and self._ended_at == inf:  # "settled": it has ended
             self._ended_at = now
+            # A call of user code that has timed out, or was cut off by the end, may never return.
             has_timeouts = any(node._call_timeout for node in run.graph)
-            if has_timeouts or exit_code(run.status()) is not Exit.DRAINED:  # calls may be left that never return
-                self._limits.add(now)
+            if has_timeouts or exit_code(run.status()) is not Exit.DRAINED:
+                self._deadlines.add(now)
 
-    def _end_if_held(self, now: float) -> None:
-        third = min((heard[2] for heard in tuple(self._signals.values()) if heard[2:]), default=inf)
+    def _exit_if_stuck(self, now: float) -> None:
+        """Exit the process if something keeps it from ending by itself. Call this only after the deadline."""
+        third_signal_at = min(
+            (arrivals[2] for arrivals in tuple(self._signal_times.values()) if len(arrivals) >= 3), default=inf
+        )
         if not self._run.settled:
             status = self._run.status()
-            # A run on workers ends by itself without a worker that is blocked, and releases its store.
-            is_blocked = now - self._asked_at > STALL_SECONDS
-            if is_blocked or now > third + _GRACE_SECONDS:
-                self._exit(Exit.DROPPED, self._unfinished(status))
-        elif now > min(self._tidied_at, self._ended_at + _TIDYING_SECONDS, third) + _GRACE_SECONDS:
-            left = ", ".join(dict.fromkeys(self._left_behind()))
-            if left or not self._loop.is_closed():
+            # While the event loop answers, wait: a run on workers gives up a blocked worker by itself, and then
+            # releases its store.
+            is_blocked = now - self._pinged_at > STALL_SECONDS
+            if is_blocked or now > third_signal_at + _GRACE_SECONDS:
+                self._exit(Exit.DROPPED, self._forced_end_message(status))
+        elif now > min(self._cleaned_up_at, self._ended_at + _CLEAN_UP_SECONDS, third_signal_at) + _GRACE_SECONDS:
+            leftovers = ", ".join(dict.fromkeys(self._left_behind()))
+            if leftovers or not self._loop.is_closed():
                 status = self._run.status()
-                said = f"{sentence(status)}; the command does not wait for {left or 'its event loop'}"
-                self._exit(exit_code(status, to_end=EARLY.must_reach_end), said)
+                message = f"{sentence(status)}; the command does not wait for {leftovers or 'its event loop'}"
+                self._exit(exit_code(status, to_end=EARLY.must_reach_end), message)
 
-    def _unfinished(self, status: Status) -> str:
+    def _forced_end_message(self, status: Status) -> str:
+        """Return the message for a run that is cut off: why, and what happens to its items."""
         if status.loop.stalled_seconds:
             node = self._node_of(asyncio.current_task(self._loop))
             place = f" at {status.loop.blocked_in}" if status.loop.blocked_in else ""
             why = f"{node or status.loop.blocked_by or 'something'} blocks the event loop{place}"
         else:
             why = "it has not stopped in time"
-        then = "its items in flight are dropped"
+        consequence = "its items in flight are dropped"
         if status.checkpoint is not None:
-            then = "the next start continues from its last checkpoint"
-        return f"run {status.graph} is ended by force, because {why}; {then}"
+            consequence = "the next start continues from its last checkpoint"
+        return f"run {status.graph} is ended by force, because {why}; {consequence}"
 
     def _left_behind(self) -> Iterator[str]:
-        """Yield the calls that keep the process alive, each with its place."""
+        """Yield the tasks of nodes and the threads that keep the process alive, each with its line of user code."""
         for task in asyncio.all_tasks(self._loop):
             if (node := self._node_of(task)) is not None:
                 yield f"a call of {node}{_place_of(task)}"
@@ -150,26 +190,27 @@ class LastResort:
                 yield f"the thread {thread.name}" + (f" at {line}" if line else "")
 
     def _node_of(self, task: asyncio.Task[Any] | None) -> str | None:
+        """Return "node NAME" if `task` works for a node. The engine names such tasks "NAME" or "source NAME"."""
         name = "" if task is None else task.get_name().removeprefix("source ")
         return f"node {name}" if name in self._run.graph.nodes else None
 
-    def _exit(self, code: int, said: str) -> None:
-        """End the process. Another thread writes, because the blocked code may hold the streams."""
+    def _exit(self, code: int, message: str) -> None:
+        """Report `message` and end the process. Another thread writes it, because blocked code may hold the streams."""
 
-        def last_words() -> None:
-            event = EventStatus(at=SYSTEM_CLOCK.wall(), event="run.ended_by_force", level="error", message=said)
-            if self._run._recording is not None:
-                self._run._recording.end_by_force(said)
-            announce(self._run.name, event)
-            flush_logs(_LAST_WORDS_SECONDS / 2)
+        def report() -> None:
+            event = EventStatus(at=SYSTEM_CLOCK.wall(), event="run.ended_by_force", level="error", message=message)
+            if self._run._recording is not None:  # the run keeps a record in its store, for later reports
+                self._run._recording.end_by_force(message)
+            announce(self._run.name, event)  # passes it to the log
+            flush_logs(_REPORT_SECONDS / 2)
             with suppress(OSError):
-                self._say(said)
+                self._say(message)
                 sys.stdout.flush()
 
-        speaker = threading.Thread(target=last_words, daemon=True)
+        writer = threading.Thread(target=report, daemon=True)
         try:
-            speaker.start()
-            speaker.join(_LAST_WORDS_SECONDS)
+            writer.start()
+            writer.join(_REPORT_SECONDS)
         finally:
             os._exit(code)
 

@@ -1,4 +1,8 @@
-"""Show the progress of a run: as a bar in a terminal, otherwise as lines."""
+"""Show the progress of `streamweave-lab run`: as a bar in a terminal, otherwise as lines for a log file.
+
+`watch` polls the run's Status, the document that describes the whole run, and passes it to a `View`, which is a `Bar`
+or `Lines`.
+"""
 
 from __future__ import annotations
 
@@ -44,9 +48,9 @@ def progress_view(console: Console) -> View:
     return Bar(console) if console.is_terminal else Lines(console)
 
 
-async def watch(run: Run, over: Coroutine[Any, Any, object], view: View) -> None:
-    """Show the progress of `run` until `over`, which waits for its end, has returned."""
-    ended = asyncio.ensure_future(over)
+async def watch(run: Run, wait_for_end: Coroutine[Any, Any, object], view: View) -> None:
+    """Show the progress of `run` until the coroutine `wait_for_end` has returned."""
+    ended = asyncio.ensure_future(wait_for_end)
     with view:
         while not ended.done():
             view.show(run.status())
@@ -54,10 +58,10 @@ async def watch(run: Run, over: Coroutine[Any, Any, object], view: View) -> None
         view.show(run.status())
 
 
-class _KnownBar(BarColumn):
+class _BarIfTotalKnown(BarColumn):
     """A bar that is only drawn if the total is known."""
 
-    def render(self, task: Task) -> ProgressBar | Text:  # type: ignore[override]
+    def render(self, task: Task) -> ProgressBar | Text:  # type: ignore[override]  # rich draws a Text too
         """Draw the bar."""
         return Text("") if task.total is None else super().render(task)
 
@@ -68,7 +72,7 @@ class Bar:
     def __init__(self, console: Console) -> None:
         columns: list[ProgressColumn] = [
             TextColumn("{task.description}", style="bold", markup=False),
-            _KnownBar(),
+            _BarIfTotalKnown(),
             TextColumn("{task.fields[share]}", style="progress.percentage"),
             TextColumn("{task.fields[facts]}", markup=False),
         ]
@@ -100,7 +104,8 @@ class Lines:
 
     def __init__(self, console: Console) -> None:
         self._console = console
-        self._printed: tuple[str, int] | None = None
+        self._printed_stage: tuple[str, int] | None = None
+        """The run's state and the tenths that were done, as of the last line; None before the first."""
 
     def __enter__(self) -> Lines:
         return self
@@ -111,9 +116,9 @@ class Lines:
     def show(self, status: Status) -> None:
         """Print a line if the state has changed or another 10 % are done."""
         percent = percent_done(progress_of(status))
-        now = (status.state, (percent or 0) // 10)
-        if now != self._printed:
-            self._printed = now
+        stage = (status.state, (percent or 0) // 10)
+        if stage != self._printed_stage:
+            self._printed_stage = stage
             share = "" if percent is None else f" ({percent}%)"
             line = f"{status.graph} {status.state}: {facts(status)}{share}"
             self._console.print(printable_line(line), highlight=False, markup=False, soft_wrap=True)
@@ -121,5 +126,6 @@ class Lines:
 
 def facts(status: Status) -> str:
     """Return the items that are done, their rate, the time left, and the event time reached."""
+    # The frontier is the event time up to which all input has arrived. It is infinite at the end.
     reached = "" if status.frontier is None or isinf(status.frontier) else f", up to {instant(status.frontier)}"
     return f"{progress_text(progress_of(status))}{reached}"

@@ -1,8 +1,12 @@
-"""Signals of a run in a terminal or service. In a Jupyter kernel they belong to Jupyter.
+"""Let signals control a run in a terminal or service. In a Jupyter kernel they belong to Jupyter.
 
-SIGINT and SIGTERM drain the run; with `--on-term suspend` SIGTERM suspends it. A second signal stops the run. SIGHUP
-reloads its configuration. Two SIGTERMs within half a second count as one, because `timeout` and others send two.
-If the user's code keeps the run from ending in time, `last_resort.py` ends the command.
+- SIGINT and SIGTERM drain the run: it finishes the items that it has, closes its windows, and ends.
+- With `--on-term suspend`, SIGTERM suspends it instead: it saves its state in a checkpoint, and ends.
+- A second signal stops it at once. But two SIGTERMs within half a second count as one: `timeout` sends two.
+- SIGHUP reloads its configuration, and reopens the files that it writes.
+
+The signal handler only schedules the action on the run's event loop. Actions use `run.ask(verb)`, which makes a request
+without waiting for it. If user code keeps the run from ending in time, `last_resort.py` ends the command.
 """
 
 from __future__ import annotations
@@ -16,7 +20,7 @@ from concurrent.futures import Future
 from typing import Literal
 
 from streamweave_lab.actor import acting
-from streamweave_lab.cli.service.early_signals import EARLY, SAME_SECONDS
+from streamweave_lab.cli.service.early_signals import DUPLICATE_SIGNAL_SECONDS, EARLY
 from streamweave_lab.cli.service.last_resort import LastResort
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import files_of
@@ -28,13 +32,14 @@ from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.ops.systemd import notifier_of
 
 Say = Callable[[str], None]
+"""Prints a sentence for the user."""
 OnTerm = Literal["drain", "suspend"]
-Act = Callable[[signal.Signals, float], None]
+Action = Callable[[signal.Signals, float], None]
 """Carries out a signal, given the time at which it came."""
 
 
 ENDING = [signal.SIGINT, signal.SIGTERM]
-UNHEARD_SECONDS = 1.5
+_EXPLAIN_DELAY_SECONDS = 1.5
 """If a signal has had no effect after this time, the user gets the reason."""
 
 
@@ -44,40 +49,44 @@ def handle_signals(
 ) -> Iterator[None]:
     """Let signals control `run` inside this block, and call `say` with a sentence about each.
 
+    After a reload the run is watched for `verify` seconds, and the change is undone if the run does worse.
+
     Enter it on the run's event loop. `on_term="suspend"` needs a run with a store. Events name the signal as the actor,
     such as "signal SIGTERM". In a Jupyter kernel, and outside the main thread, this does nothing.
     """
     if in_kernel() or threading.current_thread() is not threading.main_thread():
         yield
         return
-    actions: dict[int, Act] = dict.fromkeys(ENDING, _Ending(run, drain_timeout, say, on_term))
+    actions: dict[int, Action] = dict.fromkeys(ENDING, _EndOnSignal(run, drain_timeout, say, on_term))
     if hasattr(signal, "SIGHUP"):
         actions[signal.SIGHUP] = lambda *_: _reload(run, say, verify)
-    loop, last_resort = asyncio.get_running_loop(), LastResort(run, drain_timeout, say)
+    loop = asyncio.get_running_loop()
+    last_resort = LastResort(run, drain_timeout, say)
 
-    def arrives(number: int, _: object) -> None:
+    def on_signal(number: int, _: object) -> None:
         # loop.add_signal_handler would not say when a signal came, or that it came at all while the loop is blocked.
-        came = signal.Signals(number)
-        if came in ENDING:
-            if run._recording is not None:
-                run._recording.note_signal(came.name)
-            last_resort.hear(came)
-        loop.call_soon_threadsafe(actions[number], came, SYSTEM_CLOCK.now())
-        waiting = threading.Timer(UNHEARD_SECONDS, _unheard, (run, came, say))
-        waiting.daemon = True
-        waiting.start()
+        received = signal.Signals(number)
+        if received in ENDING:
+            if run._recording is not None:  # the run keeps a record in its store, for later reports
+                run._recording.note_signal(received.name)
+            last_resort.note_signal(received)
+        loop.call_soon_threadsafe(actions[number], received, SYSTEM_CLOCK.now())
+        timer = threading.Timer(_EXPLAIN_DELAY_SECONDS, _explain_delay, (run, received, say))
+        timer.daemon = True
+        timer.start()
 
     with contextlib.ExitStack() as undo:
         undo.enter_context(last_resort.watching())
         for number in actions:
-            undo.callback(signal.signal, number, signal.signal(number, arrives) or signal.SIG_DFL)
-        for early in EARLY.hand_over():
-            last_resort.hear(early)
+            previous = signal.signal(number, on_signal)  # None if it was not installed from Python
+            undo.callback(signal.signal, number, previous or signal.SIG_DFL)
+        for early in EARLY.hand_over():  # the signals that came before the run existed
+            last_resort.note_signal(early)
             loop.call_soon(actions[early], early, SYSTEM_CLOCK.now())
         yield
 
 
-def _unheard(run: OwnRun, number: signal.Signals, say: Say) -> None:
+def _explain_delay(run: OwnRun, number: signal.Signals, say: Say) -> None:
     """Say why a signal has no effect yet, if the event loop is blocked."""
     loop = run.status().loop
     if loop.stalled_seconds:
@@ -85,45 +94,50 @@ def _unheard(run: OwnRun, number: signal.Signals, say: Say) -> None:
         say(f"{number.name} must wait: the event loop is blocked by {loop.blocked_by or 'something'}{place}")
 
 
-class _Ending:
+class _EndOnSignal:
     """Drains or suspends the run at the first signal, and stops it at the next."""
 
     def __init__(self, run: OwnRun, drain_timeout: float, say: Say, on_term: OnTerm) -> None:
-        self._run, self._drain_timeout, self._say, self._on_term = run, drain_timeout, say, on_term
+        self._run = run
+        self._drain_timeout = drain_timeout
+        self._say = say
+        self._on_term = on_term
         self._received = 0
-        self._same_until = 0.0
+        """How many signals have come, without duplicates."""
+        self._duplicate_until = 0.0
         """Until this time another SIGTERM counts as the first one."""
 
-    def __call__(self, number: signal.Signals, came: float) -> None:
-        if self._run.settled:
+    def __call__(self, number: signal.Signals, arrived_at: float) -> None:
+        if self._run.settled:  # it has ended
             return
-        if number is signal.SIGTERM and came < self._same_until:
+        if number is signal.SIGTERM and arrived_at < self._duplicate_until:
             return
         if number is signal.SIGTERM and self._received == 0:
-            self._same_until = came + SAME_SECONDS
+            self._duplicate_until = arrived_at + DUPLICATE_SIGNAL_SECONDS
         self._received += 1
         with acting(f"signal {number.name}"), contextlib.suppress(IllegalMoveError):  # the run has ended meanwhile
             if self._received == 1 and self._run.status().state == "suspending":
                 self._say(f"already suspending, at most {self._drain_timeout:g} s more; signal again to stop now")
                 asyncio.get_running_loop().call_later(self._drain_timeout, self._stop)
-            elif self._received == 1 and self._suspends(number):
+            elif self._received == 1 and self._should_suspend(number):
                 self._say(f"suspending, at most {self._drain_timeout:g} s; signal again to stop now")
                 self._suspend()
             elif self._received == 1:
                 self._say(f"draining, at most {self._drain_timeout:g} s; signal again to stop now")
                 self._run.ask("drain", timeout=self._drain_timeout)
                 if isinstance(self._run, LocalRun) and self._run.execution.draining is not None:
-                    self._run.execution.draining.hurry(self._drain_timeout)  # an earlier request may give it more time
+                    # A drain may be under way already, with a longer timeout. Shorten that to ours.
+                    self._run.execution.draining.hurry(self._drain_timeout)
             else:
                 self._stop()
 
-    def _suspends(self, number: signal.Signals) -> bool:
-        """Return whether to suspend: not if the run already drains."""
-        may = self._run.status().state in ("starting", "running", "paused")
-        return may and self._on_term == "suspend" and number is signal.SIGTERM
+    def _should_suspend(self, number: signal.Signals) -> bool:
+        """Return whether this signal suspends the run. It does not if the run is already ending."""
+        can_suspend = self._run.status().state in ("starting", "running", "paused")
+        return can_suspend and self._on_term == "suspend" and number is signal.SIGTERM
 
     def _suspend(self) -> None:
-        """Suspend, also during the start. A drain would then close the windows that the run has just resumed."""
+        """Suspend, also during the start, where a drain would close the windows that the run has just restored."""
         is_starting = self._run.status().state == "starting"
         if is_starting and isinstance(self._run, LocalRun):
             self._run.ask("stop")  # it has read nothing yet
@@ -140,14 +154,16 @@ class _Ending:
 
 def _reopen_files(run: LocalRun) -> None:
     """Reopen the files of sinks, because logrotate sends SIGHUP after it has moved them."""
-    for drawn in run.graph:
-        reopen = getattr(run[drawn.name], "reopen", None)
+    for node in run.graph:
+        running_node = run[node.name]  # a run works on its own copy of each node
+        reopen = getattr(running_node, "reopen", None)
         if callable(reopen):
             reopen()
 
 
 def _reload(run: OwnRun, say: Say, verify: float) -> None:
-    notifier = notifier_of(run)
+    """Carry out SIGHUP: reopen output files, request a reload, and report its result to the user and systemd."""
+    notifier = notifier_of(run)  # tells systemd about the reload; None without systemd
     if isinstance(run, LocalRun):
         _reopen_files(run)
     if notifier is not None:
@@ -163,16 +179,16 @@ def _reload(run: OwnRun, say: Say, verify: float) -> None:
         if notifier is not None:
             notifier.reload_ended(refused)
 
-    def answered(asked: Future[Reloaded]) -> None:
-        if asked.cancelled():  # the event loop has ended
+    def answered(request: Future[Reloaded]) -> None:
+        if request.cancelled():  # the event loop has ended
             return
-        error = asked.exception()
+        error = request.exception()
         if error is not None:
             ended(str(error), str(error))
-        elif refused := "; ".join(asked.result().refused):
+        elif refused := "; ".join(request.result().refused):
             ended(f"reload refused: {refused}", refused)
         else:
-            report = asked.result()
+            report = request.result()
             changes = "; ".join(map(str, report.changes)) or "nothing changed"
             ended("; ".join([f"reloaded: {changes}", *report.notes]))
 

@@ -1,6 +1,9 @@
-"""Leave word in the log and in the record that a service starts, and why it could not.
+"""Write down that `streamweave-lab run` is starting and, if it fails before its run begins, why.
 
-Without that, a process that dies before its run begins would leave the end of the one before as the last word.
+A run reports on itself in two places: the JSON log, and the "record", its history in the checkpoint store, which
+`report` and `diagnose` read. But a process may die earlier, while it imports the graph or reads the configuration. Both
+places would then show only the end of the previous run. So the command logs its start, and keeps a `StartNote` in the
+record, which it updates with the graph's name and with the outcome.
 """
 
 from __future__ import annotations
@@ -29,94 +32,114 @@ from streamweave_lab.state.record_storage import shelf_of
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.ending import how_told
 
-_LONGEST_REASON = 1000
+_MAX_REASON_LENGTH = 1000
 
 
 class StartNotes:
-    """A block around all of `streamweave-lab run`. It does nothing without a store, and never fails the command."""
+    """A context manager around the whole command. It does nothing without a store, and never fails the command."""
 
     def __init__(self, place: str | None, *, records: bool) -> None:
-        self._place, self._records = place, records
-        self._graph, self._is_logged = "", False
+        self._store_path = place
+        """The path or URL of the store; None without one."""
+        self._records = records
+        """False with `--record off`; then only the log is written."""
+        self._graph = ""
+        """The name of the graph; "" until it is loaded."""
         self._config: Config | None = None
+        self._start_is_logged = False
         self._note: StartNote | None = None
-        self._is_stuck = self._has_started = False
-        self._end: EventStatus | None = None
+        self._store_hangs = False
+        """Whether a write to the store has not returned in time. No further one is tried then."""
+        self._has_started = False
+        """Whether the run has begun its work."""
+        self._end_event: EventStatus | None = None
+        """The event with which the run ended."""
         self._failure = ""
+        """The message of the last failure of a node."""
 
     def __enter__(self) -> Self:
         self._log_start()
-        self._in_record(StartNote.begin)
-        self._stop_observing = observe_all(self._hear)
+        self._update_note(StartNote.begin)
+        self._stop_observing = observe_all(self._on_event)
         return self
 
     def loaded(self, graph: str, config: Config | None) -> None:
         """Note the graph, and its configuration, which may turn the log on. Call this before the log is opened."""
         self._graph, self._config = graph, config
         self._log_start()
-        self._in_record(partial(StartNote.update, graph=graph))
+        self._update_note(partial(StartNote.update, graph=graph))
 
     def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
         self._stop_observing()
-        if self._end is not None:
-            how = how_told(self._end.event, self._end.cause)
+        if self._end_event is not None:
+            how = how_told(self._end_event.event, self._end_event.cause)  # a word such as "failed" or "stopped"
             if how == "failed" and not self._has_started:
-                self._log("run.refused", "error", as_cli_options(self._end.message))
-            self._conclude("refused" if how == "failed" else how, self._failure or self._end.message)
+                self._log("run.refused", "error", as_cli_options(self._end_event.message))
+            self._conclude("refused" if how == "failed" else how, self._failure or self._end_event.message)
         elif isinstance(error, EndedBySignal):
             self._log("run.stopped", "info", "a signal came before the run began", cause="not_begun")
             self._conclude("stopped", "was stopped by a signal before it began")
         elif error is not None and not self._has_started:
-            # Only these are printed as they are. The text of another error may have anything in it.
+            # The text of any other error may contain a secret, so only its type is written.
             why = as_cli_options(str(error)) if isinstance(error, StreamweaveError | OSError) else type(error).__name__
-            self._log("run.refused", "error", show_text(why, _LONGEST_REASON))
+            self._log("run.refused", "error", show_text(why, _MAX_REASON_LENGTH))
             self._conclude("refused", why)
 
-    def _hear(self, graph: str, event: EventStatus, _at: float) -> None:
+    def _on_event(self, graph: str, event: EventStatus, _at: float) -> None:
+        """Follow the events of our run, to learn whether it began and how it ended."""
         if graph != self._graph:
             return
-        self._has_started |= event.event == "run.started"
+        if event.event == "run.started":
+            self._has_started = True
         if event.event == "node.failed":
-            self._has_started |= event.item is not None  # on workers, an item may come before that event
+            if event.item is not None:  # on workers, a failing item may be reported before "run.started"
+                self._has_started = True
             self._failure = event.message
-        if self._end is None and how_told(event.event, event.cause):
-            self._end = event
+        if self._end_event is None and how_told(event.event, event.cause):  # None for events that do not end a run
+            self._end_event = event
 
     def _conclude(self, how: str | None, why: str) -> None:
-        if "is using this store" in why:  # the other run goes on, and its end will be the last word
-            self._in_record(StartNote.withdraw)
+        """Write the outcome of the start into the note, or remove the note if another process has the store."""
+        if "is using this store" in why:  # another process runs this graph, and the record must describe that one
+            self._update_note(StartNote.withdraw)
         else:
-            self._in_record(partial(StartNote.update, how=how, summary=show_text(why, _LONGEST_REASON)))
+            self._update_note(partial(StartNote.update, how=how, summary=show_text(why, _MAX_REASON_LENGTH)))
 
     def _log_start(self) -> None:
-        self._is_logged = self._is_logged or self._log("run.starting", "info", f"process {os.getpid()} starts")
+        if not self._start_is_logged:
+            self._start_is_logged = self._log("run.starting", "info", f"process {os.getpid()} starts")
 
     def _log(self, event: str, level: Any, message: str, **fields: Any) -> bool:
-        """Write one event and wait for it, while the log of the run is not open. Return whether there is a log."""
+        """Open the log, write one event and close it again. Return whether the settings ask for a log at all."""
         in_terminal = sys.stderr.isatty() and VARIABLE not in os.environ
-        with suppress(ConfigError):  # the command reports a wrong log itself
-            if self._place is not None and (log := service_log(self._config, None if in_terminal else sys.stderr)):
-                log._writer.reports_failure = False  # the log of the run does that, once
+        default_stream = None if in_terminal else sys.stderr  # in a terminal, JSON lines must be asked for
+        if self._store_path is None:
+            return False
+        with suppress(ConfigError):  # the command reports wrong log settings itself
+            if log := service_log(self._config, default_stream):
+                log._writer.reports_failure = False  # if the log cannot be written, the run's own log says so, once
                 with log:
                     at = SYSTEM_CLOCK.wall()
                     announce(self._graph, EventStatus(at=at, event=event, level=level, message=message, **fields))
                 return True
         return False
 
-    def _in_record(self, write: Callable[[StartNote], None]) -> None:
+    def _update_note(self, write: Callable[[StartNote], None]) -> None:
         """Change the note in a thread, because a store that hangs must not hold up the start."""
-        if self._place is None or not self._records or self._is_stuck:
+        if self._store_path is None or not self._records or self._store_hangs:
             return
-        thread = Thread(target=self._write, args=(self._place, write), name="streamweave start note", daemon=True)
+        thread = Thread(target=self._write, args=(self._store_path, write), name="streamweave start note", daemon=True)
         with suppress(RuntimeError):  # the system allows no more threads
             thread.start()
             thread.join(LAST_SECONDS)
-        self._is_stuck = thread.is_alive()
+        self._store_hangs = thread.is_alive()
 
     def _write(self, place: str, write: Callable[[StartNote], None]) -> None:
         with suppress(Exception):  # the command reports what is wrong with its store
-            if self._note is None and (shelf := shelf_of(as_store(place, must_exist=True))) is not None:
-                self._note = StartNote(shelf)
+            if self._note is None:
+                record_storage = shelf_of(as_store(place, must_exist=True))  # None if this store keeps no record
+                if record_storage is not None:
+                    self._note = StartNote(record_storage)
             if self._note is not None:
                 try:
                     write(self._note)

@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from rich.console import Console
 
 import streamweave_lab as sw
-from streamweave_lab.cli.commands.top.command import Controls
+from streamweave_lab.cli.commands.top.controls import Controls
 from streamweave_lab.cli.commands.top.rates import RatedStatus
 from streamweave_lab.cli.commands.top.view import frame
 from streamweave_lab.cli.main import main

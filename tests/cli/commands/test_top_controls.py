@@ -8,7 +8,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab import Wait
-from streamweave_lab.cli.commands.top.command import Controls, result_of
+from streamweave_lab.cli.commands.top.controls import Controls, result_of
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded
 from streamweave_lab.http.client import decoding
 from streamweave_lab.jupyter.magics import sentence

@@ -4,17 +4,10 @@ import pytest
 from rich.console import Console
 
 import streamweave_lab as sw
+from streamweave_lab.cli.commands.top.cells import fill_bar, percent, rate, time_bar
+from streamweave_lab.cli.commands.top.header import header
 from streamweave_lab.cli.commands.top.rates import RatedStatus
-from streamweave_lab.cli.commands.top.view import (
-    fill_bar,
-    frame,
-    header,
-    most_urgent,
-    percent,
-    rate,
-    share_lines,
-    time_bar,
-)
+from streamweave_lab.cli.commands.top.view import frame, most_urgent, share_lines
 from streamweave_lab.showing import duration, printable_line
 from streamweave_lab.status.document import CheckpointStatus
 from tests.messages import mentions, wording

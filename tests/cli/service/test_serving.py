@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from streamweave_lab import Count, Graph, Replay
-from streamweave_lab.cli.service.service import Serving, create_token_file, parse_address
+from streamweave_lab.cli.service.serving import Serving, create_token_file, parse_address
 from streamweave_lab.errors import ConfigError
 from tests.messages import wording
 
@@ -56,7 +56,7 @@ def test_an_address_is_told_as_an_event_and_a_token_that_may_be_guessed_or_that_
     run = graph.run_to_end()
     serving = Serving("127.0.0.1", 0, weak, token_created=True)
     with serving.begin(run) as server:
-        serving.tell(run, server)
+        serving.announce(run, server)
     told = [(event.event, event.level, event.message) for event in run.events[:3]]
     assert told[::-1] == [
         ("server.started", "info", wording("where the run is served", url=server.url, weak=weak)),
@@ -72,5 +72,5 @@ def test_an_address_is_told_as_an_event_and_a_token_that_may_be_guessed_or_that_
     weak.chmod(0o600)
     before = len(run.events)
     with serving.begin(run) as server:
-        serving.tell(run, server)
+        serving.announce(run, server)
     assert [event.event for event in run.events[: len(run.events) - before]] == ["server.started"]

@@ -1,1 +1,4 @@
-"""`streamweave-lab top`: a run of another process, live in the terminal."""
+"""The command `streamweave-lab top`, which shows a run of another process live in the terminal.
+
+Read `command.py` first. It has the loop that reads the run's status and the keys, and `view.py` draws each frame.
+"""

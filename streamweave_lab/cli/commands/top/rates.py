@@ -1,4 +1,9 @@
-"""Rates and shares of time, computed from two Statuses of a run: one Status only has totals."""
+"""Compute the rates that `streamweave-lab top` shows, from two readings of a run's Status.
+
+A Status describes the whole run, but has only totals since its start, such as items sent and seconds spent. Rates are
+the differences between two of them, divided by the difference of their uptimes. Start with `RatedStatus.first(status)`,
+and call `.next(status)` for each later one.
+"""
 
 from __future__ import annotations
 
@@ -16,9 +21,9 @@ class NodeRates:
     items_out: float = 0.0
     """Items per second, over all output ports."""
     busy: float = 0.0
-    """Share of the time, from 0 to 1."""
+    """The share of the time in which it worked, from 0 to 1."""
     blocked: float = 0.0
-    """Share of the time, from 0 to 1."""
+    """The share of the time in which it waited for the next node to have room, from 0 to 1."""
 
 
 @dataclass(frozen=True)
@@ -54,30 +59,34 @@ def edge_name(edge: EdgeStatus) -> str:
 
 
 def _between(before: Status | None, now: Status) -> RatedStatus:
+    """Return `now` with its rates since `before`, or since the start of the run if that is None."""
     seconds = now.uptime - (before.uptime if before else 0.0)
     if seconds <= 0:
         return RatedStatus(now)
-    earlier = {node.name: node for node in before.nodes} if before else {}
-    waited = {edge_name(edge): edge.blocked_seconds for edge in before.edges} if before else {}
-    nodes = {node.name: _rates(earlier.get(node.name), node, seconds) for node in now.nodes}
-    edges = {
-        name: _share(edge.blocked_seconds - waited.get(name, 0.0), seconds)
-        for edge in now.edges
-        for name in [edge_name(edge)]
-    }
+    earlier_nodes = {node.name: node for node in before.nodes} if before else {}
+    earlier_blocked_seconds = {edge_name(edge): edge.blocked_seconds for edge in before.edges} if before else {}
+    nodes = {node.name: _rates(earlier_nodes.get(node.name), node, seconds) for node in now.nodes}
+    edges = {}
+    for edge in now.edges:
+        name = edge_name(edge)
+        edges[name] = _share(edge.blocked_seconds - earlier_blocked_seconds.get(name, 0.0), seconds)
     return RatedStatus(now, nodes, edges)
 
 
 def _rates(before: NodeStatus | None, now: NodeStatus, seconds: float) -> NodeRates:
-    taken, sent, busy, blocked = _totals(now)
+    received, sent, busy, blocked = _totals(now)
     if before is not None:
-        taken, sent, busy, blocked = (new - old for new, old in zip(_totals(now), _totals(before), strict=True))
+        received, sent, busy, blocked = (new - old for new, old in zip(_totals(now), _totals(before), strict=True))
     return NodeRates(
-        max(0.0, taken / seconds), max(0.0, sent / seconds), _share(busy, seconds), _share(blocked, seconds)
+        items_in=max(0.0, received / seconds),
+        items_out=max(0.0, sent / seconds),
+        busy=_share(busy, seconds),
+        blocked=_share(blocked, seconds),
     )
 
 
 def _totals(node: NodeStatus) -> tuple[float, float, float, float]:
+    """Return a node's items received, items sent, seconds busy and seconds blocked, since the start."""
     return sum(node.items_in.values()), node.sent, node.run_seconds, node.blocked_seconds
 
 
