@@ -253,10 +253,3 @@ class Recording:
             self._has_warned = True
             message = f"the record is not being written; the run is not affected, and tries again: {problem}"
             run.events.add("record.failed", message, level="warning")
-
-
-# TRANSITION
-def past_of(run: Any) -> Record | None:
-    """Return the earlier runs in the store, and the last ten minutes of this run."""
-    recording: Recording | None = getattr(run, "_recording", None)
-    return None if recording is None else recording.past()

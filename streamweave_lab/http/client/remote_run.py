@@ -146,7 +146,6 @@ class RemoteRun(AnyRun):
         self._caller = VerbCaller(self.name, http, self._poller)
         self._new_rows = partial(RemoteRows, http=http, poller=self._poller, loop=loop)
         self._rows: dict[str, RemoteRows] = {}
-        self._sequel = partial(_find_next_run, http, weakref.ref(self))  # TRANSITION
         weakref.finalize(self, self._poller.close).atexit = False
 
     def __repr__(self) -> str:
@@ -349,8 +348,6 @@ class RemoteRun(AnyRun):
             return decoding.past(await self._http.get("/past", seconds=_PAST_SECONDS))
 
         return await self._on_own_loop(request())
-
-    _past = _fetch_past  # TRANSITION
 
     def _next_process(self, last: Status) -> Awaitable[RemoteRun | None]:
         return self._on_own_loop(_find_next_run(self._http, weakref.ref(self), last))

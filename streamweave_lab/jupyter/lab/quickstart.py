@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.jupyter.lab.copies import copy_all, read, write
 
 NAME = "01_quickstart.ipynb"
@@ -39,7 +40,7 @@ def find(package: Path | None = None) -> Path:
 
     Raises: FileNotFoundError.
     """
-    root = package or Path(__file__).parents[2]
+    root = package or PACKAGE_FOLDER
     candidates = [root / "notebooks" / "teach" / NAME, root.parent / "notebooks" / "teach" / NAME]
     found = next((place for place in candidates if place.is_file()), None)
     if found is None:
