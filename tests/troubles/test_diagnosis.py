@@ -20,7 +20,7 @@ import streamweave_lab as sw
 from streamweave_lab.ops.metrics import series_limit
 from streamweave_lab.recording.past import PastRun, recent_past_in
 from streamweave_lab.runbooks.diagnosis import Cause, Diagnosis, Sight, judge
-from streamweave_lab.runbooks.diagnosis.looking import with_store
+from streamweave_lab.runbooks.diagnosis.gathering import with_store
 from streamweave_lab.status.run_end import RunEnd
 from tests.troubles import process, trials
 from tests.troubles.causes import CAUSES

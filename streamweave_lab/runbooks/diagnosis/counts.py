@@ -9,7 +9,7 @@ from typing import NamedTuple
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.diagnosis.findings import Finding
-from streamweave_lab.runbooks.diagnosis.sight import Sight, quoted
+from streamweave_lab.runbooks.diagnosis.observations import Sight, quoted
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.lateness.advice import all_lateness

@@ -9,7 +9,7 @@ from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import CHANGES, Cause
 from streamweave_lab.runbooks.diagnosis.conditions import blocking_node
 from streamweave_lab.runbooks.diagnosis.findings import Finding
-from streamweave_lab.runbooks.diagnosis.sight import Sight, quoted
+from streamweave_lab.runbooks.diagnosis.observations import Sight, quoted
 from streamweave_lab.showing import duration
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.losses import warns_of_data

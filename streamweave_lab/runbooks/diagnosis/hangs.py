@@ -8,7 +8,7 @@ from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.diagnosis.conditions import conditions_of
 from streamweave_lab.runbooks.diagnosis.findings import Finding
-from streamweave_lab.runbooks.diagnosis.sight import Sight
+from streamweave_lab.runbooks.diagnosis.observations import Sight
 from streamweave_lab.runbooks.endings import kind_of
 from streamweave_lab.status.ending import ENDED
 

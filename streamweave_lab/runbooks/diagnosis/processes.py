@@ -10,7 +10,7 @@ from streamweave_lab.recording.recorder import BEHIND_SECONDS, IDLE_SECONDS
 from streamweave_lab.recording.writer import SETTLED_SECONDS, SPARE_BYTES
 from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.diagnosis.findings import Finding
-from streamweave_lab.runbooks.diagnosis.sight import Sight
+from streamweave_lab.runbooks.diagnosis.observations import Sight
 from streamweave_lab.runbooks.endings import Kind, kind_of
 from streamweave_lab.runbooks.recovery import lacks_space
 from streamweave_lab.showing import byte_size, instant

@@ -10,7 +10,7 @@ from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.diagnosis.conditions import LONG, Condition, conditions_of
 from streamweave_lab.runbooks.diagnosis.findings import Finding
-from streamweave_lab.runbooks.diagnosis.sight import Sight
+from streamweave_lab.runbooks.diagnosis.observations import Sight
 from streamweave_lab.showing import duration, instant
 from streamweave_lab.status.document import NodeStatus, Status
 

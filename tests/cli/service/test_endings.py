@@ -11,7 +11,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.runbooks.diagnosis import Cause, Sight, judge
-from streamweave_lab.runbooks.diagnosis.looking import with_store
+from streamweave_lab.runbooks.diagnosis.gathering import with_store
 from streamweave_lab.runbooks.endings import last_ending
 from tests.cli.conftest import Start
 from tests.http.helpers import until

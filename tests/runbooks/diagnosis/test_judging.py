@@ -16,7 +16,7 @@ from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.catalog import RUNBOOKS
 from streamweave_lab.runbooks.confirming import Examination
 from streamweave_lab.runbooks.diagnosis import Cause, Sight, judge
-from streamweave_lab.runbooks.diagnosis.looking import with_store
+from streamweave_lab.runbooks.diagnosis.gathering import with_store
 from streamweave_lab.runbooks.diagnosis.spans import lasting_findings
 from streamweave_lab.runbooks.endings import last_ending, process_ends
 from streamweave_lab.runbooks.incident import Incident, Output

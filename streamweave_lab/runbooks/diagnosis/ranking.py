@@ -11,9 +11,9 @@ from streamweave_lab.runbooks.diagnosis.counts import closed_filters, counted_fi
 from streamweave_lab.runbooks.diagnosis.events import event_findings
 from streamweave_lab.runbooks.diagnosis.findings import Diagnosis, Finding
 from streamweave_lab.runbooks.diagnosis.hangs import with_hangs_as_roots
+from streamweave_lab.runbooks.diagnosis.observations import Sight
 from streamweave_lab.runbooks.diagnosis.processes import process_findings
-from streamweave_lab.runbooks.diagnosis.returns import with_returns
-from streamweave_lab.runbooks.diagnosis.sight import Sight
+from streamweave_lab.runbooks.diagnosis.rewinds import with_returns
 from streamweave_lab.runbooks.diagnosis.spans import lasting_findings, silent_sources
 from streamweave_lab.showing import duration
 

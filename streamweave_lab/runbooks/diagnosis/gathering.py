@@ -16,9 +16,9 @@ from streamweave_lab.recording.past import PastRun, recent_past_in
 from streamweave_lab.recording.reading import Record, holder_of, read_record
 from streamweave_lab.recording.recorder import BEHIND_SECONDS
 from streamweave_lab.runbooks.diagnosis.findings import Diagnosis
-from streamweave_lab.runbooks.diagnosis.judging import judge
+from streamweave_lab.runbooks.diagnosis.observations import PATIENCE, Sight
 from streamweave_lab.runbooks.diagnosis.obstacles import obstacle_of
-from streamweave_lab.runbooks.diagnosis.sight import PATIENCE, Sight
+from streamweave_lab.runbooks.diagnosis.ranking import judge
 from streamweave_lab.showing import how_many, instant
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.find_store import as_store

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from streamweave_lab.runbooks.diagnosis.causes import OF_RESULTS, Cause
 from streamweave_lab.runbooks.diagnosis.findings import Finding
-from streamweave_lab.runbooks.diagnosis.sight import Sight
+from streamweave_lab.runbooks.diagnosis.observations import Sight
 from streamweave_lab.status.document import Status
 
 _UNDONE = OF_RESULTS - {Cause.INPUT_GAP, Cause.OUTPUT_CHANGED}
