@@ -242,9 +242,9 @@ def _members(value: Any) -> Iterator[tuple[str, Any]]:
     kind = type(value)
     if issubclass(kind, dict):
         yield from (("", each) for pair in dict.items(value) for each in pair)
-    for base in _STRING_TYPES:
-        if issubclass(kind, base):
-            yield "", base.__getitem__(value, slice(LONGEST_ERROR + 1))
+    for string_type in _STRING_TYPES:
+        if issubclass(kind, string_type):
+            yield "", string_type.__getitem__(value, slice(LONGEST_ERROR + 1))
     for base in _COLLECTION_TYPES:
         if issubclass(kind, base):
             yield from (("", each) for each in base.__iter__(value))

@@ -11,10 +11,10 @@ import sys
 from types import FunctionType
 from typing import Final
 
+from streamweave_lab.installation import PACKAGE
 from streamweave_lab.state.moved_modules import MOVED_MODULES
 
-_PACKAGE: Final = __name__.partition(".")[0]
-_PUBLIC: Final = (_PACKAGE, f"{_PACKAGE}.connectors", f"{_PACKAGE}.testing")
+_PUBLIC: Final = (PACKAGE, f"{PACKAGE}.connectors", f"{PACKAGE}.testing")
 
 FIRST_NAMES: Final = {
     "clock:Clock": "streamweave_lab.clock:Clock",
@@ -281,7 +281,7 @@ FIRST_NAMES: Final = {
 Classes in `errors` and `examples` are not listed, because these modules are public and nothing in them moves.
 """
 
-_TODAY: Final = {f"{_PACKAGE}.{first}": today for first, today in FIRST_NAMES.items()}
+_TODAY: Final = {f"{PACKAGE}.{first}": today for first, today in FIRST_NAMES.items()}
 _FIRST: Final = {today: first for first, today in _TODAY.items()}
 
 
@@ -294,8 +294,8 @@ def today_name(module: str, name: str) -> tuple[str, str]:
     """Return today's module and name of the class or function that stored state calls `name` of `module`."""
     if f"{module}:{name}" in _TODAY:
         return _renamed(_TODAY, module, name)
-    if module.startswith(f"{_PACKAGE}."):
-        return MOVED_MODULES.get(module.removeprefix(f"{_PACKAGE}."), module), name
+    if module.startswith(f"{PACKAGE}."):
+        return MOVED_MODULES.get(module.removeprefix(f"{PACKAGE}."), module), name
     return module, name
 
 
@@ -309,7 +309,7 @@ def with_first_names(text: str) -> str:
     return _OURS.sub(lambda found: ".".join(first_name(found[1], found[2])), text)
 
 
-_OURS: Final = re.compile(rf"\b({_PACKAGE}(?:\.\w+)+)\.(\w+)")
+_OURS: Final = re.compile(rf"\b({PACKAGE}(?:\.\w+)+)\.(\w+)")
 
 
 def lasting_name(value: type | FunctionType) -> str:
@@ -317,7 +317,7 @@ def lasting_name(value: type | FunctionType) -> str:
 
     That is where programs import it from, or else its first name; "" if it has neither.
     """
-    if not str(value.__module__).startswith(f"{_PACKAGE}."):
+    if not str(value.__module__).startswith(f"{PACKAGE}."):
         return ""
     for home in _PUBLIC:
         public = sys.modules.get(home)

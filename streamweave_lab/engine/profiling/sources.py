@@ -20,8 +20,8 @@ from typing import NamedTuple
 
 from streamweave_lab.engine.profiling.stacks import LIBRARY, PACKAGE, SCHEDULER, USER, OwnerRules, Owners, stack_of
 from streamweave_lab.graph.node import Node
+from streamweave_lab.installation import PACKAGE_FOLDER
 
-_PACKAGE_FOLDER = Path(__file__).parents[2]
 _GENERATED_FILES = ("<string>", "<annotation>", "<attrs ", "<cattrs ", "<decorator-gen-", "<makefun-gen-")
 """How the file names of generated code begin, as that of dataclasses. They would tell the user nothing."""
 
@@ -84,13 +84,13 @@ def owner_rules_for(node: Node | None) -> OwnerRules:
     installed += [folder for folder in sys.path if Path(folder).name in ("site-packages", "dist-packages")]
     library_folders = {sysconfig.get_path("stdlib"), str(Path(os.__file__).parent), *installed}
     node_packages = {module.partition(".")[0] for module in _modules_used_by(node, depth=3)}
-    node_packages -= {_PACKAGE_FOLDER.name, *sys.stdlib_module_names}
+    node_packages -= {PACKAGE_FOLDER.name, *sys.stdlib_module_names}
     # The first rule that fits counts, so inner folders come before the folders that contain them.
     return (
-        *((f"{_PACKAGE_FOLDER / folder}{os.sep}", USER) for folder in ("examples", "runbooks")),
-        (f"{_PACKAGE_FOLDER / 'engine' / 'core'}{os.sep}", SCHEDULER),
+        *((f"{PACKAGE_FOLDER / folder}{os.sep}", USER) for folder in ("examples", "runbooks")),
+        (f"{PACKAGE_FOLDER / 'engine' / 'core'}{os.sep}", SCHEDULER),
         *((str(module.__file__), SCHEDULER) for module in (asyncio.events, asyncio.runners)),
-        (f"{_PACKAGE_FOLDER}{os.sep}", PACKAGE),
+        (f"{PACKAGE_FOLDER}{os.sep}", PACKAGE),
         *((prefix, PACKAGE) for prefix in _GENERATED_FILES),
         *((prefix, USER) for package in sorted(node_packages) for prefix in _path_prefixes_of(package)),
         *((f"{folder}{os.sep}", LIBRARY) for folder in sorted(library_folders)),
@@ -112,7 +112,7 @@ def _modules_used_by(value: object, depth: int) -> Iterator[str]:
 
 def _is_part_of_operator(value: object) -> bool:
     """Return whether this is an object of our operators that may hold the user's functions, as an aggregate does."""
-    return type(value).__module__.startswith(f"{_PACKAGE_FOLDER.name}.operators.")
+    return type(value).__module__.startswith(f"{PACKAGE_FOLDER.name}.operators.")
 
 
 def _path_prefixes_of(package: str) -> list[str]:

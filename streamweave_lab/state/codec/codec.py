@@ -20,7 +20,7 @@ from typing import Any
 import msgspec
 
 from streamweave_lab.errors import StateError, user_failure
-from streamweave_lab.installation import VERSION, upgrade_advice
+from streamweave_lab.installation import PACKAGE, VERSION, upgrade_advice
 from streamweave_lab.showing import show_error, show_text
 from streamweave_lab.state.class_names import lasting_name, today_name
 from streamweave_lab.state.codec.objects import KINDS_OF_FORMAT_2, NotStorableError, path_to
@@ -98,7 +98,7 @@ def decode_pickled(data: bytes) -> Any:
         raise StateError(f"this pickled state cannot be read: {show_error(error)}") from error
 
 
-_PACKAGE_PREFIX = f"{__name__.partition('.')[0]}.".encode()
+_PACKAGE_PREFIX = f"{PACKAGE}.".encode()
 """A pickle without these bytes has no class of this package."""
 
 

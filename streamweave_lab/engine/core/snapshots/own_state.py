@@ -26,10 +26,11 @@ from streamweave_lab.graph.items.copying import CONTAINER_TYPES
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
+from streamweave_lab.installation import PACKAGE
 
 N = TypeVar("N", bound=Node)
 
-_PACKAGE = __name__.partition(".")[0] + "."
+_PACKAGE_PREFIX = f"{PACKAGE}."
 _FIRST_VALUES = "_streamweave_first_values"
 """The attribute of a drawn node that has its `_FirstValue`s, by name."""
 _ENGINE_ATTRIBUTES = frozenset(("position", "holds", "backlog", "total", "detected_format"))
@@ -57,7 +58,7 @@ def note_first_values(drawn: Node) -> list[str]:
 
     Returns: the attributes whose values an earlier run has used, and that therefore need `renew`.
     """
-    if type(drawn).__module__.startswith(_PACKAGE):
+    if type(drawn).__module__.startswith(_PACKAGE_PREFIX):
         return []
     attributes = vars(drawn)
     before: dict[str, _FirstValue] = attributes.get(_FIRST_VALUES, {})
@@ -130,7 +131,7 @@ def _changes_itself(value: object, node: Node) -> bool:
 def unsaved_attributes(drawn: Node, node: Node) -> list[str]:
     """Return the attributes in which the `node` of a run has gathered something that its snapshot leaves out."""
     hooks = ("snapshot", "seek") if isinstance(node, Source) else ("snapshot",)
-    if type(node).__module__.startswith(_PACKAGE) or users_hook(node, hooks) is not None:
+    if type(node).__module__.startswith(_PACKAGE_PREFIX) or users_hook(node, hooks) is not None:
         return []
     changed = changed_attributes(type(node))
     noted = vars(drawn).get(_FIRST_VALUES, {})
