@@ -460,6 +460,7 @@ class WithoutSdk:
 def test_without_the_extra_the_error_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     run = graph().run_to_end()
     monkeypatch.delitem(sys.modules, "streamweave_lab.ops.metrics.otel", raising=False)
+    monkeypatch.delattr("streamweave_lab.ops.metrics.otel", raising=False)  # `from … import otel` would find it there
     for name in [name for name in sys.modules if name.startswith("opentelemetry.sdk")]:
         monkeypatch.delitem(sys.modules, name)
     monkeypatch.setattr(sys, "meta_path", [WithoutSdk, *sys.meta_path])
