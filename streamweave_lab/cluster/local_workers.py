@@ -17,9 +17,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from streamweave_lab.errors import StreamweaveError
+from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.operators.map_process import own_modules_first
 
-_PACKAGE_PARENT = str(Path(__file__).parents[2])
+_PACKAGE_PARENT = str(PACKAGE_FOLDER.parent)
 """The folder that has this package."""
 _SETTINGS = {
     # Otherwise a worker that is still down 15 s after its death is never replaced.

@@ -33,6 +33,7 @@ from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import declares
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
+from streamweave_lab.installation import PACKAGE
 from streamweave_lab.operators import Debounce, Deduplicate, Delay, Filter, Route, Sample, Throttle
 from streamweave_lab.operators.combining.matching.node import JoiningNode, shard_key
 from streamweave_lab.showing import how_many, show
@@ -42,7 +43,7 @@ How = Literal["local", "by key", "together"]
 DEFAULT_SHARDS = 16
 """More than there usually are workers, so that a worker that is added can take over some."""
 
-_PACKAGE_PREFIX = __name__.partition(".")[0] + "."
+_PACKAGE_PREFIX = f"{PACKAGE}."
 _STATE_HOOKS = ("snapshot", "opened", "on_item", "on_batch", "work", "advanced", "woken", "finished")
 """A subclass that defines one of these may keep something between items."""
 
