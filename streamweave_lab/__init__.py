@@ -7,6 +7,8 @@
 >>> graph = sw.Graph("squares", numbers >> square >> squares)
 >>> graph.run_to_end()["squares"].items
 [0, 1, 4, 9]
+
+This file has the public names. To read the code, begin with `graph/graph.py`, and then `engine/execution.py`.
 """
 
 from __future__ import annotations
@@ -228,7 +230,7 @@ __all__ = [
 ]
 
 
-_LATER = {
+_MODULES_OF_LAZY_NAMES = {
     "Chunk": "streamweave_lab.connector_base.splits.reader",
     "SplitReader": "streamweave_lab.connector_base.splits.reader",
     "SplitSource": "streamweave_lab.connector_base.splits.source",
@@ -264,14 +266,15 @@ _AGGREGATES_OF_PANDAS = {
     "idxmax": "sw.max_by",
     "idxmin": "sw.min_by",
 }
+"""What to write for the names that users of pandas and Polars try first."""
 
 
 def __getattr__(name: str) -> Any:
     if name in __all__ and name in operators.__all__:
         globals()[name] = found = getattr(operators, name)  # kept, because a function may use it for each item
         return found
-    if name in _LATER:
-        return getattr(import_module(_LATER[name]), name)
+    if name in _MODULES_OF_LAZY_NAMES:
+        return getattr(import_module(_MODULES_OF_LAZY_NAMES[name]), name)
     if name == "testing":
         return import_module("streamweave_lab.testing")
     hint = f"; it is sw.connectors.{name}" if name in connectors.__all__ else ""
@@ -311,6 +314,10 @@ def open_record(
 
     It shows the newest run and those before it. `run` chooses another: its number, or -2 for the one before the newest.
     `graph` is needed if several graphs use the store. This takes no lease, so it also works while a run is alive.
+
+    The console shows at most 20 runs, the newest and the longest, and about 1,500 moments, which are closest together
+    before each end. An earlier run is shown with the graph that it had. The result also has `status()`, `explain()` and
+    `report(path)`.
 
     Raises: StateError if there is no record, or if it cannot be read; ValueError if there is no such run.
     """

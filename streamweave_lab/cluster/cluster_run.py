@@ -26,7 +26,7 @@ from streamweave_lab.cluster.coordinator.questions import ClusterInsight
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine import registry
-from streamweave_lab.engine.base_run import REPLACED_SECONDS, OwnRun
+from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
 from streamweave_lab.engine.events.event_log import Observing
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.protocol import Verb, check_verb
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.events.recording import Recording
 
 
-class ClusterRun(OwnRun):
+class ClusterRun(BaseRun):
     """A graph that runs on several workers. `graph.start(workers=…)` and `graph.start(cluster=…)` return it.
 
     It has the verbs of a LocalRun. `run.status()` has the sums over all shards, and the state of each in `shards`.
@@ -93,7 +93,7 @@ class ClusterRun(OwnRun):
         super().__init__(cluster.plan.graph, loop, cluster, changes, has_store=has_store)
         self.url = f"cluster://{self.name}"
         self._cluster = cluster
-        self._earlier: OwnRun | None = None
+        self._earlier: BaseRun | None = None
         """The run of the same name that this one is about to replace; None if there is none, or no longer."""
         self._over: Future[None] = Future()
 
@@ -321,7 +321,7 @@ class ClusterRun(OwnRun):
         """Raise RunFailedError if the run has failed. A shard whose last commit is not written fails it."""
         self._raise(self.failure)
 
-    # --- Hooks of the base class OwnRun, and helpers ---
+    # --- Hooks of the base class BaseRun, and helpers ---
 
     async def _until_started(self) -> None:
         await self._state_after_start()
@@ -334,14 +334,14 @@ class ClusterRun(OwnRun):
         return self._cluster.recording
 
     @property
-    def _waits_for(self) -> OwnRun | None:
+    def _waits_for(self) -> BaseRun | None:
         return self._earlier
 
     async def _give_way(self, verb: str | None = None, seconds: float = REPLACED_SECONDS) -> tuple[Loss, ...]:
         # A drain would wait for the start, and then close the windows of the state that it has resumed.
         return await super()._give_way("stop" if self.lifecycle.state is State.STARTING else verb, seconds)
 
-    def _earlier_runs(self) -> Iterator[OwnRun]:
+    def _earlier_runs(self) -> Iterator[BaseRun]:
         earlier = self._earlier
         while earlier is not None:
             yield earlier
@@ -379,7 +379,7 @@ class ClusterRun(OwnRun):
         await self._cluster.until(lambda: all(shard.state != state for shard in shards), MARGIN_SECONDS)
 
 
-def _store_identity(run: OwnRun) -> str:
+def _store_identity(run: BaseRun) -> str:
     """Return a text that is the same for two objects that stand for one store."""
     writer = run._cluster.log if isinstance(run, ClusterRun) else getattr(run, "checkpoints", None)
     return repr(getattr(writer, "store", None))

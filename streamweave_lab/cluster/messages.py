@@ -26,7 +26,7 @@ from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.cluster.user_code.gather import UserCode, pack_with_code
 from streamweave_lab.config.model import Config
-from streamweave_lab.connector_base.splits.progress import Reach
+from streamweave_lab.connector_base.splits.progress import ShardProgress
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.errors import GraphError
 from streamweave_lab.installation import VERSION
@@ -144,7 +144,7 @@ class ShardAnswer:
     last_commit: Checkpointed | None = None
     is_prepared: bool = False
     """Whether its nodes are open, and its sinks have agreed to start."""
-    reaches: Mapping[str, Reach] = field(default_factory=dict)
+    reaches: Mapping[str, ShardProgress] = field(default_factory=dict)
     """By source: how far in event time it has read its splits."""
     store_problem: str | None = None
     """Why it cannot read its state, or the items from other shards."""

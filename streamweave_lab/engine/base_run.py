@@ -51,7 +51,7 @@ REPLACED_SECONDS = 10.0
 """The time that a run gets to end when a newer one of its name has been started."""
 
 
-class OwnRun(AnyRun, Run):
+class BaseRun(AnyRun, Run):
     """A run that this process has started. Its subclasses add the verbs that depend on where the nodes are."""
 
     _has_warned = False
@@ -288,7 +288,9 @@ class OwnRun(AnyRun, Run):
         """Return what `reload` would change now, and change nothing. Raises: ConfigError."""
         present = self._require_config()
         planned = plan(present, present.reread())
-        return self.changes.with_reach(planned)  # this adds a note on each change that would not reach the nodes
+        return self.changes.with_notes_on_unused_fields(
+            planned
+        )  # this adds a note on each change that would not reach the nodes
 
     @on_own_loop
     async def plan(self) -> Plan:
@@ -367,7 +369,7 @@ class OwnRun(AnyRun, Run):
 
     @property
     @abstractmethod
-    def _waits_for(self) -> OwnRun | None:
+    def _waits_for(self) -> BaseRun | None:
         """The earlier run of its name that has to end before this one begins."""
 
     async def _give_way(self, verb: str | None = None, seconds: float = REPLACED_SECONDS) -> tuple[Loss, ...]:

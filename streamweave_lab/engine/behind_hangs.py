@@ -40,7 +40,7 @@ async def checkpoint_unless_hanging(run: Execution, taking: Coroutine[Any, Any, 
     return task.result() if hang is None else Checkpointed(False, problem=str(hang))
 
 
-async def take_turn(run: Execution, held: AsyncExitStack, *, insists: bool) -> Hang | None:
+async def acquire_barrier_lock(run: Execution, held: AsyncExitStack, *, insists: bool) -> Hang | None:
     """Acquire `run.changing`, let `held` release it at its exit, and return None.
 
     If a call hangs, return that call without the lock. A caller that `insists` waits for the lock in any case.

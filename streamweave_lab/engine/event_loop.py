@@ -25,7 +25,7 @@ from streamweave_lab.graph.items.gc_pacing import Thresholds, collect_as_before,
 SLICE_SECONDS = 0.002
 ITERATIONS_BETWEEN = 2
 """How many iterations the loop gets between two slices, at least."""
-KERNEL_TURNS_BETWEEN = 5
+KERNEL_ITERATIONS_BETWEEN = 5
 """The same in a Jupyter kernel, where one request takes four or five."""
 _MAX_ITERATIONS_BETWEEN = 50
 """While other callbacks are due, the loop gets more iterations, up to this many."""

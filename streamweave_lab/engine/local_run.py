@@ -16,7 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.engine.base_run import REPLACED_SECONDS, OwnRun
+from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
 from streamweave_lab.engine.behind_hangs import checkpoint_unless_hanging
 from streamweave_lab.engine.checkpoints.savepoint import save
 from streamweave_lab.engine.checkpoints.scheduler import CheckpointScheduler
@@ -53,7 +53,7 @@ _STOP_WAITS_FOR_CHECKPOINT_SECONDS = 5.0
 _STOP_WAITS_FOR_SINKS_SECONDS = 1.0
 
 
-class LocalRun(OwnRun):
+class LocalRun(BaseRun):
     """One execution of a graph, in this process. `graph.start()` and `graph.run_to_end()` return it.
 
     `run["name"]` is the node as it is in this run: a Collect has its `.items` there. `run.status()` describes the run
@@ -346,8 +346,8 @@ class LocalRun(OwnRun):
         await self.execution.over()
 
     @property
-    def _waits_for(self) -> OwnRun | None:
-        earlier: OwnRun | None = self.execution.waits_for
+    def _waits_for(self) -> BaseRun | None:
+        earlier: BaseRun | None = self.execution.waits_for
         return earlier
 
     async def _give_way(self, verb: str | None = None, seconds: float = REPLACED_SECONDS) -> tuple[Loss, ...]:

@@ -23,7 +23,7 @@ from weakref import WeakValueDictionary
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS, let_interrupts_in
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
-from streamweave_lab.engine.event_loop import KERNEL_TURNS_BETWEEN, HostedRun, in_kernel, scheduler_of
+from streamweave_lab.engine.event_loop import KERNEL_ITERATIONS_BETWEEN, HostedRun, in_kernel, scheduler_of
 from streamweave_lab.engine.profiling.sources import own_line_of
 from streamweave_lab.status.document import LoopStatus
 
@@ -107,7 +107,7 @@ class LoopMonitor:
         threading.Thread(target=self._watch, args=(self._stop,), name="streamweave watchdog", daemon=True).start()
         if in_kernel():
             scheduler = scheduler_of(self.loop)
-            scheduler.iterations_between = KERNEL_TURNS_BETWEEN
+            scheduler.iterations_between = KERNEL_ITERATIONS_BETWEEN
             scheduler.is_guarded = let_interrupts_in(self.loop)
         _SWITCH_INTERVAL.enter()
         self._shutdown_hook = self._abandon_runs_at_shutdown()

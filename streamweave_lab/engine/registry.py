@@ -14,7 +14,7 @@ from typing import cast
 from weakref import ref
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.ended_run import EndedRun
 from streamweave_lab.engine.events.abandoned import describe_progress, report_abandoned, set_exit_code
 from streamweave_lab.engine.local_run import LocalRun
@@ -30,14 +30,14 @@ _PROGRAM_ENDED = "the program ended"
 class _Entry:
     """The newest run of one name."""
 
-    def __init__(self, run: OwnRun, handed_over: HandedOverState) -> None:
+    def __init__(self, run: BaseRun, handed_over: HandedOverState) -> None:
         self._run = ref(run)  # `EndedRun.active_run` keeps it alive until it ends
         self.handed_over = handed_over
         if run.record is None:
             run.record = EndedRun(run)
         self._record = run.record
 
-    def run(self) -> OwnRun | None:
+    def run(self) -> BaseRun | None:
         """Return the run itself, unless it has ended and nobody uses it any more."""
         return self._run()
 
@@ -58,9 +58,9 @@ def runs() -> dict[str, LocalRun]:
     return {name: entry.run_or_record() for name, entry in _RUNS.items()}
 
 
-def active_runs() -> list[OwnRun]:
+def active_runs() -> list[BaseRun]:
     """Return every run of this process that has not ended, including those that are being replaced."""
-    active: list[OwnRun] = []
+    active: list[BaseRun] = []
     for entry in tuple(_RUNS.values()):
         run = entry.run()
         while run is not None:
@@ -75,7 +75,7 @@ def handed_over_state(name: str) -> HandedOverState:
     return _RUNS[name].handed_over if name in _RUNS else HandedOverState()
 
 
-def enter(run: OwnRun, handed_over: HandedOverState | None = None) -> OwnRun | None:
+def enter(run: BaseRun, handed_over: HandedOverState | None = None) -> BaseRun | None:
     """Make `run` the run of its name. Return the run that it replaces, if there is one.
 
     Without `handed_over`, state that was handed over and not used is forgotten.
@@ -86,7 +86,7 @@ def enter(run: OwnRun, handed_over: HandedOverState | None = None) -> OwnRun | N
     return None if earlier is None else earlier.run()
 
 
-def put_back(run: OwnRun, earlier: OwnRun) -> None:
+def put_back(run: BaseRun, earlier: BaseRun) -> None:
     """Make `earlier` the run of its name again, because `run` could not replace it."""
     if run.name in _RUNS and _RUNS[run.name].run() is run:
         _RUNS[run.name] = _Entry(earlier, _RUNS[run.name].handed_over)

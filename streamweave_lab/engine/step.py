@@ -25,10 +25,10 @@ from streamweave_lab.engine.core.runners.gate import TurnGate
 from streamweave_lab.engine.core.runners.paced_source import PacedAsyncRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.turns import Core
-from streamweave_lab.engine.event_loop import KERNEL_TURNS_BETWEEN, SLICE_SECONDS
+from streamweave_lab.engine.event_loop import KERNEL_ITERATIONS_BETWEEN, SLICE_SECONDS
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.readings.node_counts import reading
+from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.engine.readings.unvalidated import document
 from streamweave_lab.errors import IllegalMoveError
 from streamweave_lab.status.document import PauseStatus
@@ -116,14 +116,14 @@ class Pause:
     def __init__(self, core: Core) -> None:
         self._core = core
         self._began = core.clock.now()
-        self._backlogs = {state.node.name: reading(state.source, "backlog") for state in core.sources}
+        self._backlogs = {state.node.name: read_count(state.source, "backlog") for state in core.sources}
         self.sources = tuple(self._backlogs)
 
     def status(self) -> PauseStatus:
         """Return how long the pause has lasted, by how much backlogs have grown, and which sources hold items."""
         grown: dict[str, int] = {}
         for state in self._core.sources:
-            before, now = self._backlogs[state.node.name], reading(state.source, "backlog")
+            before, now = self._backlogs[state.node.name], read_count(state.source, "backlog")
             if before is not None and now is not None and now > before:
                 grown[state.node.name] = now - before
         held = tuple(
@@ -337,7 +337,7 @@ class Stepper:
             if core.runnable or core.facts:
                 now = core.clock.now()
                 guarded(core, "", self._run.take_turns, now, now + SLICE_SECONDS)
-                for _ in range(KERNEL_TURNS_BETWEEN):
+                for _ in range(KERNEL_ITERATIONS_BETWEEN):
                     await asyncio.sleep(0)
                 continue
             in_flight = [state for state in core.runners if state.activity is BUSY]  # busy, but without a turn to take

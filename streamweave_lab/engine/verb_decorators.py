@@ -12,11 +12,11 @@ from functools import wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.base_run import OwnRun
+    from streamweave_lab.engine.base_run import BaseRun
 
 P = ParamSpec("P")
 R = TypeVar("R")
-SomeRun = TypeVar("SomeRun", bound="OwnRun")
+SomeRun = TypeVar("SomeRun", bound="BaseRun")
 Method = TypeVar("Method", bound=Callable[..., Any])
 
 
@@ -57,7 +57,7 @@ def awaiting(verb: Method) -> Method:
     """Make a verb return its coroutine wrapped in an Awaiting."""
 
     @wraps(verb)
-    def call(run: OwnRun, /, *args: Any, **kwargs: Any) -> Awaiting:
+    def call(run: BaseRun, /, *args: Any, **kwargs: Any) -> Awaiting:
         return Awaiting(run.name, verb.__name__, _coroutine_of(verb, run, *args, **kwargs))
 
     return cast("Method", call)

@@ -10,7 +10,7 @@ import asyncio
 import inspect
 from typing import Any, Literal
 
-from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.events.abandoned import describe_progress, report_abandoned
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.registry import active_runs, runs
@@ -115,7 +115,7 @@ async def end_runs(budget: float = BUDGET) -> None:
         report_abandoned(run.name, f"{error}, in the last cell; {dropped}")
 
 
-def _ask_to_end(run: OwnRun, budget: float) -> asyncio.Future[Any] | None:
+def _ask_to_end(run: BaseRun, budget: float) -> asyncio.Future[Any] | None:
     """Ask a run to suspend or drain. Return None if it has ended, goes on on a cluster, or cannot be asked."""
     if run.settled or run._outlives_process:
         return None

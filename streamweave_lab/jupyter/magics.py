@@ -23,7 +23,7 @@ from IPython.core.magic import Magics, line_magic, magics_class
 
 from streamweave_lab.actor import acting
 from streamweave_lab.durations import parse_duration
-from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.registry import runs
 from streamweave_lab.errors import StreamweaveError
@@ -120,7 +120,7 @@ def _reason_to_refuse(verb: str, run: LocalRun | AttachedRun) -> str | None:
     state = run.status().state
     if state in ENDED:
         return f"it has {state}; start it again with graph.start()"
-    if isinstance(run, OwnRun):
+    if isinstance(run, BaseRun):
         needs_store = verb in ("savepoint", "suspend") or (verb == "checkpoint" and isinstance(run, LocalRun))
         if needs_store and not run._has_store:
             return "it was started without a store; pass store= to graph.start()"

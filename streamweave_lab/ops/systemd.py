@@ -21,7 +21,7 @@ from math import isinf
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.showing import how_many, instant, printable_line
@@ -92,7 +92,7 @@ _REFUSED_EVENTS = frozenset({"config.rejected", "config.not_applied"})
 
 
 @contextmanager
-def notifying(run: OwnRun, environ: Mapping[str, str] = os.environ) -> Iterator[None]:
+def notifying(run: BaseRun, environ: Mapping[str, str] = os.environ) -> Iterator[None]:
     """Report `run` to systemd from the running loop; for Type=notify-reload or notify.
 
     - READY=1 when the run is ready.
@@ -125,7 +125,7 @@ class Notifier:
 
     def __init__(
         self,
-        run: OwnRun,
+        run: BaseRun,
         notify_socket: NotifySocket,
         watchdog: float | None,
         on_ready: Callable[[], None] = lambda: None,
@@ -235,10 +235,10 @@ class Notifier:
         return status_line(summary(self._run.status(), self._refusal))
 
 
-_NOTIFIERS: WeakKeyDictionary[OwnRun, Notifier] = WeakKeyDictionary()
+_NOTIFIERS: WeakKeyDictionary[BaseRun, Notifier] = WeakKeyDictionary()
 
 
-def notifier_of(run: OwnRun) -> Notifier | None:
+def notifier_of(run: BaseRun) -> Notifier | None:
     """Return the notifier of `run` inside a `notifying(run)` block; None outside."""
     return _NOTIFIERS.get(run)
 

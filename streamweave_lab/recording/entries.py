@@ -115,7 +115,7 @@ def unpack_entries(data: bytes) -> tuple[list[Entry], int]:
     return entries, len(data) - intact_bytes
 
 
-def last_pulse(entries: Sequence[Entry]) -> RunEnd | None:
+def last_heartbeat(entries: Sequence[Entry]) -> RunEnd | None:
     """Return the content of the newest heartbeat that can be read; None if there is none."""
     for entry in reversed(entries):
         if entry.kind == HEARTBEAT and (heartbeat := entry.value(RunEnd)):

@@ -29,7 +29,7 @@ from streamweave_lab.recording.entries import (
     VERSION,
     Entry,
     Segment,
-    last_pulse,
+    last_heartbeat,
     segments_in,
     unpack_entries,
 )
@@ -40,7 +40,7 @@ from streamweave_lab.showing import how_many, instant, show
 from streamweave_lab.state.file_errors import error_text
 from streamweave_lab.state.find_store import as_store
 from streamweave_lab.state.lease import is_recent, process_identity
-from streamweave_lab.state.record_storage import RecordStorage, shelf_of
+from streamweave_lab.state.record_storage import RecordStorage, record_storage_of
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd
@@ -208,12 +208,12 @@ def read_record(store: Store | str | os.PathLike[str], graph: str | None = None)
             return read_record(opened, graph)
     if not isinstance(store, Store):
         raise TypeError(f"a record is read from a store, or from its path or URL, not from {show(store)}")
-    if (storage := shelf_of(store)) is None:
+    if (storage := record_storage_of(store)) is None:
         raise StateError(f"{show(store)} keeps no record; a SQLite file, a folder and PostgreSQL do")
     wait_for_last_writes()  # of runs in this process that have just ended
     try:
         with closing(storage):
-            record = read_shelf(storage, graph)
+            record = read_from_storage(storage, graph)
     except OSError as error:
         raise StateError(error_text(storage, "read", error)) from error
     return _mark_live_processes(record, store)
@@ -233,7 +233,7 @@ def _mark_live_processes(record: Record, store: Store) -> Record:
     return record
 
 
-def read_shelf(storage: RecordStorage, graph: str | None) -> Record:
+def read_from_storage(storage: RecordStorage, graph: str | None) -> Record:
     """Return the record in a record storage. Runs that have not said how they ended count as killed.
 
     Raises: StateError, and the errors of the storage.
@@ -290,12 +290,12 @@ def _list_segments(storage: RecordStorage, graph: str | None) -> list[Segment]:
 def _read_graph_name(storage: RecordStorage, segment: Segment) -> str:
     """Return the graph's name from a heartbeat in the segment, or else its form in the file name."""
     entries, _damaged_bytes = unpack_entries(storage.read(segment.name) or b"")
-    end = last_pulse(entries)
+    end = last_heartbeat(entries)
     return end.graph if end else segment.key
 
 
 def _make_run(number: int, entries: Sequence[Entry]) -> RecordedRun:
-    end = last_pulse(entries) or RunEnd("unknown", number=number, heard_at=entries[-1].at)
+    end = last_heartbeat(entries) or RunEnd("unknown", number=number, heard_at=entries[-1].at)
     return RecordedRun(entries, _as_killed(end))
 
 

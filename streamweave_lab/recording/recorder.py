@@ -86,7 +86,7 @@ class Recorder:
         self._written_memory = 0
         """The bytes of process memory in the last heartbeat that was written."""
 
-    def hear(self, event: EventStatus) -> None:
+    def add_event(self, event: EventStatus) -> None:
         """Queue an event of the run for the next sample. This is cheap. A warning or an ending causes a sample now."""
         if event.event in ROUTINE_EVENTS:
             self._latest_routine[event.event, event.node] = event

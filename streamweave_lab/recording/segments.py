@@ -19,7 +19,7 @@ from streamweave_lab.recording.entries import (
     VERSION,
     Entry,
     Segment,
-    last_pulse,
+    last_heartbeat,
     pack_entries,
     segments_in,
     unpack_entries,
@@ -139,7 +139,11 @@ class SegmentLog:
     def _read_end(self, run: int) -> RunEnd | None:
         """Return how a run ended, from its last readable heartbeat; None if it has none."""
         for segment in reversed(self._sizes):
-            if segment.run == run and segment.version == VERSION and (end := last_pulse(self._read_entries(segment))):
+            if (
+                segment.run == run
+                and segment.version == VERSION
+                and (end := last_heartbeat(self._read_entries(segment)))
+            ):
                 # Only one run writes at a time. So an earlier one that last said "running" has been killed.
                 return replace(end, how="killed") if end.how == "running" else end
         return None

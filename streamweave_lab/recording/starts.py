@@ -22,7 +22,7 @@ from streamweave_lab.recording.entries import (
     HEARTBEAT,
     VERSION,
     Entry,
-    last_pulse,
+    last_heartbeat,
     pack_entries,
     segments_in,
     unpack_entries,
@@ -87,7 +87,7 @@ def starts_in(storage: RecordStorage, graph: str) -> dict[str, RunEnd]:
     notes = {}
     for name in sorted(filter(_NOTE_NAME.fullmatch, sizes)):
         versions, _damaged_bytes = unpack_entries(storage.read(name) or b"")
-        note = last_pulse(versions)
+        note = last_heartbeat(versions)
         if note is not None and note.graph in accepted_graphs:
             notes[name] = note
     return notes

@@ -49,7 +49,7 @@ _CLOSED_WRITERS: WeakSet[Writer] = WeakSet()
 
 
 @dataclass(frozen=True)
-class Keeping:
+class RecordTarget:
     """Where and on what terms a run keeps its record. The functions are called in the writer's thread."""
 
     storage: RecordStorage
@@ -64,7 +64,7 @@ class Keeping:
 class Writer:
     """The writing thread of one run. It calls `notify` when it has read `previous`, and at its first `problem`."""
 
-    def __init__(self, target: Keeping, notify: Callable[[], None]) -> None:
+    def __init__(self, target: RecordTarget, notify: Callable[[], None]) -> None:
         self._target = target
         self._notify = notify
         self.previous: RunEnd | None = None

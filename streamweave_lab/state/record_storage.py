@@ -47,7 +47,7 @@ Shelf = RecordStorage
 """The name of the protocol in earlier releases."""
 
 
-def shelf_of(store: object) -> RecordStorage | None:
+def record_storage_of(store: object) -> RecordStorage | None:
     """Return a new record storage of a store; None if the store keeps no record. This never blocks."""
     # Ask the class, because a user's wrapper may pass on every attribute of one of our stores.
     if not hasattr(type(store), "record_shelf"):

@@ -54,7 +54,7 @@ def test_the_end_is_on_the_disk_when_a_verb_returns(store, verb, how):
         assert sw.read_record(store).runs[0].end.how == "running"
         await getattr(run, verb)()
         (page,) = pages(store)
-        assert segments.last_pulse(unpack_entries(page.read_bytes())[0]).how == how
+        assert segments.last_heartbeat(unpack_entries(page.read_bytes())[0]).how == how
 
     asyncio.run(main())
     assert [each.level for each in events(ended(shop(), store), "run.previous")] == ["info"]

@@ -10,7 +10,7 @@ import streamweave_lab as sw
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.recording import recorder, segments, vitals
 from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MOMENT, Entry
-from streamweave_lab.recording.reading import read_shelf
+from streamweave_lab.recording.reading import read_from_storage
 from streamweave_lab.recording.recorder import Recorder
 from streamweave_lab.recording.segments import SegmentLog
 from streamweave_lab.state.record_storage import FolderRecordStorage
@@ -35,7 +35,7 @@ def test_a_long_run_stays_within_the_limit_by_thinning_its_past(tmp_path, kind):
     for at in range(1500):
         write(opened, at, chance, kind)
         assert at % 10 or size_of(tmp_path) <= LIMIT
-    (run,) = read_shelf(FolderRecordStorage(tmp_path), "shop").runs
+    (run,) = read_from_storage(FolderRecordStorage(tmp_path), "shop").runs
     times = [entry.at for entry in run._entries if entry.kind == kind]
     assert (times == sorted(times), times[0] < 100, times[-30:]) == (True, True, list(range(1470, 1500)))
 
@@ -49,7 +49,7 @@ def test_many_short_runs_stay_within_the_limit_and_the_number_of_runs(tmp_path, 
             write(opened, at, chance)
         opened.delete_old_runs(0)
         assert size_of(tmp_path) <= 20_000
-    numbers = [run.end.number for run in read_shelf(FolderRecordStorage(tmp_path), "shop").runs]
+    numbers = [run.end.number for run in read_from_storage(FolderRecordStorage(tmp_path), "shop").runs]
     assert (len(numbers) <= 30, numbers[-1]) == (True, 40)
 
 

@@ -16,7 +16,7 @@ import streamweave_lab as sw
 from streamweave_lab.cluster import messages
 from streamweave_lab.cluster.local_workers import LocalWorkers
 from streamweave_lab.engine import registry
-from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.protocol import VERBS
 from streamweave_lab.errors import (
     ConfigError,
@@ -104,7 +104,7 @@ async def test_the_status_follows_the_run_and_explain_reads_it(run):
 
 def test_what_one_kind_of_run_has_the_others_have_too_or_say_why_not(run):
     engine = {"changes", "lifecycle", "record"}
-    names = {name for name in (*dir(sw.LocalRun), *dir(OwnRun), *VERBS) if not name.startswith("_")} - engine
+    names = {name for name in (*dir(sw.LocalRun), *dir(BaseRun), *VERBS) if not name.startswith("_")} - engine
     for name in sorted(names | {"graph", "scheduler", "spread"}):
         try:
             getattr(run, name)
@@ -391,7 +391,7 @@ async def test_a_newer_run_replaces_the_one_of_its_name_wherever_that_is(schedul
         assert (await first.stop()).replaced_by == f"replaced by a newer run of {starter.name!r}"
         assert "run.replaced" in [event.event for event in second.events]
     starter.own = first = second = None
-    while isinstance(sw.runs()[starter.name], OwnRun):  # a timer holds it for a moment longer
+    while isinstance(sw.runs()[starter.name], BaseRun):  # a timer holds it for a moment longer
         await asyncio.sleep(0.1)
         gc.collect()
     with pytest.raises(StreamweaveError, match="keep it in a variable"):

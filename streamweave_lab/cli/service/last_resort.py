@@ -28,7 +28,7 @@ from typing import Any
 from streamweave_lab.cli.exit_codes import Exit, exit_code, sentence
 from streamweave_lab.cli.service.early_signals import DUPLICATE_SIGNAL_SECONDS, EARLY
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS
 from streamweave_lab.engine.events.event_log import announce
 from streamweave_lab.engine.local_run import LocalRun
@@ -52,7 +52,7 @@ _STDERR = 2
 class LastResort:
     """A thread that watches the time limits of the end. It needs neither the event loop nor the main thread."""
 
-    def __init__(self, run: OwnRun, drain_timeout: float, say: Callable[[str], None]) -> None:
+    def __init__(self, run: BaseRun, drain_timeout: float, say: Callable[[str], None]) -> None:
         self._run = run
         self._drain_timeout = drain_timeout
         self._say = say

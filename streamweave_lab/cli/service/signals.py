@@ -24,7 +24,7 @@ from streamweave_lab.cli.service.early_signals import DUPLICATE_SIGNAL_SECONDS, 
 from streamweave_lab.cli.service.last_resort import LastResort
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import files_of
-from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.reports import Reloaded
@@ -45,7 +45,7 @@ _EXPLAIN_DELAY_SECONDS = 1.5
 
 @contextlib.contextmanager
 def handle_signals(
-    run: OwnRun, drain_timeout: float, say: Say, verify: float = 0.0, on_term: OnTerm = "drain"
+    run: BaseRun, drain_timeout: float, say: Say, verify: float = 0.0, on_term: OnTerm = "drain"
 ) -> Iterator[None]:
     """Let signals control `run` inside this block, and call `say` with a sentence about each.
 
@@ -86,7 +86,7 @@ def handle_signals(
         yield
 
 
-def _explain_delay(run: OwnRun, number: signal.Signals, say: Say) -> None:
+def _explain_delay(run: BaseRun, number: signal.Signals, say: Say) -> None:
     """Say why a signal has no effect yet, if the event loop is blocked."""
     loop = run.status().loop
     if loop.stalled_seconds:
@@ -97,7 +97,7 @@ def _explain_delay(run: OwnRun, number: signal.Signals, say: Say) -> None:
 class _EndOnSignal:
     """Drains or suspends the run at the first signal, and stops it at the next."""
 
-    def __init__(self, run: OwnRun, drain_timeout: float, say: Say, on_term: OnTerm) -> None:
+    def __init__(self, run: BaseRun, drain_timeout: float, say: Say, on_term: OnTerm) -> None:
         self._run = run
         self._drain_timeout = drain_timeout
         self._say = say
@@ -161,7 +161,7 @@ def _reopen_files(run: LocalRun) -> None:
             reopen()
 
 
-def _reload(run: OwnRun, say: Say, verify: float) -> None:
+def _reload(run: BaseRun, say: Say, verify: float) -> None:
     """Carry out SIGHUP: reopen output files, request a reload, and report its result to the user and systemd."""
     notifier = notifier_of(run)  # tells systemd about the reload; None without systemd
     if isinstance(run, LocalRun):

@@ -28,7 +28,7 @@ from streamweave_lab.recording.starts import StartNote
 from streamweave_lab.recording.writer import LAST_SECONDS
 from streamweave_lab.showing import show_text
 from streamweave_lab.state.find_store import as_store
-from streamweave_lab.state.record_storage import shelf_of
+from streamweave_lab.state.record_storage import record_storage_of
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.ending import how_told
 
@@ -137,7 +137,9 @@ class StartNotes:
     def _write(self, place: str, write: Callable[[StartNote], None]) -> None:
         with suppress(Exception):  # the command reports what is wrong with its store
             if self._note is None:
-                record_storage = shelf_of(as_store(place, must_exist=True))  # None if this store keeps no record
+                record_storage = record_storage_of(
+                    as_store(place, must_exist=True)
+                )  # None if this store keeps no record
                 if record_storage is not None:
                     self._note = StartNote(record_storage)
             if self._note is not None:

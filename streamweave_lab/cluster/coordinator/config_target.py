@@ -37,19 +37,19 @@ class ShardsTarget:
     async def apply(self, proposal: Proposal) -> Applied | Refused:
         """Order a version, and wait until all shards that run have taken it or one has refused it.
 
-        A proposal that `is_way_back` undoes a refused version, so it goes ahead despite a hanging call or the store.
+        A proposal that `undoes_harm` undoes a refused version, so it goes ahead despite a hanging call or the store.
         """
         cluster = self._cluster
         number = proposal.version
         notes: list[str] = []
         if reasons := tuple(why_not_now(cluster.config, cluster.lifecycle.state)):
             return Refused(reasons)
-        if not proposal.is_way_back and (hangs := hanging_calls(cluster.status)):
+        if not proposal.undoes_harm and (hangs := hanging_calls(cluster.status)):
             return Refused(hangs)
         try:  # the store comes first, because a shard that starts without a coordinator reads it there
             await cluster.in_store(cluster.log.publish_config, cluster.run_number, number, proposal.config.public())
         except StateError as error:
-            if not proposal.is_way_back:
+            if not proposal.undoes_harm:
                 return Refused((str(error),))
             notes.append(f"the store still has the refused version: {error}")  # the orders reach every shard anyway
         cluster.order(config_version=number, config=pack(proposal.config), verify=proposal.verify)
@@ -62,7 +62,7 @@ class ShardsTarget:
         if lagging_shards and not self.refusals():
             notes.append(f"these shards take it as soon as they can: {', '.join(lagging_shards)}")
             notes += hanging_calls(cluster.status)
-        if not proposal.is_way_back:
+        if not proposal.undoes_harm:
             cluster.begin_chore(f"version {number}", partial(self._take_back_if_refused, number))
         return Applied(notes=tuple(notes))
 

@@ -353,10 +353,10 @@ class Coordinator:
             size = (
                 f"{how_many(len(self.roster.shards), 'shard')} on {how_many(len(self.available_workers()), 'worker')}"
             )
-            origin = self._beginning.told  # such as "from their last commits"; empty for a new start
+            origin = self._beginning.description  # such as "from their last commits"; empty for a new start
             self.events.add("run.started", f"started with {size}, {origin}" if origin else f"started with {size}")
             if self._beginning.is_kept:  # the store is the user's, and not a temporary one
-                self.begin_chore("backups", partial(backups.keep_regularly, self.log, self.run_number, self.events))
+                self.begin_chore("backups", partial(backups.back_up_regularly, self.log, self.run_number, self.events))
 
     def _warn_of_late_drain(self) -> None:
         if (

@@ -14,7 +14,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.coordinator.heartbeats import Member
 from streamweave_lab.cluster.coordinator.split_progress import Reaches
 from streamweave_lab.cluster.messages import ShardAnswer
-from streamweave_lab.connector_base.splits.progress import Reach
+from streamweave_lab.connector_base.splits.progress import ShardProgress
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.status.document import ClusterStatus, ReasonCause, ShardState, ShardStatus, Status
 from streamweave_lab.status.ending import ENDED
@@ -121,8 +121,8 @@ class Roster:
         """Return how far in event time each shard has read its splits (files, partitions) of these sources."""
         reaches = {}
         for number, shard in self.shards.items():
-            # A shard that has ended will report nothing more. The default Reach holds no other shard back.
-            defaults = dict.fromkeys(sources, Reach()) if shard.has_ended else {}
+            # A shard that has ended will report nothing more. The default ShardProgress holds no other shard back.
+            defaults = dict.fromkeys(sources, ShardProgress()) if shard.has_ended else {}
             reaches[number] = {**defaults, **shard.answer.reaches}
         return reaches
 

@@ -1,7 +1,7 @@
 """Tell each shard how far the others have come with the splits (files, partitions) of a source.
 
-Each shard reports a `Reach`, its progress in event time, for each such source. The coordinator sends all of them to all
-shards. A shard that has nothing to read then moves its watermark with the others, and one that is far ahead waits.
+Each shard reports its progress in event time for each such source. The coordinator sends all reports to all shards.
+A shard that has nothing to read then moves its watermark with the others, and one that is far ahead waits.
 """
 
 from __future__ import annotations
@@ -9,22 +9,22 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from streamweave_lab.connector_base.splits.progress import UNKNOWN, Reach, together
+from streamweave_lab.connector_base.splits.progress import UNKNOWN, ShardProgress, together
 from streamweave_lab.engine.core.runners.split_source import SplitsRunner
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.local_run import LocalRun
 
-Reaches = Mapping[int, Mapping[str, Reach]]
+Reaches = Mapping[int, Mapping[str, ShardProgress]]
 """By shard and source."""
 
 
-def reaches_of(run: LocalRun | None) -> dict[str, Reach]:
+def reaches_of(run: LocalRun | None) -> dict[str, ShardProgress]:
     """Return the progress of each source of one shard that reads splits. Any thread may call this."""
     sources = () if run is None else run.core.sources
     return {source.node.name: source.reach() for source in sources if isinstance(source, SplitsRunner)}
 
 
-def reach_of_others(reaches: Reaches, source: str, shard: int, shards: int) -> Reach:
+def reach_of_others(reaches: Reaches, source: str, shard: int, shards: int) -> ShardProgress:
     """Return how far the parts of a source on the other shards have come."""
     return together(reaches.get(other, {}).get(source, UNKNOWN) for other in range(shards) if other != shard)

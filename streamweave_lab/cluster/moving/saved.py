@@ -21,7 +21,7 @@ from streamweave_lab.cluster.exchange.blocks import Block
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.made_with import MARK, marks_of
-from streamweave_lab.graph.code.definitions import mark_of_function
+from streamweave_lab.graph.code.definitions import fingerprint_of_function
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.combining.matching.node import JoiningNode
 
@@ -95,5 +95,5 @@ def has_keys(node: Node) -> bool:
 
 
 def _describe_key_functions(node: Node) -> str:
-    fingerprints = [mark_of_function(node.key_for(port)) for port in node.inputs]
+    fingerprints = [fingerprint_of_function(node.key_for(port)) for port in node.inputs]
     return _KEYS_PREFIX.format(node.name) + sha256(repr(fingerprints).encode()).hexdigest()[:16]

@@ -18,7 +18,7 @@ from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, S
 from streamweave_lab.cluster.plan.hot_keys import SampledKeys
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan, are_in_splits
 from streamweave_lab.connector_base.splits.in_splits import InSplits
-from streamweave_lab.connector_base.splits.progress import Reach
+from streamweave_lab.connector_base.splits.progress import ShardProgress
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement, placed
@@ -153,7 +153,7 @@ def _nodes_on(plan: SpreadPlan, shard: int, epoch: int, outgoing: Outgoing) -> d
     return nodes
 
 
-def _progress_of_other_shards(outgoing: Outgoing, source: str, shard: int, shards: int) -> Reach:
+def _progress_of_other_shards(outgoing: Outgoing, source: str, shard: int, shards: int) -> ShardProgress:
     return reach_of_others(outgoing.reaches(), source, shard, shards)
 
 

@@ -49,7 +49,7 @@ def read(log: ShardLog, db: Database, name: str) -> WholeState:
     return replace(state, label=f"the state that the shards had at {when:%Y-%m-%d %H:%M:%S} UTC")
 
 
-async def keep_regularly(log: ShardLog, run: int, events: Events) -> None:
+async def back_up_regularly(log: ShardLog, run: int, events: Events) -> None:
     """Make backups of the run with the number `run` until the task is cancelled."""
     while True:
         try:

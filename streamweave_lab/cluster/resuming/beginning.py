@@ -28,7 +28,7 @@ from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.resuming.going_back import Effect, WayBack
 from streamweave_lab.engine.resuming.resume import ResumeChoice, config_differs
-from streamweave_lab.engine.starting.begin_sinks import left_behind
+from streamweave_lab.engine.starting.begin_sinks import fresh_start_warning
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.savepoint_returns import note_return
 from streamweave_lab.state.savepoints import LEFT_BEHIND
@@ -57,7 +57,7 @@ class Beginning:
         self._allow_changed = allow_changed
         self.is_kept = is_kept
         """Whether the store outlives the run. Without a store of the user's, the run has a temporary one."""
-        self.told = ""
+        self.description = ""
         """Where the run continues from, in words; "" if it begins anew."""
         self._continues_in_place = False
         self._is_staged = False
@@ -99,7 +99,7 @@ class Beginning:
         """Have the shards open their last commits."""
         staging.stage(self.log, None)
         self._continues_in_place = True
-        self.told = "from their last commits"
+        self.description = "from their last commits"
 
     def move(self, plan: SpreadPlan) -> None:
         """Read the state to resume from, if there is one, convert it for `plan`, and stage it for the shards."""
@@ -112,7 +112,7 @@ class Beginning:
         upgrade = take_over_state(store, self.resume, state, plan.graph, plan, allow_changed=self._allow_changed)
         self._is_staged = True
         staging.stage(self.log, upgrade.encoded())
-        self.told = upgrade.description
+        self.description = upgrade.description
         self._way_back = upgrade.way_back
         self._effects = upgrade.effects
         self._damaged = upgrade.before.passed_over
@@ -124,7 +124,7 @@ class Beginning:
         """
         if self.resume:
             return ""
-        warning = left_behind(graph, self.log.newest())  # "" if no earlier state is worth a warning
+        warning = fresh_start_warning(graph, self.log.newest())  # "" if no earlier state is worth a warning
         if not warning or current_shard_log(self.log.store, graph.name) is None:
             return warning
         with self.log.store.transaction() as db:

@@ -20,7 +20,7 @@ from hashlib import sha256
 from math import inf
 from typing import TYPE_CHECKING, TypeVar
 
-from streamweave_lab.connector_base.splits.progress import UNKNOWN, Reach
+from streamweave_lab.connector_base.splits.progress import UNKNOWN, ShardProgress
 from streamweave_lab.connector_base.splits.split import Refused, Steps
 from streamweave_lab.connector_base.splits.splits import MAX_LEAD_SECONDS, Splits
 from streamweave_lab.graph.items.event_time import event_times
@@ -56,7 +56,7 @@ class InSplits(Source[T]):
     """How many more items must be read and dropped, to reach the position that `seek` was given."""
     _part: tuple[int, int] | None = None
     """Which part of the splits this source reads, and how many parts there are; None if it reads all."""
-    _other_shards: Callable[[], Reach] | None = None
+    _other_shards: Callable[[], ShardProgress] | None = None
     """Returns how far the other parts have come; None unless the source is divided among shards."""
     _has_several = True
     """Whether there can be more than one split. It is False for a single file."""
@@ -160,6 +160,6 @@ class InSplits(Source[T]):
         """Return whether items wait, or may wait, so that the source is not silent."""
         return self._splits is None or self._splits.has_items or not self._splits.has_scanned
 
-    def _reach(self) -> Reach:
+    def _reach(self) -> ShardProgress:
         """Return how far this part has come, for the other shards. Any thread may call this."""
         return UNKNOWN if self._splits is None else self._splits.report_for_peers(has_ended=False)

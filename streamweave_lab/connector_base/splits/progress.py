@@ -3,7 +3,7 @@
 A split is one timeline of a source, such as a file or a partition. In a cluster, each shard (a copy of the graph) reads
 some of the splits. If one split ran far ahead of the others, open windows would fill the memory. Two things prevent it:
 
-- `Reach` is the report that each shard sends to the others, about once a second.
+- `ShardProgress` is the report that each shard sends to the others, about once a second.
 - `LeadLimit` tells `Splits` when the fast splits must wait for the slowest.
 
 All event times are in seconds.
@@ -17,7 +17,7 @@ from math import inf
 from typing import NamedTuple
 
 
-class Reach(NamedTuple):
+class ShardProgress(NamedTuple):
     """How far one shard has come with its splits of a source. The defaults describe a shard without splits."""
 
     low: float = inf
@@ -30,14 +30,14 @@ class Reach(NamedTuple):
     """Whether all splits of the shard have ended."""
 
 
-UNKNOWN = Reach(low=-inf, has_ended=False)
+UNKNOWN = ShardProgress(low=-inf, has_ended=False)
 """Stands for a shard that has not reported yet. It may still send items of any event time."""
 
 
-def together(reports: Iterable[Reach]) -> Reach:
+def together(reports: Iterable[ShardProgress]) -> ShardProgress:
     """Combine the reports of several shards, as if one shard had all their splits."""
-    reports = [Reach(), *reports]  # the defaults are the result if there is no report
-    return Reach(
+    reports = [ShardProgress(), *reports]  # the defaults are the result if there is no report
+    return ShardProgress(
         low=min(report.low for report in reports),
         high=max(report.high for report in reports),
         latest_start=max(report.latest_start for report in reports),

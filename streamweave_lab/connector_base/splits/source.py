@@ -26,7 +26,7 @@ from typing import Any, TypeVar
 from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.connector_base.splits.in_splits import InSplits, part_of
 from streamweave_lab.connector_base.splits.place import Place
-from streamweave_lab.connector_base.splits.progress import Reach
+from streamweave_lab.connector_base.splits.progress import ShardProgress
 from streamweave_lab.connector_base.splits.quiet_warning import QuietSplitWatch
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.connector_base.splits.reader_calls import MAX_SPLITS, ReaderCalls
@@ -229,7 +229,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         """Return whether items wait or may wait, so that the source must not count as idle."""
         return self._is_away or super()._has_backlog() or any(each.split.backlog for each in self._places.values())
 
-    def _reach(self) -> Reach:
+    def _reach(self) -> ShardProgress:
         """Return how far this shard has come, for the other shards."""
         return super()._reach()._replace(has_ended=self._have_splits_ended)
 

@@ -27,7 +27,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.connector_base.splits.merge import Merge
-from streamweave_lab.connector_base.splits.progress import LeadLimit, Reach
+from streamweave_lab.connector_base.splits.progress import LeadLimit, ShardProgress
 from streamweave_lab.connector_base.splits.split import Split, Steps, Timing
 
 if TYPE_CHECKING:
@@ -50,7 +50,7 @@ _MAX_ASSUMED_OVERLAP = 512
 """Up to this many splits that have not begun are assumed to overlap in time, until merges show otherwise."""
 
 _EMPTY_MERGE = Merge()
-_NO_PEERS = Reach()
+_NO_PEERS = ShardProgress()
 
 _DueEntry = tuple[float, int, int, Split]
 """A split in the heap of due splits, as (key, rank, serial number, split). The serial number breaks ties."""
@@ -70,7 +70,7 @@ class Splits:
         self,
         timing: Timing | None,
         max_lead_seconds: float = MAX_LEAD_SECONDS,
-        ask_peers: Callable[[], Reach] | None = None,
+        ask_peers: Callable[[], ShardProgress] | None = None,
         columns: ColumnWork | None = None,
     ) -> None:
         """`timing` finds event times; None if there is no merging by time. `columns` is for readers of columns."""
@@ -145,11 +145,11 @@ class Splits:
             self._due.add(split)
             heappush(self._due_heap, (split.key, split.rank, next(self._serial_numbers), split))
 
-    def read_peer_progress(self) -> Reach:
+    def read_peer_progress(self) -> ShardProgress:
         """Return how far the other shards have come. Call this before a scan."""
         return _NO_PEERS if self._ask_peers is None else self._ask_peers()
 
-    def update_watermarks(self, peers: Reach, now: float, *, has_arrivals: bool = False) -> None:
+    def update_watermarks(self, peers: ShardProgress, now: float, *, has_arrivals: bool = False) -> None:
         """End a scan, and work out which splits hold event time back. `has_arrivals` says that splits have appeared.
 
         All splits with data must have been woken, and the `idle_at` of the others must be up to date. `peers` must be
@@ -244,9 +244,9 @@ class Splits:
         """Whether some split has items, or is being read."""
         return bool(self._due)
 
-    def report_for_peers(self, *, has_ended: bool) -> Reach:
+    def report_for_peers(self, *, has_ended: bool) -> ShardProgress:
         """Return how far this shard has come. Any thread may call this."""
-        return Reach(float(self.low), float(self.high), float(self._latest_start), has_ended)
+        return ShardProgress(float(self.low), float(self.high), float(self._latest_start), has_ended)
 
     def is_due(self, split: Split) -> bool:
         """Return whether a split has items, or is to be read."""

@@ -31,7 +31,7 @@ from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.engine.resuming.earlier_runs import show_earlier_runs
 from streamweave_lab.engine.resuming.going_back import WayBack
-from streamweave_lab.engine.starting.begin_sinks import StartSteps, Step, left_behind, needs_first_checkpoint
+from streamweave_lab.engine.starting.begin_sinks import StartSteps, Step, fresh_start_warning, needs_first_checkpoint
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.state.file_errors import is_disk_full, is_outage
@@ -135,7 +135,7 @@ class CheckpointScheduler:
 
     def _start_without_waiting(self) -> bool:
         """Start the sinks at once if the start has nothing else to wait for. Return whether all have started."""
-        lacks_lease = self._writer is not None and not self._writer.has_place
+        lacks_lease = self._writer is not None and not self._writer.has_lease
         needs_checkpoint = self._first_snapshots is not None or self.commits.are_needed
         if lacks_lease or needs_checkpoint or self.gate is not None:
             return False
@@ -164,7 +164,7 @@ class CheckpointScheduler:
         run, steps = self._run, self._steps
         async with run.changing:  # no barrier may be sent meanwhile
             await self._do_steps(steps.checks)
-            if steps.sinks and self._writer is not None and not self._writer.has_place:
+            if steps.sinks and self._writer is not None and not self._writer.has_lease:
                 await self._wait_for_lease(self._writer)
             self.is_prepared = True
             if self.gate is not None:
@@ -236,7 +236,7 @@ class CheckpointScheduler:
         """For a run that does not resume: warn if it may have been meant to, and show its sources their old states."""
         run = self._run
         earlier = await self._call_store(partial(writer.earlier, run.name))
-        if warning := left_behind(run.graph, earlier):
+        if warning := fresh_start_warning(run.graph, earlier):
             run.events.add("run.began_anew", warning, level="warning")
         store = getattr(writer, "store", None)  # the writers of shards have one too, unless they work in memory
         if store is not None:

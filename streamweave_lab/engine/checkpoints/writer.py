@@ -121,7 +121,7 @@ class CheckpointWriter(ABC):
         return False
 
     @property
-    def has_place(self) -> bool:
+    def has_lease(self) -> bool:
         """Whether the run is known to hold the lease. A writer that needs none always does."""
         return True
 
@@ -220,7 +220,7 @@ class StoreWriter(CheckpointWriter):
             self._lease.leave()
 
     @property
-    def has_place(self) -> bool:
+    def has_lease(self) -> bool:
         """Whether the run has taken the lease."""
         return self._lease is not None
 

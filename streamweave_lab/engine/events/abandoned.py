@@ -14,7 +14,7 @@ from typing import Any
 
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.event_loop import in_kernel
-from streamweave_lab.engine.readings.node_counts import reading
+from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.showing import how_many, printable
 
 
@@ -49,7 +49,7 @@ def describe_progress(sources: Sequence[SourceRunner]) -> str:
         return "items were still in flight"
     phrases = []
     for runner in sources:
-        sent, total = runner.items_out["out"], reading(runner.source, "total")
+        sent, total = runner.items_out["out"], read_count(runner.source, "total")
         amount = f"{sent:,} of {how_many(total, 'item')}" if total else how_many(sent, "item")
         phrases.append(f"{runner.node.name} had brought in {amount}")
     return ", ".join(phrases)

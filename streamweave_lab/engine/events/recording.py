@@ -27,12 +27,12 @@ from pydantic import ByteSize, TypeAdapter
 
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.lifecycle import Lifecycle
-from streamweave_lab.recording.entries import last_pulse
-from streamweave_lab.recording.reading import Record, RecordedRun, read_shelf
+from streamweave_lab.recording.entries import last_heartbeat
+from streamweave_lab.recording.reading import Record, RecordedRun, read_from_storage
 from streamweave_lab.recording.recorder import Recorder
-from streamweave_lab.recording.writer import FIRST_SECONDS, LAST_SECONDS, Keeping, Writer
+from streamweave_lab.recording.writer import FIRST_SECONDS, LAST_SECONDS, RecordTarget, Writer
 from streamweave_lab.showing import byte_size, printable, show
-from streamweave_lab.state.record_storage import shelf_of
+from streamweave_lab.state.record_storage import record_storage_of
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd
@@ -110,13 +110,13 @@ class Recording:
         """Begin to read how the run before ended. This changes nothing in the store."""
         run = self._run()
         try:
-            storage = shelf_of(self.store)  # the part of the store for records; None if it has none
+            storage = record_storage_of(self.store)  # the part of the store for records; None if it has none
         except Exception as error:  # of a user's own store
             self._warn(f"record_shelf() has raised {type(error).__name__}")
             return
         if storage is None or run is None:
             return
-        destination = Keeping(storage, run.name, self._max_bytes, self._has_lease, self._checkpoint_bytes)
+        destination = RecordTarget(storage, run.name, self._max_bytes, self._has_lease, self._checkpoint_bytes)
         writer = Writer(destination, self._add_pending_events_soon)
         with self._lock:
             self._writer = writer
@@ -191,10 +191,10 @@ class Recording:
             return None
         earlier: list[RecordedRun] = []
         with suppress(Exception):  # this run is worth showing even without the earlier ones
-            storage = None if self.store is None else shelf_of(self.store)
+            storage = None if self.store is None else record_storage_of(self.store)
             if storage is not None:
                 with closing(storage):
-                    stored_runs = read_shelf(storage, run.name).runs
+                    stored_runs = read_from_storage(storage, run.name).runs
                     earlier = [each for each in stored_runs if each.end.number < recent.end.number]
         return Record(run.name, "memory", (*earlier, recent))
 
@@ -203,7 +203,9 @@ class Recording:
         if self._recorder is None or not self._recorder.has_begun:
             return None
         entries = self._recorder.recent()
-        end = last_pulse(entries) or RunEnd("unknown")  # a pulse is the entry that says whether and how the run ended
+        end = last_heartbeat(entries) or RunEnd(
+            "unknown"
+        )  # a pulse is the entry that says whether and how the run ended
         number = 1  # its place among the runs in the store
         if self._writer is not None and self._writer.number:
             number = self._writer.number
@@ -220,7 +222,7 @@ class Recording:
 
     def _record_event(self, event: EventStatus) -> None:
         if self._recorder is not None:
-            self._recorder.hear(event)
+            self._recorder.add_event(event)
 
     def _is_worth_mentioning(self, before: RunEnd) -> bool:
         """Return whether this end of the previous run gets an event. A subclass leaves some out."""

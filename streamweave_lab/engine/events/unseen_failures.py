@@ -23,10 +23,10 @@ from streamweave_lab.tracebacks.debugger import can_debug, running_shell
 from streamweave_lab.tracebacks.frames import failing_call
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.base_run import OwnRun
+    from streamweave_lab.engine.base_run import BaseRun
     from streamweave_lab.errors import RunFailedError
 
-R = TypeVar("R", bound="OwnRun")
+R = TypeVar("R", bound="BaseRun")
 
 _GRACE_SECONDS = 0.5
 """How long a failure waits for a console or `done()`, which the next line or the next cell of Run All may bring."""
@@ -37,7 +37,7 @@ class _Notebook:
     """The state of this module. A kernel has one notebook."""
 
     lock = threading.Lock()
-    failed_runs: list[OwnRun] = []  # noqa: RUF012 - there is one notebook
+    failed_runs: list[BaseRun] = []  # noqa: RUF012 - there is one notebook
     """Runs that have failed a moment ago, and wait to be printed."""
     cell_context: Context | None = None
     """The context of the newest cell. A kernel sends what is printed in it to that cell, where the user is looking.
@@ -67,13 +67,13 @@ def _after_cell(*_: object) -> None:
         _print_if_unseen(run)
 
 
-def _on_run_end(weak_run: ref[OwnRun]) -> None:
+def _on_run_end(weak_run: ref[BaseRun]) -> None:
     run = weak_run()
     if run is not None and run.failure is not None:
         _print_soon(run)
 
 
-def _print_soon(run: OwnRun) -> None:
+def _print_soon(run: BaseRun) -> None:
     with _Notebook.lock:
         _Notebook.failed_runs.append(run)
     timer = threading.Timer(_GRACE_SECONDS, _print_if_unseen, [run])  # a thread, because a cell may block the loop
@@ -81,7 +81,7 @@ def _print_soon(run: OwnRun) -> None:
     timer.start()
 
 
-def _print_if_unseen(run: OwnRun) -> None:
+def _print_if_unseen(run: BaseRun) -> None:
     with _Notebook.lock:
         if run not in _Notebook.failed_runs:
             return
@@ -94,7 +94,7 @@ def _print_if_unseen(run: OwnRun) -> None:
         context.run(print, text, file=sys.stderr, flush=True)
 
 
-def _failure_lines(run: OwnRun, failure: RunFailedError) -> list[str]:
+def _failure_lines(run: BaseRun, failure: RunFailedError) -> list[str]:
     """Return the error, the last frames that are in the user's own code, and how to open the debugger."""
     lines = [f"RunFailedError: {failure}"]
     frames = _frames_of(run, failure)
@@ -108,7 +108,7 @@ def _failure_lines(run: OwnRun, failure: RunFailedError) -> list[str]:
     return lines
 
 
-def _frames_of(run: OwnRun, failure: RunFailedError) -> list[tuple[str, int, str]]:
+def _frames_of(run: BaseRun, failure: RunFailedError) -> list[tuple[str, int, str]]:
     """Return the file, line and function of each frame of the failing call. A worker's are read from the Status."""
     if can_debug(failure):
         frames = walk_tb(failing_call(failure.error))
@@ -116,7 +116,7 @@ def _frames_of(run: OwnRun, failure: RunFailedError) -> list[tuple[str, int, str
     return failed_at(run.status())
 
 
-def _how_to_debug(run: OwnRun) -> str:
+def _how_to_debug(run: BaseRun) -> str:
     """Return a hint that uses the name of the user's own variable for the run, if there is one."""
     names = [name for name, value in running_shell().user_ns.copy().items() if value is run and name[0] != "_"]
     if not names:

@@ -25,7 +25,7 @@ from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.turns import Core
-from streamweave_lab.engine.readings.node_counts import reading
+from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.engine.readings.read_in_flight import workloads
 from streamweave_lab.status.diagnosis.bottleneck import Bottleneck, EdgeUse, NodeUse, find_bottleneck
 from streamweave_lab.status.diagnosis.in_flight import work_ahead
@@ -172,8 +172,8 @@ def _awaits_known_items(runner: NodeRunner) -> bool:
         return False
     if runner.source.pauses:  # it keeps a pace by the run's clock, as a replay does, so it waits on purpose
         return False
-    total, position = reading(runner.source, "total"), reading(runner.source, "position")
-    return bool(reading(runner.source, "backlog")) or (total is not None and total > (position or 0))
+    total, position = read_count(runner.source, "total"), read_count(runner.source, "position")
+    return bool(read_count(runner.source, "backlog")) or (total is not None and total > (position or 0))
 
 
 # --- A standstill of event time ---

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from streamweave_lab.engine.core.interfaces import BLOCKED
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.engine.readings.node_counts import reading
+from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.engine.readings.read_splits import newest_of
 from streamweave_lab.errors import user_failure
 
@@ -103,11 +103,11 @@ class NumberReader:
             try:
                 # `runner.holds` adds unsent items and calls under way to the node's own count. Without any, skip it.
                 held = runner.holds if works_between_turns or runner in with_unsent_items else runner.node.holds
-            except user_failure():  # the `holds` of a user's node has raised; `reading` warns of that once
-                held = reading(runner.node, "holds") or 0
+            except user_failure():  # the `holds` of a user's node has raised; `read_count` warns of that once
+                held = read_count(runner.node, "holds") or 0
             backlog = total = nan
             if is_source:
-                backlog, total = or_nan(reading(runner.node, "backlog")), or_nan(reading(runner.node, "total"))
+                backlog, total = or_nan(read_count(runner.node, "backlog")), or_nan(read_count(runner.node, "total"))
             counts += (nan if frontier == no_time else frontier, runner.errors, runner.late_items)
             counts += received
             counts += sent

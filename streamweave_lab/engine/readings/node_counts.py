@@ -14,7 +14,7 @@ _LARGEST_COUNT = 2**63 - 1
 """The largest number that JSON readers, databases and metrics accept."""
 
 
-def reading(node: Node, name: str) -> int | None:
+def read_count(node: Node, name: str) -> int | None:
     """Return the attribute `name` of a node if it is a whole number; None if there is none or it cannot be read.
 
     If a property raises or returns something else, a warning says so once. From any thread.

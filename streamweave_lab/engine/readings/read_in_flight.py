@@ -18,7 +18,7 @@ from streamweave_lab.engine.core.runners.destination_sink import DestinationRunn
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.queue import Queue
-from streamweave_lab.engine.readings.node_counts import reading
+from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.graph.batch import Barrier, Batch
 from streamweave_lab.operators.clocked.batches import Batches
 from streamweave_lab.operators.clocked.delay import Delay, PostponingStep
@@ -105,7 +105,7 @@ def items_owed(runner: NodeRunner, *, input_ends: bool) -> int:
     if isinstance(node, Batches):  # each open batch becomes one item; it has no `_open` before it has been opened
         return len(getattr(node, "_open", ()))
     if isinstance(node, _SEND_ALL_AT_THE_END):
-        return reading(node, "holds") or 0
+        return read_count(node, "holds") or 0
     return 0
 
 

@@ -3,7 +3,7 @@
 The counters of a node are in its *runner*, the engine's object that drives the node. Those of an edge are in its
 *channel*, the queue between two runners. Both may change while another thread reads them here.
 
-`reading(node, name)` returns a count that a user's node offers, such as `backlog`; None if it has none or that raises.
+`read_count(node, name)` returns a count of a user's node, such as `backlog`; None if it has none or that raises.
 A runner uses -inf for an event time that is not known yet; a Status uses None.
 """
 
@@ -18,7 +18,7 @@ from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.readings.diagnosis import Diagnosis
-from streamweave_lab.engine.readings.node_counts import reading
+from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.engine.readings.read_in_flight import items_owed, seconds_each
 from streamweave_lab.engine.readings.read_splits import newest_of
 from streamweave_lab.engine.readings.summary import Summary
@@ -91,7 +91,7 @@ class NodeReader:
         # These apply only to sources.
         position = backlog = total = expected = backlog_growth = quiet_seconds = None
         if isinstance(runner, SourceRunner):
-            position, backlog, total = [reading(runner.source, name) for name in ("position", "backlog", "total")]
+            position, backlog, total = [read_count(runner.source, name) for name in ("position", "backlog", "total")]
             expected = run.progress.expected(runner)
             backlog_growth = runner.backlog_growth(backlog)
             if self._is_live and not runner.ended:
@@ -195,11 +195,11 @@ def _role(runner: NodeRunner) -> str:
 
 
 def _items_held(runner: NodeRunner) -> int:
-    """Return how many items a node holds. If the `holds` of a user's node raises, `reading` warns, and this is 0."""
+    """Return how many items a node holds. If the `holds` of a user's node raises, `read_count` warns, and this is 0."""
     try:
         return runner.holds
     except user_failure():
-        return reading(runner.node, "holds") or 0
+        return read_count(runner.node, "holds") or 0
 
 
 def _partly_late(runner: NodeRunner) -> int | None:

@@ -18,7 +18,7 @@ from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.turns import Core
-from streamweave_lab.engine.readings.node_counts import reading
+from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.operators.clocked.delay import WaitingStep
 from streamweave_lab.operators.combining.merge import Merge, Zip
 from streamweave_lab.status.document import ProgressStatus
@@ -83,11 +83,11 @@ class ProgressReader:
         """Return how many items a source will have read in the end, exactly or about; None if that is unknown."""
         source = runner.source
         if source.name in self.exhausted or not runner._is_needed:  # it has no more, or no node after it wants more
-            return max(reading(source, "position") or 0, runner.items_out["out"])
-        total = reading(source, "total")
+            return max(read_count(source, "position") or 0, runner.items_out["out"])
+        total = read_count(source, "total")
         # Our sources of files have this private estimate, which they can make once they are open.
         if total is None and self._began_at is not None and hasattr(type(source), "_engine_expected"):
-            return reading(source, "_engine_expected")
+            return read_count(source, "_engine_expected")
         return total
 
     def unfinished(self, runner: NodeRunner) -> int:
@@ -101,7 +101,7 @@ class ProgressReader:
         return runner.taken  # the batch that it is processing at this moment
 
     def _input(self, runner: SourceRunner) -> Input:
-        position, total = reading(runner.source, "position"), reading(runner.source, "total")
+        position, total = read_count(runner.source, "position"), read_count(runner.source, "total")
         return input_of(position, runner.items_out["out"], runner.errors, total, self.expected(runner))
 
     def _stages(self) -> Iterator[Stage]:

@@ -61,7 +61,7 @@ class ConfigRequest:
     restores: int | None = None
     """The number of the earlier version whose values it brings back, if it does."""
     notes: tuple[str, ...] = ()
-    is_way_back: bool = False
+    undoes_harm: bool = False
     """Whether it undoes a change that did harm."""
     is_reload: bool = False
     """Whether it reads the files again. A paused run does that later, because a signal's sender sees no refusal."""
@@ -134,7 +134,7 @@ class Changes:
             self._repeat_at_resume(request, verify)
         return report
 
-    def with_reach(self, planned: Plan) -> Plan:
+    def with_notes_on_unused_fields(self, planned: Plan) -> Plan:
         """Return a plan, which lists the changed fields, with a note on each that would not reach the nodes."""
         if planned.refused or self._run.config is None:
             return planned
@@ -291,9 +291,9 @@ class Changes:
             return await self._refuse(planned.refused, planned.changes)
         if new == run.config and request.restores is None:
             return self._record_unchanged(new, planned.notes)
-        if not request.is_way_back:
-            planned = self.with_reach(planned)
-        proposal = Proposal(new, run.reloads.version + 1, verify, request.is_way_back)
+        if not request.undoes_harm:
+            planned = self.with_notes_on_unused_fields(planned)
+        proposal = Proposal(new, run.reloads.version + 1, verify, request.undoes_harm)
         version = self._history_entry(
             "proposed",
             new,
@@ -317,7 +317,7 @@ class Changes:
     def _put_in_force(self, proposal: Proposal, version: Version) -> None:
         """Make a version that the nodes have the run's present one. It awaits nothing, so it is atomic."""
         run, reloads = self._run, self._run.reloads
-        self._previous = None if proposal.is_way_back or run.config is None else (run.config, reloads.version)
+        self._previous = None if proposal.undoes_harm or run.config is None else (run.config, reloads.version)
         run.config = proposal.config
         reloads.version = proposal.version
         reloads.epoch = version.epoch or 0
@@ -328,14 +328,14 @@ class Changes:
             reloads.rolled_back += 1
         else:
             reloads.applied += 1
-        reloads.last_successful = not proposal.is_way_back
+        reloads.last_successful = not proposal.undoes_harm
         reloads.last_at = self._clock.wall()
 
         event = "config.rolled_back" if version.restores else "config.applied"
         since = "" if version.epoch is None else f" since epoch {version.epoch}"
         origin = f" with the values of version {version.restores}" if version.restores else ""
         details = "; ".join([*map(str, version.changes), *version.notes]) or "nothing changed"
-        level = "warning" if proposal.is_way_back else "info"
+        level = "warning" if proposal.undoes_harm else "info"
         self._target.tell(event, f"version {reloads.version} active{since}{origin}: {details}", level)
 
     def _record_unchanged(self, new: Config, notes: tuple[str, ...]) -> Reloaded:
@@ -396,7 +396,7 @@ class Changes:
         after = f" after {verdict.seconds:.1f} s" if verdict.seconds else ""
         reasons = (*verdict.worse, f"so version {bad.version} was rolled back{after}")
         secret_notes = tuple(f"{name} went back too" for name in changed_secrets(self._present_config(), old))
-        request = ConfigRequest(lambda _: old, restores=old_number, notes=(*reasons, *secret_notes), is_way_back=True)
+        request = ConfigRequest(lambda _: old, restores=old_number, notes=(*reasons, *secret_notes), undoes_harm=True)
         rollback = await self._change(request)
         if not rollback.applied:
             run.reloads.last_successful = False

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from streamweave_lab.config.model import Config
-from streamweave_lab.engine.behind_hangs import met_unless_hanging, take_turn
+from streamweave_lab.engine.behind_hangs import acquire_barrier_lock, met_unless_hanging
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.readiness import why_not_ready
@@ -31,7 +31,7 @@ class Proposal:
     version: int
     verify: float
     """For how many seconds the run will be watched afterwards."""
-    is_way_back: bool
+    undoes_harm: bool
     """Whether it rolls back a version that did harm. Then it is applied even while a call of a node hangs."""
 
 
@@ -96,7 +96,7 @@ class BarrierTarget:
         run = self._run
         # `held` gets the lock that allows one barrier at a time. A barrier that is stuck takes it over from this block.
         async with AsyncExitStack() as held:
-            hang = await take_turn(run, held, insists=proposal.is_way_back)
+            hang = await acquire_barrier_lock(run, held, insists=proposal.undoes_harm)
             if hang is not None:
                 return Refused((hang.sentence,))
             await held.enter_async_context(

@@ -20,7 +20,7 @@ from functools import partial
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
-from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.checkpoints.writer import Cut
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.execution_parts import Resume
@@ -116,7 +116,7 @@ class HandOver(Replacing):
         present_state = on_loop_of(earlier, partial(state_now, earlier)).result(PATIENCE_SECONDS)
         return self._try_resume_from(present_state)
 
-    def _require_hand_over_from(self, earlier: OwnRun) -> LocalRun:
+    def _require_hand_over_from(self, earlier: BaseRun) -> LocalRun:
         """Return the earlier run. Raises: StateError if it cannot hand its state over in memory."""
         name = self.graph.name
         if not isinstance(earlier, LocalRun):
@@ -166,7 +166,7 @@ class HandOver(Replacing):
             self._try_resume_from(present_state)
         await asyncio.wrap_future(self._suspend(earlier))
 
-    def _suspend(self, earlier: OwnRun) -> Future[dict[str, int] | None]:
+    def _suspend(self, earlier: BaseRun) -> Future[dict[str, int] | None]:
         """Begin the suspend. The result is the positions of the sources, or None if the run is already ending."""
         assert isinstance(earlier, LocalRun)  # noqa: S101 - it was checked
 

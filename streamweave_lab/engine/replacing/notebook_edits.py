@@ -17,7 +17,7 @@ from streamweave_lab.operators.map import Map
 from streamweave_lab.tracebacks.debugger import running_shell
 
 if TYPE_CHECKING:
-    from streamweave_lab.engine.base_run import OwnRun
+    from streamweave_lab.engine.base_run import BaseRun
     from streamweave_lab.engine.lifecycle import Lifecycle
 
 _EDITS_BY_RUN: dict[Lifecycle, Edits] = {}
@@ -41,7 +41,7 @@ def watch_cells(shell: Any = None) -> None:
                 shell.events.register(event, callback)
 
 
-def _watch_new_runs(_cell: object = None) -> list[OwnRun]:
+def _watch_new_runs(_cell: object = None) -> list[BaseRun]:
     """Note the code of runs that are not watched yet, forget those that have ended, and return all active runs.
 
     This is also called before a cell, because a button or a task may start a run between two cells.
@@ -63,7 +63,7 @@ def _check_after_cell(_cell: object) -> None:
         _warn_of_redefined_classes(run, _EDITS_BY_RUN[run.lifecycle])
 
 
-def _warn_of_redefined_classes(run: OwnRun, edits: Edits) -> None:
+def _warn_of_redefined_classes(run: BaseRun, edits: Edits) -> None:
     """Warn if a node holds objects of a class that a cell has just defined again: old and new ones are never equal."""
     from streamweave_lab.engine.local_run import LocalRun
     from streamweave_lab.engine.replacing.replace_run import on_loop_of
@@ -73,7 +73,7 @@ def _warn_of_redefined_classes(run: OwnRun, edits: Edits) -> None:
         on_loop_of(run, partial(warn_of_replaced_classes, run.core.runners, replaced))
 
 
-def _nodes_in_other_processes(run: OwnRun) -> set[str]:
+def _nodes_in_other_processes(run: BaseRun) -> set[str]:
     """Return the nodes that run in worker processes, where even a function that they call by name keeps its code."""
     if run.status().host == "cluster":
         return set(run.graph.nodes)

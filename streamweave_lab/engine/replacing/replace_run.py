@@ -24,7 +24,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.engine import registry
-from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.checkpoints.writer import Cut, StoreWriter
 from streamweave_lab.engine.core.interfaces import NO_ITEM
 from streamweave_lab.engine.core.opening import close_early, open_early
@@ -286,7 +286,7 @@ class Replacing:
             say_under_the_cell(run.name, f"replaced an earlier run, {message}", is_warning=True)
         return message
 
-    async def _end_one(self, run: LocalRun, earlier: OwnRun, verb: str) -> tuple[Loss, ...]:
+    async def _end_one(self, run: LocalRun, earlier: BaseRun, verb: str) -> tuple[Loss, ...]:
         """End one earlier run, within the usual time limit unless that would lose items. Return its losses."""
         if not isinstance(earlier, LocalRun) or not self._must_lose_nothing(earlier):
             return await self._wait_with_notice(run, earlier, earlier._give_way(verb))
@@ -299,7 +299,7 @@ class Replacing:
         can_read_again = all(runner.source._goes_back() for runner in earlier.core.sources)
         return continues and not can_read_again
 
-    async def _wait_with_notice(self, run: LocalRun, earlier: OwnRun, ending: Coroutine[Any, Any, T]) -> T:
+    async def _wait_with_notice(self, run: LocalRun, earlier: BaseRun, ending: Coroutine[Any, Any, T]) -> T:
         """Wait for the end of an earlier run, and say so if that takes long."""
         ended = asyncio.ensure_future(ending)
         await asyncio.wait([ended], timeout=_NOTICE_AFTER_SECONDS)
@@ -313,19 +313,19 @@ class Replacing:
         return await ended
 
 
-async def until_begun(run: OwnRun) -> None:
+async def until_begun(run: BaseRun) -> None:
     """Wait until a run that waits for a still earlier one has begun, or has failed to."""
     if isinstance(run, LocalRun) and run._waits_for is not None:
         with suppress(RunFailedError):
             await run.started()
 
 
-def is_running_or_paused(run: OwnRun) -> bool:
+def is_running_or_paused(run: BaseRun) -> bool:
     """Return whether a run has begun, and has not begun to end."""
     return run.lifecycle.state in (State.RUNNING, State.PAUSED)
 
 
-def on_loop_of(run: OwnRun, call: Callable[[], T]) -> Future[T]:
+def on_loop_of(run: BaseRun, call: Callable[[], T]) -> Future[T]:
     """Make a call on the event loop of a run: now if that is the running one, or else as soon as it is free."""
     assert run.loop is not None  # noqa: S101 - a run that was started has one
     with suppress(RuntimeError):  # no loop runs here
@@ -336,10 +336,10 @@ def on_loop_of(run: OwnRun, call: Callable[[], T]) -> Future[T]:
     return answer
 
 
-def _active_runs_from(newest: object) -> list[OwnRun]:
+def _active_runs_from(newest: object) -> list[BaseRun]:
     """Return `newest` and the earlier runs for which it waits, as far as they have not ended and can still end."""
     active = []
-    run = newest if isinstance(newest, OwnRun) else None
+    run = newest if isinstance(newest, BaseRun) else None
     while run is not None:
         if not run.lifecycle.over and run.loop is not None and not run.loop.is_closed():
             active.append(run)

@@ -92,7 +92,7 @@ def loss_warnings(core: Core, resume: Resume) -> Iterator[tuple[str, str, str]]:
             yield "sink.rows_skipped", name, f"{message}; that is right only if the same rows come in the same order"
 
 
-def left_behind(graph: Graph, earlier: Checkpoint | None) -> str:
+def fresh_start_warning(graph: Graph, earlier: Checkpoint | None) -> str:
     """Return a warning for a run that begins anew although its store has the checkpoint `earlier`, or ""."""
     if earlier is None:
         return ""

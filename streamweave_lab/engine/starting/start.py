@@ -183,7 +183,7 @@ class StartOptions:
             recording.keep_in(
                 writer.store,
                 record_bytes(self.checkpointing.record),
-                has_lease=lambda: writer.has_place and not writer.lost,
+                has_lease=lambda: writer.has_lease and not writer.lost,
                 checkpoint_bytes=lambda: writer.last_bytes,
             )
 

@@ -87,7 +87,7 @@ def has_code(value: object) -> bool:
     return describe_code(value, held_code=[]) is not None
 
 
-def mark_of_function(function: object) -> str:
+def fingerprint_of_function(function: object) -> str:
     """Return a fingerprint of a function and the lambdas that it holds, without any other code that it uses."""
     definitions = [read_definition(function)]
     for definition in definitions:  # the list grows while the loop runs

@@ -18,7 +18,7 @@ from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.history import History
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import AnyRun
-from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.protocol import Verb, check_verb
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
@@ -176,7 +176,7 @@ class RemoteRun(AnyRun):
                 )
             raise AttributeError(f"a run has no {name!r}")
 
-        __await__ = OwnRun.__await__
+        __await__ = BaseRun.__await__
 
     def _repr_mimebundle_(self, **_: Any) -> Any:
         return run_bundle(self)

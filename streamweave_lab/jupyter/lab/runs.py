@@ -13,7 +13,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.actor import acting
-from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.protocol import Run, Verb
 from streamweave_lab.engine.registry import runs
 from streamweave_lab.errors import StreamweaveError
@@ -102,7 +102,7 @@ def _entries() -> dict[Run, _Entry]:
 
 def _entry(run: Run) -> _Entry:
     """Return the entry of a run. It is kept under the run's `record`, which outlives a run that was freed."""
-    return _ENTRIES.setdefault(run.record if isinstance(run, OwnRun) else run, _Entry())
+    return _ENTRIES.setdefault(run.record if isinstance(run, BaseRun) else run, _Entry())
 
 
 def _series(run: Run) -> str:

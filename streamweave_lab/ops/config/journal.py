@@ -34,7 +34,7 @@ from streamweave_lab.state.system_files import lock, move_own_file, sync_folder
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from streamweave_lab.engine.base_run import OwnRun
+    from streamweave_lab.engine.base_run import BaseRun
     from streamweave_lab.engine.execution_parts import Reloads
 
 
@@ -249,7 +249,7 @@ class Journal:
             return False
 
 
-def keep_history(run: OwnRun, path: str | os.PathLike[str], reloads: Reloads, emit: Callable[..., object]) -> None:
+def keep_history(run: BaseRun, path: str | os.PathLike[str], reloads: Reloads, emit: Callable[..., object]) -> None:
     """Continue the history in the journal at `path`, and have the run write its later versions there.
 
     This implements `run.keep_history`. `reloads` holds the run's present version number, and `emit` adds an event.

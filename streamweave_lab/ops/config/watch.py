@@ -32,11 +32,11 @@ from streamweave_lab.ops.config.settled_files import (
 
 if TYPE_CHECKING:
     from streamweave_lab.config.diff import Plan
-    from streamweave_lab.engine.base_run import OwnRun
+    from streamweave_lab.engine.base_run import BaseRun
     from streamweave_lab.engine.reports import Reloaded
 
 
-def watch_config(run: OwnRun, *, verify: Duration = 5.0) -> Watch:
+def watch_config(run: BaseRun, *, verify: Duration = 5.0) -> Watch:
     """Start to watch the files of the run's configuration. This implements `run.watch_config`.
 
     After each reload the run is observed for `verify` seconds, and a change that harms it is rolled back.
@@ -64,7 +64,7 @@ _DEBOUNCE_SECONDS = 0.1
 class Watch:
     """Reloads a run when a file of its configuration changes, until it is closed or the run ends."""
 
-    def __init__(self, run: OwnRun, files: tuple[Path, ...], verify: float) -> None:
+    def __init__(self, run: BaseRun, files: tuple[Path, ...], verify: float) -> None:
         self._run = run
         self._verify_seconds = verify
         self.files = tuple(path.absolute() for path in files)

@@ -19,7 +19,7 @@ from weakref import WeakSet
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.engine.base_run import OwnRun
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.extras import needing
 from streamweave_lab.ops.identity import instance_id
 from streamweave_lab.ops.metrics.series_limit import FOLDED, Series, measured, port_limit, report_folded
@@ -45,7 +45,7 @@ _SETTLE_SECONDS = 2.0
 
 
 def export(
-    run: OwnRun,
+    run: BaseRun,
     endpoint: str | None = None,
     *,
     every: Duration | None = None,
@@ -89,7 +89,7 @@ class Export:
     """
 
     def __init__(
-        self, run: OwnRun, to: Target, headers: Mapping[str, str] | None, every: float | None, limit: int
+        self, run: BaseRun, to: Target, headers: Mapping[str, str] | None, every: float | None, limit: int
     ) -> None:
         self.run = run
         self.endpoint = to.shown

@@ -22,7 +22,7 @@ from streamweave_lab.runbooks.diagnosis.ranking import judge
 from streamweave_lab.showing import how_many, instant
 from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.find_store import as_store
-from streamweave_lab.state.record_storage import shelf_of
+from streamweave_lab.state.record_storage import record_storage_of
 from streamweave_lab.state.store import Store
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.run_end import RunEnd
@@ -126,7 +126,7 @@ def with_store(sight: Sight, place: str, graph: str | None) -> Sight:
         sight = replace(sight, is_held=holder_of(opened, record.graph) is not None)
         if record.ends[-1].how != "running":
             sight = replace(sight, damage=_damage(opened, record.graph))
-        if (shelf := shelf_of(opened)) is not None:
+        if (shelf := record_storage_of(opened)) is not None:
             with closing(shelf):
                 sight = replace(sight, free_bytes=shelf.free_bytes())
     return sight

@@ -19,7 +19,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connector_base.splits.facts import describe_splits
-from streamweave_lab.connector_base.splits.progress import Reach
+from streamweave_lab.connector_base.splits.progress import ShardProgress
 from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Barrier
@@ -75,7 +75,7 @@ class SplitsRunner(SourceRunner):
             if (now := self.core.clock.now()) >= self._trend.due:
                 self._trend.note(now)
 
-    def reach(self) -> Reach:
+    def reach(self) -> ShardProgress:
         """Return how far this shard's splits have come, for the other shards. From any thread."""
         reach = self.source._reach()
         return reach._replace(low=inf, has_ended=True) if self.finished else reach

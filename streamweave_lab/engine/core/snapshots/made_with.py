@@ -19,7 +19,7 @@ from types import CodeType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.errors import StateError
-from streamweave_lab.graph.code.definitions import mark_of_function
+from streamweave_lab.graph.code.definitions import fingerprint_of_function
 from streamweave_lab.graph.code.instructions import PYTHON, with_inner
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.operators.windows.folds.folds import Fold
@@ -84,7 +84,9 @@ def marks_of(node: Node) -> dict[str, Any]:
         return {}
     arguments = {**arguments, **dict(_fold_parts(arguments))}
     described = {name: list(_describe(value)) for name, value in arguments.items()}
-    code = {name: mark_of_function(f) for name, value in arguments.items() if (f := _function_in(value)) is not None}
+    code = {
+        name: fingerprint_of_function(f) for name, value in arguments.items() if (f := _function_in(value)) is not None
+    }
     return {MARK: {"python": PYTHON, **described, _CODE: code}}
 
 
