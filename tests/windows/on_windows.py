@@ -216,7 +216,7 @@ def test_a_command_runs_a_graph_and_writes_utf_8_into_a_pipe(tmp_path):
 def test_every_command_can_be_loaded():
     commands = import_module("streamweave_lab.cli.main").COMMANDS
     for name, entry in commands.items():
-        module, function = entry.where.split(":")
+        module, function = entry.import_path.split(":")
         assert getattr(import_module(module), function).name == name
 
 
