@@ -72,7 +72,7 @@ def in_postgres(url):
 def output(request, tmp_path, monkeypatch):
     """A sink whose journal reaches two checkpoints or files back, and a function that reads its rows."""
     monkeypatch.setattr("streamweave_lab.connectors.sql.sqlite.journal._SNAPSHOTS_KEPT", 2)
-    monkeypatch.setattr("streamweave_lab.connectors.files.write.lines.record._MOST_ENTRIES", 2)
+    monkeypatch.setattr("streamweave_lab.connectors.files.write.lines.record._MAX_ENTRIES", 2)
     match getattr(request, "param", "sqlite"):
         case "lines":
             sink = JSONLinesFile("out", tmp_path / "out.jsonl", max_bytes=50)

@@ -1,4 +1,14 @@
-"""Counts: a hidden folder that says which run writes a file, and how far it has come."""
+"""Counts: record on the disk which run may write a sink's files, and how much it has written.
+
+A *writer* is the name of a sink in one run, or on one shard of it; a resumed run keeps the name. Its count is the name
+of an empty file, `<writer>.<count>.lines`, in the hidden folder `.<file name>.commits`. The sink chooses the unit:
+lines for JSON lines, chunks or files for the other formats. After a crash, the count tells the sink what it need not
+write again, even if the output was moved away since. A new writer removes the counts of all others, by which these
+find out that they must stop.
+
+Nothing is locked, and a *stale worker* (a process that was thought dead and replaced) may still act. So a count is
+raised by creating a new file and only then deleting the lower ones. If a crash leaves several, the highest is valid.
+"""
 
 from __future__ import annotations
 
@@ -7,18 +17,21 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from pathlib import Path
 from tempfile import mkdtemp
+from typing import NamedTuple
 
-from streamweave_lab.connectors.files.write.file_names import check_no_lines
+from streamweave_lab.connectors.files.write.file_names import check_all_empty
 from streamweave_lab.connectors.files.write.ledger import Ledger
 from streamweave_lab.state.system_files import patiently, sync_folder
 
 
-class Counts:
-    """How many lines or pieces a writer has written, as the name of an empty file in a hidden folder.
+class _CountFile(NamedTuple):
+    number: int
+    writer: str
+    path: Path
 
-    The highest name counts, so a stale worker cannot lower it. It keeps lines from being written again after their file
-    was moved away.
-    """
+
+class Counts:
+    """The counts of the writers of the output file at `path`."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -26,59 +39,68 @@ class Counts:
 
     def read(self) -> dict[str, int]:
         """Return the count of each writer."""
-        return {writer: count for count, writer, _ in self._files()}
+        return {file.writer: file.number for file in self._count_files()}  # a writer's highest comes last
 
     def is_taken_from(self, writer: str) -> bool:
         """Return whether another writer has begun here, even if it died while it moved the old files away."""
         if counts := self.read():
             return writer not in counts
+        # No count is left. If ours is in a bin, another writer's `begin` has got that far.
         return any(self.folder.glob(f"bin-*/{writer}.*.lines"))
 
     def begin(self, writer: str, mode: str, old_files: Callable[[], list[Path]], *, create: bool = False) -> None:
-        """Do with the files of earlier runs what `mode` says, unless another worker has done so.
+        """Make `writer` the only one, with the count 0, unless another worker has done so for it already.
 
-        Old files are moved to a bin, and all bins are removed before the first line is written. So a worker that hangs
-        here and wakes up cannot remove new lines.
+        `mode` says what happens to the output of earlier runs, which `old_files` lists: "append" keeps it, "replace"
+        deletes it, and "new" raises FileExistsError unless it is empty. With `create`, the output file is created.
+
+        Files are deleted by moving them to a temporary folder, a *bin*. All bins are removed before the first line is
+        written. So a worker that hangs here and wakes up later has no bin left, and cannot remove new lines.
         """
-        folder = self.folder
-        folder.mkdir(exist_ok=True)
-        bin_ = Path(mkdtemp(prefix="bin-", dir=folder))
+        self.folder.mkdir(exist_ok=True)
+        bin_folder = Path(mkdtemp(prefix="bin-", dir=self.folder))
         if writer not in self.read():
-            old = [] if mode == "append" else old_files()
-            if mode == "new" and (problem := next(filter(None, map(check_no_lines, old)), "")):
-                bin_.rmdir()
+            old_output = [] if mode == "append" else old_files()
+            if mode == "new" and (problem := check_all_empty(old_output)):
+                bin_folder.rmdir()
                 raise FileExistsError(problem)
             if mode != "append":
-                Ledger(self._path).move_to(bin_)
-            for file in [*self._of_others(writer), *old]:
+                Ledger(self._path).move_to(bin_folder)  # its notes describe the old output
+            counts_of_others = [file.path for file in self._count_files() if file.writer != writer]
+            for file in [*counts_of_others, *old_output]:
                 with suppress(FileNotFoundError):
-                    patiently(file.rename, bin_ / file.name)
+                    patiently(file.rename, bin_folder / file.name)  # retries on Windows while the file is open
             if create:
                 self._path.touch()
             sync_folder(self._path.parent)
             self.raise_to(writer, 0)
-        for each in folder.glob("bin-*"):
-            while each.exists():
-                with suppress(FileNotFoundError):
-                    shutil.rmtree(each)
+        self._remove_bins()
+
+    def _remove_bins(self) -> None:
+        for bin_folder in self.folder.glob("bin-*"):
+            while bin_folder.exists():
+                with suppress(FileNotFoundError):  # another worker is removing it too
+                    shutil.rmtree(bin_folder)
 
     def end(self, writers: Collection[str], successor: str) -> None:
-        """Let these writers write no more, if one of them is the last to have begun here."""
+        """If one of `writers` has a count here, stop it by making `successor` the only writer. The output stays."""
         if not self.read().keys().isdisjoint(writers):
-            self.begin(successor, "append", list)
-
-    def _of_others(self, writer: str) -> list[Path]:
-        return [file for _, other, file in self._files() if other != writer]
+            self.begin(successor, "append", old_files=list)  # `list()` gives no files
 
     def raise_to(self, writer: str, count: int) -> None:
         """Record a count durably."""
         self.folder.mkdir(exist_ok=True)
         (self.folder / f"{writer}.{count}.lines").touch()
         sync_folder(self.folder)
-        for earlier, other, file in self._files():
-            if other == writer and earlier < count:
-                file.unlink(missing_ok=True)
+        for file in self._count_files():
+            if file.writer == writer and file.number < count:
+                file.path.unlink(missing_ok=True)
 
-    def _files(self) -> list[tuple[int, str, Path]]:
-        named = ((file, *file.stem.partition(".")) for file in self.folder.glob("*.lines"))
-        return sorted((int(count), writer, file) for file, writer, _, count in named if count.isdecimal())
+    def _count_files(self) -> list[_CountFile]:
+        """Return the files that hold counts, the lowest count first."""
+        files = []
+        for path in self.folder.glob("*.lines"):
+            writer, _, count = path.stem.partition(".")
+            if count.isdecimal():
+                files.append(_CountFile(int(count), writer, path))
+        return sorted(files)

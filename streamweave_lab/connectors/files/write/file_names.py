@@ -1,15 +1,26 @@
-"""The names of the files that a sink writes, and which shard answers for which old file."""
+"""Make and recognise the names of the files that a file sink writes.
+
+For the path `rows.jsonl` these are:
+
+    rows.jsonl                      the file of a sink that runs in one place
+    rows.shard-3.jsonl              the file of shard 3; a shard is one copy of the graph in a cluster
+    rows-000002.jsonl               a numbered file, if the sink has a limit of size, rows or age
+    rows-1a2b3c4d-line-500.jsonl    a spare file, for lines whose own file another program has changed
+
+A shard's numbered and spare files have both parts, as in `rows.shard-3-000002.jsonl`.
+"""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from streamweave_lab.connector_base.output_paths import COMPRESSED
 
 
 def _suffix(path: Path) -> str:
+    """Return the suffix of the format together with that of a compression, such as ".csv.gz"."""
     return "".join(path.suffixes[-2:]) if path.suffix.lower() in COMPRESSED else path.suffix
 
 
@@ -35,39 +46,49 @@ def next_number(path: Path) -> int:
 
 
 def spare_file(path: Path, writer: str, line: int) -> Path:
-    """Return the file for lines whose own file another program has changed."""
+    """Return the file in which `writer` puts its lines from number `line` on, if their own file was changed."""
     return path.with_name(f"{_stem(path)}-{writer[:8]}-line-{line}{_suffix(path)}")
 
 
 def files_by_shard(path: Path) -> dict[Path, int | None]:
     """Return the files that sinks for `path` have written, each with its shard; None for a sink in one place."""
     # A number begins with 0, so that a file with a date in its name is never taken for ours.
-    middle = r"(?:\.shard-(\d+))?(?:-0\d{5}|-[0-9a-f]{8}-line-\d+)?"
-    pattern = re.compile(re.escape(_stem(path)) + middle + re.escape(_suffix(path)))
-    matches = ((file, pattern.fullmatch(file.name)) for file in sorted(path.parent.iterdir()))
-    return {file: int(match[1]) if match[1] else None for file, match in matches if match and file.is_file()}
+    shard = r"(?:\.shard-(\d+))?"
+    numbered_or_spare = r"(?:-0\d{5}|-[0-9a-f]{8}-line-\d+)?"
+    pattern = re.compile(re.escape(_stem(path)) + shard + numbered_or_spare + re.escape(_suffix(path)))
+    shard_by_file: dict[Path, int | None] = {}
+    for file in sorted(path.parent.iterdir()):
+        match = pattern.fullmatch(file.name)
+        if match and file.is_file():
+            shard_by_file[file] = int(match[1]) if match[1] else None
+    return shard_by_file
 
 
 def orphans(path: Path, shard: int | None, shards: Collection[int]) -> list[Path]:
-    """Return the files of shards on which the sink does not run now. Only the first of `shards` gets them."""
+    """Return the old files that belong to no current copy of the sink, if the copy on `shard` must deal with them.
+
+    The sink runs on `shards` now, and the lowest of them deals with all such files. `shard` is None if the sink runs in
+    one place; then the files of all shards are orphans.
+    """
     if not shards or shard not in (None, min(shards)):
         return []
-    present: Collection[int | None] = (None,) if shard is None else shards
-    return [file for file, owner in files_by_shard(path).items() if owner not in present]
+    current: Collection[int | None] = (None,) if shard is None else shards
+    return [file for file, owner in files_by_shard(path).items() if owner not in current]
 
 
 def shards_with_notes(path: Path) -> list[int]:
-    """Return the shards that have kept hidden notes next to `path`, also if they have no finished file."""
+    """Return the shards that have a hidden bookkeeping folder next to `path`, also if they have no finished file."""
     pattern = re.compile(rf"\.{re.escape(_stem(path))}\.shard-(\d+){re.escape(_suffix(path))}\.commits")
     return sorted(int(match[1]) for file in path.parent.iterdir() if (match := pattern.fullmatch(file.name)))
 
 
-def check_no_lines(file: Path) -> str:
-    """Return a message if a file that should be new has content, or ""."""
-    size = file.stat().st_size if file.is_file() else 0
-    if not size:
-        return ""
-    return (
-        f'{file.absolute()} already holds {size} bytes; move it away, or use mode="append" to write after '
-        f'them or mode="replace" to overwrite them, or resume the run that wrote them'
-    )
+def check_all_empty(files: Iterable[Path]) -> str:
+    """Return the message with which mode="new" refuses the first of `files` that has content, or "" if none has."""
+    for file in files:
+        size = file.stat().st_size if file.is_file() else 0
+        if size:
+            return (
+                f'{file.absolute()} already holds {size} bytes; move it away, or use mode="append" to write after '
+                f'them or mode="replace" to overwrite them, or resume the run that wrote them'
+            )
+    return ""

@@ -1,4 +1,12 @@
-"""FileSink: the settings and file names that all sinks of files have in common."""
+"""FileSink: the base of the sinks for JSON lines, CSV, Parquet and Arrow. It decides which files belong to a sink.
+
+In a cluster the graph is copied into *shards*. The engine then makes a copy of the sink for each, by `among_shards` and
+`on_shard`, and each copy has a file of its own. The inherited `_placement` lists those shards; it is None outside a
+cluster. Subclasses do the writing.
+
+`mode` says what a run that is not resumed does with old files: "new" refuses them, "append" keeps them, and "replace"
+deletes them. Files of shards on which the sink no longer runs are the job of the lowest shard.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +23,7 @@ from streamweave_lab.connector_base.output_paths import Mode, check_mode_and_lim
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.write.file_names import (
-    check_no_lines,
+    check_all_empty,
     file_of_shard,
     files_by_shard,
     orphans,
@@ -30,57 +38,76 @@ from streamweave_lab.state.file_errors import explain_errors
 class FileSink(DestinationSink):
     """A sink that writes to `path`, or on several shards to a file of its own for each."""
 
-    spread = "anywhere"
-    _can_undo = True
+    spread = "anywhere"  # any shard may write any item
+    _can_undo = True  # outside a cluster, rows are written at once, and a resume removes those after its checkpoint
 
     def __init__(
         self, name: str, path: str | os.PathLike[str], mode: Mode, max_bytes: int | None, max_seconds: Duration | None
     ) -> None:
         super().__init__(name)
         max_seconds = seconds_if_duration(self, "max_seconds", max_seconds)
-        self.path, self.mode, self.max_bytes, self.max_seconds = local_path(self, path), mode, max_bytes, max_seconds
+        self.path = local_path(self, path)
+        self.mode = mode
+        self.max_bytes = max_bytes
+        self.max_seconds = max_seconds
         check_mode_and_limits(self, mode, max_bytes=max_bytes, max_seconds=max_seconds)
         check_folder(self, self.path)
-        self._whole, self._drawn_in = self.path, folder_for(self.path)
+        self._whole = self.path
+        """The path as the user gave it. `on_shard` adds the shard to `path`, but not to this."""
+        self._drawn_in = folder_for(self.path)
+        """The folder to which `path` is relative: the working directory when the sink was made."""
         self._shard: int | None = None
+        """The shard in the name of this copy's files; None if the sink runs in one place."""
 
     def among_shards(self, shards: frozenset[int]) -> Self:
         """Return a sink that knows on which shards it runs, so that `mode` also applies to old files of others."""
-        own = copy(self)
-        own._placement = (self._placement or Placement(min(shards, default=0), shards, 0))._replace(shards=shards)
-        return own
+        sink = copy(self)
+        placement = self._placement or Placement(shard=min(shards, default=0), shards=shards, epoch=0)
+        sink._placement = placement._replace(shards=shards)
+        return sink
 
     def on_shard(self, shard: int) -> Self:
         """Return a sink with a file of its own for each shard, such as `rows.shard-3.jsonl`."""
-        own = copy(self)
-        own.path, own._shard = file_of_shard(self.path, shard), shard
-        return own
+        sink = copy(self)
+        sink.path = file_of_shard(self.path, shard)
+        sink._shard = shard
+        return sink
 
     def in_the_way(self) -> str:
         """Return why a run that is not resumed cannot write here, or "" if it can."""
-        return next(filter(None, map(check_no_lines, self._old_files())), "") if self.mode == "new" else ""
+        return check_all_empty(self._old_files()) if self.mode == "new" else ""
 
     def _as_it_was_on(self, shard: int | None) -> Self:
+        """Return a copy of this sink with the path that it has on `shard`, or with None in one place."""
         former = super()._as_it_was_on(shard)
-        whole = self.path if self._shard is None else self._whole
-        former.path, former._shard = whole if shard is None else file_of_shard(whole, shard), shard
+        given_path = self.path if self._shard is None else self._whole
+        former.path = given_path if shard is None else file_of_shard(given_path, shard)
+        former._shard = shard
         return former
 
     def _take_back_with(self, take_back: Callable[[Self], TakenBack]) -> TakenBack:
-        """Take back this shard's files. The first shard also does that for those on which the sink does not run now."""
+        """Roll this copy's files back to an older state. `take_back` removes the later rows of one copy of the sink.
+
+        The lowest shard, or a sink in one place, also calls it for each former copy that does not run now.
+        """
         sinks = [self]
         with explain_errors(self._full_path(), "written"):
-            present = self._placement.shards if self._placement and self._shard is not None else ()
-            if self._shard == min(present, default=None):
-                shards = (None, *shards_with_notes(self._as_it_was_on(None)._full_path()))
-                sinks += [self._as_it_was_on(each) for each in shards if each != self._shard and each not in present]
-            results = [*map(take_back, sinks)]
-        return TakenBack(sum(each.rows for each in results), [why for each in results for why in each.kept])
+            current = self._placement.shards if self._placement and self._shard is not None else ()
+            if self._shard == min(current, default=None):
+                path_without_shard = self._as_it_was_on(None)._full_path()
+                known = (None, *shards_with_notes(path_without_shard))
+                former = [shard for shard in known if shard != self._shard and shard not in current]
+                sinks += map(self._as_it_was_on, former)
+            results = [take_back(sink) for sink in sinks]
+        reasons_for_kept_rows = [reason for result in results for reason in result.kept]
+        return TakenBack(sum(result.rows for result in results), reasons_for_kept_rows)
 
     def _check_before_replacing(self) -> None:
+        """Raise FileExistsError before a running graph is ended for this one, if `mode` would refuse its files."""
         self._check_mode()
 
     def _adds_rows(self) -> bool:
+        """Return whether a run that is not resumed adds its rows to those of an earlier one."""
         return self.mode == "append"
 
     def _check_mode(self) -> None:
@@ -91,9 +118,10 @@ class FileSink(DestinationSink):
         return self._drawn_in / self.path
 
     def _conflicts_with(self, nodes: Sequence[Node]) -> Iterator[str]:
-        place = os.path.realpath(self._full_path())
-        sinks = [node for node in nodes if isinstance(node, FileSink) and os.path.realpath(node._full_path()) == place]
-        if len(sinks) > 1 and sinks[0] is self:
+        """Yield a message if another of the graph's `nodes` writes this file, or reads one that this sink replaces."""
+        path = os.path.realpath(self._full_path())
+        sinks = [node for node in nodes if isinstance(node, FileSink) and os.path.realpath(node._full_path()) == path]
+        if len(sinks) > 1 and sinks[0] is self:  # only the first of them reports it
             yield (
                 f"{self!r} and {sinks[1]!r} would both write {self.path}; give each its own path, or draw several "
                 f"edges to one sink"
@@ -108,6 +136,8 @@ class FileSink(DestinationSink):
 
     def _old_files(self) -> list[Path]:
         """Return the existing files to which `mode` applies."""
+        # `path` has this copy's shard in it already, so its own files are those without a further one.
         own = [file for file, shard in files_by_shard(self._full_path()).items() if shard is None]
         shards = self._placement.shards if self._placement else ()
-        return own + [file for file in orphans(self._drawn_in / self._whole, self._shard, shards) if file not in own]
+        of_former_shards = orphans(self._drawn_in / self._whole, self._shard, shards)
+        return own + [file for file in of_former_shards if file not in own]

@@ -1,4 +1,12 @@
-"""GrowingFile: a file that one writer appends to, and that can be cut back. It notices changes by other programs."""
+"""GrowingFile: a locked file that one sink appends to, and can truncate. Also some checks and helpers for such files.
+
+Other programs, such as logrotate, may rename, delete or empty the file meanwhile; `change` finds that out. So that a
+resumed run can recognise the file under any name, a checkpoint saves its *mark*:
+
+    {"file": inode number, "bytes": size, "tail": digest of the last 1,024 bytes}
+
+An `append` that fails removes what it has written. A crash may leave a part of one, which the resume truncates.
+"""
 
 from __future__ import annotations
 
@@ -22,18 +30,19 @@ TAIL = 1024
 """How many bytes before a position identify a file."""
 
 Change = Literal["", "deleted", "moved", "replaced", "cut", "longer"]
-"""What another program has done to a file: deleted or renamed it, put another file at its path, shortened it, or
-appended to it."""
+"""The ways in which another program can change a file: not at all, delete it, rename it, put another file at its path,
+shorten it, or append to it."""
 
 
 class GrowingFile:
     """The file at `path`, which is created if it does not exist. Everything is written to its end.
 
-    Raises: StateError, naming `node`, if another writer has it; OSError that names the file.
+    Raises: StateError, which names the sink `node`, if another writer has locked it; OSError that names the file.
     """
 
     def __init__(self, path: Path, node: str) -> None:
-        self.path, self._node = path, node
+        self.path = path
+        self._node_name = node
         flags = os.O_RDWR | os.O_CREAT | os.O_APPEND | getattr(os, "O_BINARY", 0)
         try:
             # Without Python's buffer: if the disk is full, that would write its content again when the file is closed.
@@ -41,16 +50,17 @@ class GrowingFile:
         except OSError as error:
             raise explained(path, "written", error) from error
         _lock(self._file, path, node)
-        self._number = os.fstat(self._file.fileno()).st_ino
+        self._inode = os.fstat(self._file.fileno()).st_ino
         self.size = self._file.seek(0, os.SEEK_END)
         """Its size in bytes, as far as this writer knows."""
         self.tail = self.read(max(0, self.size - TAIL))
         """Its last bytes."""
         self._is_durable = False
+        """Whether nothing was appended since the last fsync."""
         self._sync_lock = Lock()
         try:
             sync_folder(path.parent)
-        except BaseException:  # the error keeps this object, and with it the lock
+        except BaseException:  # else the traceback would keep this object alive, and with it the file's lock
             self._file.close()
             raise
 
@@ -58,30 +68,31 @@ class GrowingFile:
 
     def append(self, data: bytes) -> int:
         """Write all of `data`, or nothing. Return the byte at which it begins. Raises: OSError that names the file."""
-        rest, before = memoryview(data), self.size
+        unwritten = memoryview(data)
+        size_before = self.size
         self._is_durable = False
-        while rest:
+        while unwritten:
             try:
-                written = self._file.write(rest)
+                written = self._file.write(unwritten)
             except OSError as error:
                 with suppress(OSError):
-                    self.cut(before)
+                    self.cut(size_before)
                 raise self._write_error(error) from error
             self.size += written
-            rest = rest[written:]
+            unwritten = unwritten[written:]
         self.tail = data[-TAIL:] if len(data) >= TAIL else (self.tail + data)[-TAIL:]
         self.size = self._file.tell()  # another program may just have emptied it
         return self.size - len(data)
 
     def end_line(self) -> None:
-        """End the last line, if it has no end."""
+        """Append a newline, unless the file is empty or ends with one."""
         if self.tail and not self.tail.endswith(b"\n"):
             self.append(b"\n")
 
     def cut(self, size: int) -> None:
         """Keep only the first `size` bytes."""
         self._file.truncate(size)
-        self.look_again()
+        self.refresh()
 
     def make_durable(self) -> None:
         """Wait until everything that was written is on the disk. Can be called from any thread.
@@ -96,7 +107,7 @@ class GrowingFile:
                 os.fsync(self._file.fileno())
             except (OSError, ValueError) as error:
                 self._is_durable = False
-                raise OSError(f"{self._node}: {self.path} is not on the disk: {error}") from error
+                raise OSError(f"{self._node_name}: {self.path} is not on the disk: {error}") from error
 
     def close(self) -> None:
         """Make everything durable, and release the file for another writer."""
@@ -105,7 +116,7 @@ class GrowingFile:
         finally:
             self._file.close()
 
-    # --- Look ---
+    # --- Inspect ---
 
     @property
     def is_closed(self) -> bool:
@@ -114,21 +125,23 @@ class GrowingFile:
 
     def change(self) -> Change:
         """Return what another program has done to the file since the last write."""
-        here = os.fstat(self._file.fileno())
+        opened = os.fstat(self._file.fileno())
         try:
-            if not os.path.samestat(here, self.path.stat()):
+            if not os.path.samestat(opened, self.path.stat()):
                 return "replaced"
         except (FileNotFoundError, NotADirectoryError):
-            return "moved" if here.st_nlink else "deleted"
-        return "" if here.st_size == self.size else "cut" if here.st_size < self.size else "longer"
+            return "moved" if opened.st_nlink else "deleted"
+        if opened.st_size == self.size:
+            return ""
+        return "cut" if opened.st_size < self.size else "longer"
 
-    def look_again(self) -> None:
-        """Accept the file as it is now."""
+    def refresh(self) -> None:
+        """Read `size` and `tail` from the disk again, and so accept any change of them."""
         self.size = self._file.seek(0, os.SEEK_END)
         self.tail = self.read(max(0, self.size - TAIL))
 
     def mark(self) -> dict[str, Any]:
-        """Return what identifies the file later: its number on the disk, its size, and a digest of its last bytes."""
+        """Return the mark by which the file, as it is now, can be recognised later."""
         return self._mark(self.size, self.tail)
 
     def mark_at(self, size: int) -> dict[str, Any]:
@@ -146,9 +159,9 @@ class GrowingFile:
             return self.path.parent
 
     def ends_line(self, size: int) -> bool:
-        """Return whether a line ends after exactly `size` bytes."""
+        """Return whether a line ends after exactly `size` bytes. The start of the file counts as such an end."""
         if not 0 < size <= self.size:
-            return not size
+            return size == 0
         self._file.seek(size - 1)
         return self._file.read(1) == b"\n"
 
@@ -160,7 +173,7 @@ class GrowingFile:
     # --- Internal ---
 
     def _mark(self, size: int, tail: bytes) -> dict[str, Any]:
-        return {"file": self._number, "bytes": size, "tail": digest(tail)}
+        return {"file": self._inode, "bytes": size, "tail": digest(tail)}
 
     def _write_error(self, error: OSError) -> OSError:
         if error.errno not in _DISK_FULL:
@@ -170,15 +183,16 @@ class GrowingFile:
         return full
 
 
-def _lock(file: FileIO, path: Path, node: str, *, only_to_look: bool = False) -> None:
+def _lock(file: FileIO, path: Path, node: str, *, shared: bool = False) -> None:
+    """Lock a file without waiting. If another writer has the lock, close the file and raise StateError."""
     try:
-        lock(file.fileno(), shared=only_to_look)
+        lock(file.fileno(), shared=shared)
     except BlockingIOError as error:
         file.close()
         raise StateError(
             f"{node}: another sink or process is writing {path}; wait until it ends, or draw several edges to one "
             f"sink to write them to one file"
-        ) from error  # this cause shows that trying again later may help
+        ) from error  # by this cause, the engine knows that trying again later may help
 
 
 def check_free(path: Path, node: str) -> None:
@@ -190,28 +204,30 @@ def check_free(path: Path, node: str) -> None:
     except OSError as error:
         raise explained(path, "written", error) from error
     with file:
-        _lock(file, path, node, only_to_look=True)
+        _lock(file, path, node, shared=True)
 
 
 def check_can_create(path: Path, folder: Path) -> None:
     """Raise OSError, naming `path`, unless files can be made in `folder`. This changes nothing."""
     if not folder.is_dir():
-        number = errno.ENOTDIR if folder.exists() else errno.ENOENT
+        code = errno.ENOTDIR if folder.exists() else errno.ENOENT
     elif os.access(folder, os.W_OK | os.X_OK):
         return
+    elif sys.platform != "win32" and os.statvfs(folder).f_flag & os.ST_RDONLY:
+        code = errno.EROFS
     else:
-        number = errno.EROFS if sys.platform != "win32" and os.statvfs(folder).f_flag & os.ST_RDONLY else errno.EACCES
-    raise explained(path, "written", OSError(number, os.strerror(number)))
+        code = errno.EACCES
+    raise explained(path, "written", OSError(code, os.strerror(code)))
 
 
 def replace_durably(path: Path, blocks: Iterable[bytes]) -> None:
-    """Give a file this content in one step."""
+    """Give a file this content atomically. A crash leaves the old or the new content, and perhaps `<name>.new`."""
     new = path.with_name(f"{path.name}.new")
     with new.open("wb") as file:
         file.writelines(blocks)
         file.flush()
         os.fsync(file.fileno())
-    patiently(new.replace, path)
+    patiently(new.replace, path)  # retries on Windows while another program has the file open
     sync_folder(path.parent)
 
 

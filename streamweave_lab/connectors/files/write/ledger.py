@@ -1,4 +1,12 @@
-"""Ledger: hidden notes on where each writer has put its rows, for going back to a savepoint."""
+"""Ledger: hidden notes on where a file sink has put its rows, so that a rollback to a savepoint can remove them.
+
+A *writer* is the name of a sink in one run, or on one shard of it. Each note is the file `<writer>.<number>.note` in
+the hidden folder `.<file name>.commits/ledger-1`. The sink gives it its meaning: for JSON lines the number is that of a
+line and the note says where the line is; for the other formats an empty note stands for the output file of that number.
+
+A note is on the disk before the rows that it describes. So a crash may leave a note without rows, but no rows without
+their note. Nothing is locked: a worker that was thought dead and wakes up can only write the same note again.
+"""
 
 from __future__ import annotations
 
@@ -11,27 +19,25 @@ from uuid import uuid4
 from streamweave_lab.connectors.files.write.growing_file import replace_durably
 from streamweave_lab.state.system_files import patiently, sync_folder
 
-_KEPT = 1_000
+_MAX_NOTES = 1_000
 """How many notes stay while the graph has no savepoint."""
 
 
 class Ledger:
-    """The numbered notes of all writers of the files at `path`. Each is on the disk before the rows that it is about.
+    """The notes of all writers of the output at `path`. Old ones are deleted, unless `keeps_all` returns True."""
 
-    A note is a file of its own, so a stale worker can only write the same one again.
-    """
-
-    def __init__(self, path: Path, keeps_all: Callable[[], bool] = bool) -> None:
-        self._folder, self._keeps_all = path.with_name(f".{path.name}.commits") / "ledger-1", keeps_all
-        self._added = 0
+    def __init__(self, path: Path, keeps_all: Callable[[], bool] = lambda: False) -> None:
+        self._folder = path.with_name(f".{path.name}.commits") / "ledger-1"
+        self._keeps_all = keeps_all
+        self._notes_added = 0
 
     def numbers(self) -> dict[str, list[int]]:
         """Return the numbers of each writer's notes, in order."""
-        found: dict[str, list[int]] = {}
+        numbers_by_writer: dict[str, list[int]] = {}
         for file in self._folder.glob("*.note"):
             writer, _, number = file.stem.partition(".")
-            found.setdefault(writer, []).append(int(number))
-        return {writer: sorted(numbers) for writer, numbers in found.items()}
+            numbers_by_writer.setdefault(writer, []).append(int(number))
+        return {writer: sorted(numbers) for writer, numbers in numbers_by_writer.items()}
 
     def read(self, writer: str, number: int) -> bytes:
         """Return a note."""
@@ -46,34 +52,34 @@ class Ledger:
         if note or file.exists():
             draft = self._folder / f"{uuid4().hex}.draft"  # two workers may write the same note at once
             replace_durably(draft, [note])
-            patiently(draft.replace, file)
+            patiently(draft.replace, file)  # retries on Windows while another program has the file open
         else:
-            file.touch()
+            file.touch()  # a new empty note cannot be half written
         sync_folder(self._folder)
-        if self._added % _KEPT == 0:
+        if self._notes_added % _MAX_NOTES == 0:  # not each time, because this lists the folder
             self._forget_oldest()
-        self._added += 1
+        self._notes_added += 1
 
     def remove(self, writer: str, number: int) -> None:
         """Remove a note durably."""
         self._file(writer, number).unlink(missing_ok=True)
         sync_folder(self._folder)
 
-    def move_to(self, bin_: Path) -> None:
-        """Remove all notes, because their files are replaced."""
+    def move_to(self, bin_folder: Path) -> None:
+        """Move all notes into a folder that the caller will delete, because their output files are replaced."""
         with suppress(FileNotFoundError):
-            self._folder.rename(bin_ / self._folder.name)
+            self._folder.rename(bin_folder / self._folder.name)
 
     def clear(self) -> None:
-        """Delete all notes, where no other worker can be writing."""
+        """Delete all notes. Call this only where no other worker can be writing."""
         with suppress(FileNotFoundError):
             shutil.rmtree(self._folder)
 
     def _forget_oldest(self) -> None:
         files = [*self._folder.glob("*.note")]
-        if len(files) > _KEPT and not self._keeps_all():
+        if len(files) > _MAX_NOTES and not self._keeps_all():
             with suppress(FileNotFoundError):
-                for file in sorted(files, key=lambda file: file.stat().st_mtime_ns)[:-_KEPT]:
+                for file in sorted(files, key=lambda file: file.stat().st_mtime_ns)[:-_MAX_NOTES]:
                     file.unlink()
 
     def _file(self, writer: str, number: int) -> Path:

@@ -1,7 +1,14 @@
-"""PieceWriter: write numbered bytes at a fixed place in a file, and count them.
+"""PieceWriter: write a shard's rows to a file so that writing them a second time changes nothing.
 
-A checkpoint says at which byte of which file each piece belongs. A stale worker can only write the same bytes there
-again, so no lock is needed, and no file is ever shortened or renamed.
+In a cluster, a file sink first saves its rows in a checkpoint, divided into *pieces*: numbered chunks of bytes, each
+with the file and offset where it belongs. After the checkpoint's commit, the sink does this for each piece:
+
+    if not pieces.has(number):
+        pieces.write(number, file, offset, data)
+        pieces.count(number)
+
+A crash may leave a piece half written, or written but not counted. The next worker then writes the same bytes to the
+same offset. A worker that was thought dead can only do the same, so no lock is needed.
 """
 
 from __future__ import annotations
@@ -18,11 +25,14 @@ from streamweave_lab.state.system_files import sync_folder
 
 
 class PieceWriter:
-    """Writes one writer's numbered pieces, in order, to the files of the sink at `path`."""
+    """Writes pieces in order, for the sink at `path`. `writer` names its run and shard; `sink` is only for messages."""
 
     def __init__(self, sink: object, path: Path, writer: str) -> None:
-        self._sink, self._path, self._writer = sink, path, writer
+        self._sink = sink
+        self._path = path
+        self._writer = writer
         self._counts = Counts(path)
+        """The number of each writer's last written piece, kept in a hidden folder."""
 
     def has(self, number: int) -> bool:
         """Return whether a piece is counted as written. Raises: StateError if the files belong to a later run."""
@@ -32,20 +42,30 @@ class PieceWriter:
         return counts.get(self._writer, 0) >= number
 
     def write(
-        self, number: int, place: Path, offset: int, data: bytes, before: Callable[[IO[bytes]], object] = bool
+        self,
+        number: int,
+        target: Path,
+        offset: int,
+        data: bytes,
+        before_writing: Callable[[IO[bytes]], object] = lambda _: None,
     ) -> bool:
-        """Call `before`, and write a piece durably. Return False instead if that would leave a gap or change a byte."""
-        with explain_errors(place, "written"):
-            with _open(place) as file:
+        """Write a piece durably. Return False instead if that would leave a gap in `target`, or change a byte of it.
+
+        `before_writing` gets the open file, if the piece is really about to be written.
+        """
+        with explain_errors(target, "written"):
+            with _open(target) as file:
                 fits = _fits(file, offset, data)
-                if self.has(number):  # this worker has hung since it last looked, and may have opened a later file
+                # Ask again, with the file open. If this worker has hung since the caller asked, another may have
+                # written the piece, and `target` may be a later file of the same name by now.
+                if self.has(number):
                     return True
                 if not fits:
                     return False
-                before(file)
+                before_writing(file)
                 _write_at(file, offset, data)
-            if not offset:
-                sync_folder(place.parent)
+            if offset == 0:  # the file may be new
+                sync_folder(target.parent)
         return True
 
     def count(self, number: int) -> None:
@@ -58,6 +78,7 @@ def _open(path: Path) -> IO[bytes]:
 
 
 def _fits(file: IO[bytes], offset: int, data: bytes) -> bool:
+    """Return whether the file reaches `offset`, and any bytes that it has in the place of `data` are the same."""
     if file.seek(0, os.SEEK_END) < offset:
         return False
     file.seek(offset)

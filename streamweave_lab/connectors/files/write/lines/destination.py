@@ -1,4 +1,14 @@
-"""LinesDestination: how a JSONLinesFile writes on shards, after each commit."""
+"""LinesDestination: how a JSONLinesFile writes on a shard, which is one copy of the graph in a cluster.
+
+Lines are written only after the checkpoint that contains them is committed. They come as a `Pending`: the `rows` from
+number `first` to before `end`, of a `writer`, which is the name of this sink in this run and on this shard.
+
+1. Before the checkpoint, `layout` divides the lines into *pieces*, and gives each a file and an offset.
+2. After the commit, `write` puts each piece there, and then raises the writer's count of lines on the disk.
+
+A crash may leave a piece half written or uncounted. The next worker calls `restore`, and writes the same bytes to the
+same offset. If another program has changed that file meanwhile, the piece goes to a spare file of its own.
+"""
 
 from __future__ import annotations
 
@@ -30,29 +40,43 @@ class _Piece(NamedTuple):
     start: int
     end: int
     file: int
+    """The number in the file's name; 0 for the file without one."""
     offset: int
-    lead: bytes
-    """A line end, if the file lacks its last one."""
+    prefix: bytes
+    """Written before the lines: a newline if the file's last line lacks one, else nothing."""
+
+
+class _LinePosition(NamedTuple):
+    line_number: int
+    path: Path
+    inode: int
+    offset: int
 
 
 class LinesDestination:
     """The files of one shard as a `Destination`."""
 
-    can_refuse = False
+    can_refuse = False  # `write` rejects no line, so the sink need not keep the items
 
     def __init__(self, sink: JSONLinesFile) -> None:
-        self._sink, self.path = sink, sink._full_path()
-        self.row, self.rows = sink.line_for, sink._lines_for
+        self._sink = sink
+        self.path = sink._full_path()
+        # The methods of a `Destination` that turn one item, or a batch, into lines.
+        self.row = sink.line_for
+        self.rows = sink._lines_for
         self._counts = Counts(self.path)
         self._pieces: list[_Piece] = []
-        self._file = self._size = 0
-        """The number of the present file, and its size when all pieces are written."""
+        """The pieces that may not be written yet."""
+        self._file_number = 0
+        """The number of the file that gets the next line; 0 for the file without one."""
+        self._size = 0
+        """The bytes that this file will have when all pieces are written."""
         self._since: float | None = None
-        """The wall time of its first line."""
+        """The wall time of its first line; None unless files are numbered."""
         self._has_begun = False
-        self._ledger = Ledger(self.path, sink._has_savepoints)
-        self._stretch_end: tuple[int, Path, int, int] | None = None
-        """The number of the line that would continue the last one, its file, the inode of that, and its offset."""
+        self._ledger = Ledger(self.path, keeps_all=sink._has_savepoints)
+        self._next_position: _LinePosition | None = None
+        """Where a line would be that directly follows the last one written; None before the first."""
 
     def check(self) -> None:
         """Raise an exception if the files cannot be written, are in use, or must be new and are not."""
@@ -75,59 +99,79 @@ class LinesDestination:
     # --- Give lines their places ---
 
     def layout(self, pending: Pending) -> tuple[Any, ...]:
-        """Give the new lines their places, and return those of all."""
+        """Give the new lines their places. Return what a checkpoint saves: all pieces, and the state of the file."""
         self._pieces = [piece for piece in self._pieces if piece.start >= pending.first]
         start = self._pieces[-1].end if self._pieces else pending.first
         if start < pending.end:
             with explain_errors(self.path, "written"):
                 self._place(pending, start)
-        return [tuple(piece) for piece in self._pieces], self._file, self._size, self._since
+        return [tuple(piece) for piece in self._pieces], self._file_number, self._size, self._since
 
     def restore(self, pending: Pending) -> None:
         """Continue after the lines of a checkpoint."""
-        pieces, self._file, self._size, self._since = pending.layout
+        pieces, self._file_number, self._size, self._since = pending.layout
         self._pieces = [_Piece(*piece) for piece in pieces]
 
     def _place(self, pending: Pending, start: int) -> None:
-        sink, now, lead = self._sink, self._sink.clock.wall(), b""
-        count = self._counts.read().get(pending.writer)
-        files_stay = count is not None or pending.begun or sink.mode == "append"
-        if not self._file and (sink.max_bytes or sink.max_seconds):
-            self._begin_file(next_number(self.path) if files_stay else 1)
-        elif sink.max_seconds and self._since is not None and now >= self._since + sink.max_seconds:
-            self._begin_file(self._file + 1)
-        elif files_stay and max(count or 0, pending.first) >= start:  # another program may have moved the file
-            self._size, lead = _end_of(numbered_file(self.path, self._file))
+        """Add pieces for the lines from number `start` on, one for each file that they reach."""
+        sink = self._sink
+        prefix = self._choose_file(pending, start)
         offset = self._size
-        self._size += len(lead)
+        self._size += len(prefix)
         for number, line in enumerate(pending.rows[start - pending.first :], start):
             if sink.max_bytes and self._size and self._size + len(line) > sink.max_bytes:
                 if number > start:
-                    self._pieces.append(_Piece(start, number, self._file, offset, lead))
-                self._begin_file(self._file + 1)
-                start, offset, lead = number, 0, b""
+                    self._pieces.append(_Piece(start, number, self._file_number, offset, prefix))
+                self._begin_file(self._file_number + 1)
+                start = number
+                offset = 0
+                prefix = b""
             self._size += len(line)
-        self._pieces.append(_Piece(start, pending.end, self._file, offset, lead))
+        self._pieces.append(_Piece(start, pending.end, self._file_number, offset, prefix))
+
+    def _choose_file(self, pending: Pending, start: int) -> bytes:
+        """Set the file and offset for the line number `start`, and return the prefix of its piece."""
+        sink = self._sink
+        now = sink.clock.wall()
+        lines_written = self._counts.read().get(pending.writer)  # None before the writer's first `write`
+        # Unless the mode is "append", the first `write` removes the files that exist now.
+        files_stay = lines_written is not None or pending.begun or sink.mode == "append"
+        earlier_lines_are_written = max(lines_written or 0, pending.first) >= start
+        prefix = b""
+        if not self._file_number and (sink.max_bytes or sink.max_seconds):
+            self._begin_file(next_number(self.path) if files_stay else 1)
+        elif sink.max_seconds and self._since is not None and now >= self._since + sink.max_seconds:
+            self._begin_file(self._file_number + 1)
+        elif files_stay and earlier_lines_are_written:  # ask the disk, because another program may have moved the file
+            self._size, prefix = _end_of(numbered_file(self.path, self._file_number))
+        return prefix
 
     def _begin_file(self, number: int) -> None:
-        self._file, self._size, self._since = number, 0, self._sink.clock.wall()
+        self._file_number = number
+        self._size = 0
+        self._since = self._sink.clock.wall()
 
     # --- Write them ---
 
     def write(self, pending: Pending) -> Written:
-        """Write the lines that are not in their files yet; see `Destination`. Raises: OSError, StateError."""
+        """Write the lines that are not in their files yet. Raises: OSError, StateError."""
         with explain_errors(self.path, "written"):
             if not (pending.begun or self._has_begun):
                 self._begin(pending.writer)
                 self._has_begun = True
-        warnings = [self._write_piece(pending, _Piece(*piece)) for piece in pending.layout[0]]
+        pieces = pending.layout[0]
+        warnings = [self._write_piece(pending, _Piece(*piece)) for piece in pieces]
         return Written(warnings=[warning for warning in warnings if warning])
 
     def _begin(self, writer: str) -> None:
-        sink, record = self._sink, Record(self.path)
+        """Apply the sink's `mode` to the files of earlier runs, and register this writer."""
+        sink = self._sink
+        record = Record(self.path)  # has entries if runs outside a cluster have written here
         self._counts.begin(writer, sink.mode, sink._old_files, create=not (sink.max_bytes or sink.max_seconds))
-        if record.entries and not record.after(writer, 0):  # so that the resume of a run on one loop spares our lines
-            unknown, folder = {"file": 0, "bytes": 0, "tail": ""}, str(self.path.parent)
+        if record.entries and not record.after(writer, 0):
+            # Enter a takeover, so that such a run does not remove our lines if it is resumed.
+            unknown = {"file": 0, "bytes": 0, "tail": ""}
+            folder = str(self.path.parent)
             record.enter(
                 Entry(run=writer, part=1, mark=unknown, before=unknown, folder=folder, own=False, takeover=sink.mode)
             )
@@ -138,30 +182,39 @@ class LinesDestination:
         if pieces.has(piece.end):
             return ""
         lines = b"".join(pending.rows[piece.start - pending.first : piece.end - pending.first])
-        path, spare = numbered_file(self.path, piece.file), spare_file(self.path, pending.writer, piece.start)
+        path = numbered_file(self.path, piece.file)
+        spare = spare_file(self.path, pending.writer, piece.start)
 
-        def write(place: Path, offset: int, lead: bytes) -> bool:
-            note = partial(self._note, pending.writer, piece, place, offset, lead, lines)
-            return pieces.write(piece.end, place, offset, lead + lines, note)
+        def write(target: Path, offset: int, prefix: bytes) -> bool:
+            """Return False, and write nothing, if `target` has other bytes there or ends before `offset`."""
+            note = partial(self._note, pending.writer, piece, target, offset, prefix, lines)
+            return pieces.write(piece.end, target, offset, prefix + lines, before_writing=note)
 
-        fits = not spare.exists() and write(path, piece.offset, piece.lead)
+        # If the spare file exists, an earlier attempt has chosen it.
+        fits = not spare.exists() and write(path, piece.offset, piece.prefix)
         if not (fits or write(spare, 0, b"")):
             raise StateError(f"{self._sink!r}: another program has changed {spare}; move it away, and resume the run")
         pieces.count(piece.end)
         return "" if fits else f"{path} was moved or changed by another program; the lines of one commit are in {spare}"
 
     def _note(
-        self, writer: str, piece: _Piece, place: Path, offset: int, lead: bytes, lines: bytes, file: IO[bytes]
+        self, writer: str, piece: _Piece, target: Path, offset: int, prefix: bytes, lines: bytes, file: IO[bytes]
     ) -> None:
-        """Note where lines are about to be written, unless they continue a stretch; see `taking_back`."""
-        inode, start = os.fstat(file.fileno()).st_ino, offset + len(lead)
-        if may_go_back(self._sink) and self._stretch_end != (piece.start, place, inode, start):
-            first = lines[: lines.find(b"\n") + 1]
-            before = file.read(offset - file.seek(max(0, offset - TAIL)))
-            mark = {"file": inode, "bytes": start + len(first), "tail": digest((before + lead + first)[-TAIL:])}
-            note = {"name": place.name, "offset": start, "mark": mark}
+        """Note in the ledger where lines are about to be written, so that a rollback to a savepoint can find them.
+
+        Lines that directly follow the previous ones need no note. The note's mark identifies the file, even if it is
+        renamed: it has the inode, size and digest of the last bytes that the file has after the first of these lines.
+        """
+        inode = os.fstat(file.fileno()).st_ino
+        start = offset + len(prefix)
+        if may_go_back(self._sink) and self._next_position != _LinePosition(piece.start, target, inode, start):
+            first_line = lines[: lines.find(b"\n") + 1]
+            tail_start = file.seek(max(0, offset - TAIL))
+            tail = (file.read(offset - tail_start) + prefix + first_line)[-TAIL:]
+            mark = {"file": inode, "bytes": start + len(first_line), "tail": digest(tail)}
+            note = {"name": target.name, "offset": start, "mark": mark}
             self._ledger.add(writer, piece.start, json.dumps(note).encode())
-        self._stretch_end = piece.end, place, inode, start + len(lines)
+        self._next_position = _LinePosition(piece.end, target, inode, start + len(lines))
 
 
 def _end_of(path: Path) -> tuple[int, bytes]:

@@ -1,4 +1,16 @@
-"""FileSeries: the files that a JSONLinesFile writes one after the other."""
+"""FileSeries: append lines to a path whose file may be rotated, and remove the later ones when a run resumes.
+
+`LinesJournal` uses this for a JSONLinesFile outside a cluster. The sink rotates the file when it is full. Other
+programs, such as logrotate, may rename, empty or delete it at any time. Writing then continues in a new file.
+
+- A *mark* identifies a position in a file under any name: {"file": inode, "bytes": size, "tail": digest of the end}.
+- A *part* is a range of bytes that a run has written to one file without a gap. A run numbers its parts from 1.
+- The *record* is a hidden file with an entry for each new part: its `mark`, and the end of the part `before` it.
+- A *takeover* is an entry that says that the lines before it may be another run's. No resume removes those.
+
+A checkpoint saves the part and the mark. A crash may leave later lines in several files, and the last may be half
+written. But each entry is on the disk before its lines, so `resume` can find them all, and remove or keep them.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +24,13 @@ from uuid import uuid4
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connectors.files.write.file_names import next_number, numbered_file
 from streamweave_lab.connectors.files.write.growing_file import TAIL, GrowingFile, digest
-from streamweave_lab.connectors.files.write.lines.moved_files import count_lines, find_file, mark_in, remove_bytes
+from streamweave_lab.connectors.files.write.lines.moved_files import (
+    LineCount,
+    count_lines,
+    find_file,
+    mark_in,
+    remove_bytes,
+)
 from streamweave_lab.connectors.files.write.lines.record import Entry, Record
 from streamweave_lab.state.file_errors import explained
 from streamweave_lab.state.system_files import may_be_open, move_own_file
@@ -23,11 +41,11 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.files.write.growing_file import Change
     from streamweave_lab.graph.node import Node
 
-_PATIENCE = 1.0
+_SECONDS_TO_RECREATE = 1.0
 """How many seconds a program that renamed the file has to create the next one. logrotate expects to do this itself."""
-_NEXT_TRY = 1.0
+_SECONDS_BETWEEN_RENAMES = 1.0
 """After how many seconds to try again to rename a full file that another program has open."""
-_MOST_OPEN = 32
+_MAX_OLD_FILES = 32
 """How many earlier files may stay open until they are on the disk."""
 
 _MESSAGES: dict[Change, str] = {
@@ -39,34 +57,47 @@ _MESSAGES: dict[Change, str] = {
 }
 
 
-class _Stretch(NamedTuple):
-    """Lines that a run has written in one go."""
+class _Part(NamedTuple):
+    """Where the lines of one part are."""
 
     place: Path | None
     """Where their file is now; None if it is gone."""
     start: dict[str, Any]
+    """The mark before the first line."""
     end: int | None
+    """The offset after the last line; None for the end of the file."""
 
 
 class FileSeries:
-    """Writes lines to the file at `path`, and continues in a new one there if that is moved, deleted or full.
+    """The files that follow each other at `path`. Making one opens and locks the file there.
 
-    Every line is in exactly one of the files, also after a crash: `resume` finds the files again by their content.
+    `node` is the sink, whose clock is used and whose `tell` reports events. While `keeps_all` returns True, the record
+    forgets no entry.
     """
 
     def __init__(
-        self, path: Path, node: Node, max_bytes: int | None = None, keeps_all: Callable[[], bool] = bool
+        self, path: Path, node: Node, max_bytes: int | None = None, keeps_all: Callable[[], bool] = lambda: False
     ) -> None:
-        self._path, self._node, self._max_bytes = path, node, max_bytes
-        self.run, self._part = uuid4().hex, 1
-        self._new: tuple[dict[str, Any], str, bool] | None = None
-        """How the previous file was left. The first line in the present file enters this in the record."""
-        self._left: list[GrowingFile] = []
-        self._left_lock = Lock()
+        self._path = path
+        self._node = node
+        self._max_bytes = max_bytes
+        self.run = uuid4().hex
+        """The run's name in the record. `begin` and `resume` set it."""
+        self._part = 1
+        self._ended_part: tuple[dict[str, Any], str, bool] | None = None
+        """Set from the end of a part until the next line, which enters it in the record; None otherwise.
+
+        It has the mark of that end, the folder of its file, and whether the sink itself has moved the file. It is a
+        plain tuple because checkpoints save it.
+        """
+        self._old_files: list[GrowingFile] = []
+        """Rotated files that stay open until they are on the disk."""
+        self._old_files_lock = Lock()
         self._missing_since: float | None = None
-        self._cannot_open = False
+        """When the path was first found without a file, on the node's clock; None if it has one."""
+        self._has_warned_of_open_error = False
         self._refused_at: float | None = None
-        """When the full file could not be renamed, because another program has it open."""
+        """When the full file last could not be renamed, because another program has it open; None if it could."""
         self.file = GrowingFile(path, node.name)
         try:
             self._record = Record(path, keeps_all)  # only now, when no other writer can add to it
@@ -79,9 +110,11 @@ class FileSeries:
 
         With `on_record` the run enters its start even in an empty record, so that runs can tell their lines apart.
         """
-        self.run, on_record = run, on_record or bool(self._record.entries)
+        self.run = run
+        on_record = on_record or bool(self._record.entries)
         full_files = []
         if mode == "replace":
+            # These are the marks of the files that the sink itself has rotated.
             full_files = [entry["before"] for entry in self._record.entries if entry["own"]]
             self.file.cut(0)
         if on_record:
@@ -90,10 +123,11 @@ class FileSeries:
             self.file.end_line()
         # These go last. After a crash in between, the earlier run must not resume as if it still had all its lines.
         for mark in full_files:
-            if place := find_file(self._path, mark, set(), SYSTEM_CLOCK.wall()):
+            if place := find_file(self._path, mark, folders=set(), since=SYSTEM_CLOCK.wall()):
                 place.unlink()
 
     def _take_over(self, how: str) -> None:
+        """Enter a takeover at the end of the file. `how` is the sink's mode, or "resume"."""
         before = self.file.mark()
         self.file.end_line()
         entry = self._entry(self.file.mark(), before)
@@ -112,34 +146,35 @@ class FileSeries:
 
     def append(self, lines: Iterable[bytes]) -> None:
         """Write lines, each with its end."""
-        self.follow()
+        self.handle_changes()
         if self._max_bytes is None:
             self._write(b"".join(lines))
             return
         fitting: list[bytes] = []
         size = self.file.size
         for line in lines:
-            if size and size + len(line) > self._max_bytes and not self._must_wait():
+            if size and size + len(line) > self._max_bytes and not self._is_renaming_put_off():
                 self._write(b"".join(fitting))
-                self.complete()
-                fitting, size = [], self.file.size
+                self.rotate()
+                fitting = []
+                size = self.file.size
             fitting.append(line)
             size += len(line)
         self._write(b"".join(fitting))
 
-    def complete(self) -> None:
+    def rotate(self) -> None:
         """Rename a full file to the next number, and begin a new one."""
         full = self.file
-        self.follow(at_once=True)
+        self.handle_changes(at_once=True)
         if self.file is not full or not full.size:  # another program has just moved or emptied it
             return
         place = numbered_file(self._path, next_number(self._path))
         try:
-            move_own_file(partial(self._path.rename, place), full.close)
+            move_own_file(partial(self._path.rename, place), full.close)  # closes it only if the system requires that
         except OSError as error:
             if full.is_closed:
                 self.file = GrowingFile(self._path, self._node.name)
-            if not may_be_open(error):
+            if not may_be_open(error):  # Windows cannot rename a file that another program has open
                 raise explained(self._path, "renamed", error) from error
             self._put_off_renaming()
             return
@@ -152,73 +187,82 @@ class FileSeries:
             self._node.tell("sink.file_changed", f"{text}; it grows until that program closes it", "warning")
         self._refused_at = self._node.clock.now()
 
-    def _must_wait(self) -> bool:
-        return self._refused_at is not None and self._node.clock.now() < self._refused_at + _NEXT_TRY
+    def _is_renaming_put_off(self) -> bool:
+        return self._refused_at is not None and self._node.clock.now() < self._refused_at + _SECONDS_BETWEEN_RENAMES
 
-    def follow(self, *, at_once: bool = False) -> None:
-        """Look what other programs have done to the file, and continue accordingly."""
+    def handle_changes(self, *, at_once: bool = False) -> None:
+        """Check whether another program has changed or moved the file. If so, end the part, and report it.
+
+        Unless `at_once`, lines still go to a renamed file for a moment, while its successor may be created.
+        """
         change = self.file.change()
         if not change:
             self._missing_since = None
             return
-        if change == "moved" and not at_once and self._may_still_come():
+        if change == "moved" and not at_once and self._may_be_recreated():
             return
         if change in ("cut", "longer"):
             before = self.file.mark()
-            self.file.look_again()
-            self._new = self._new or (before, str(self._path.parent), False)
+            self.file.refresh()
+            if self._ended_part is None:
+                self._ended_part = before, str(self._path.parent), False
             self.file.end_line()
-        elif not self._begin_file(own=False, must=change == "deleted"):
+        elif not self._begin_file(own=False, required=change == "deleted"):
             return
         level = "info" if change == "longer" else "warning"
         self._node.tell("sink.file_changed", f"{self._path} {_MESSAGES[change]}", level)
 
-    def _may_still_come(self) -> bool:
+    def _may_be_recreated(self) -> bool:
         """Return whether to give the program that renamed the file more time to create the next one."""
         now = self._node.clock.now()
         if self._missing_since is None:
             self._missing_since = now
-        return now < self._missing_since + _PATIENCE
+        return now < self._missing_since + _SECONDS_TO_RECREATE
 
-    def _begin_file(self, *, own: bool, must: bool = True) -> bool:
+    def _begin_file(self, *, own: bool, required: bool = True) -> bool:
         """Leave the file, and open the one that is at the path now. Return whether that was possible.
 
-        `own` says that this sink has moved the old file. With `must`, an error that prevents it is raised.
+        `own` says that this sink has moved the old file. With `required`, an error that prevents it is raised.
         """
         try:
             new = GrowingFile(self._path, self._node.name)
         except OSError as error:
-            if must:
+            if required:
                 raise
-            if not self._cannot_open:
+            if not self._has_warned_of_open_error:
                 text = f"{error}; until that is fixed, lines go to the file that was there before and was renamed"
                 self._node.tell("sink.file_changed", text, "warning")
-            self._cannot_open = True
+            self._has_warned_of_open_error = True
             return False
-        old, self.file, self._cannot_open, self._missing_since = self.file, new, False, None
-        if self._new is None:  # otherwise no line was written to the old file
-            self._new = old.mark(), str(old.folder()), own
-        self._left.append(old)
-        if len(self._left) > _MOST_OPEN:
-            self._close_left()
+        old = self.file
+        self.file = new
+        self._has_warned_of_open_error = False
+        self._missing_since = None
+        if self._ended_part is None:  # otherwise no line was written to the old file
+            self._ended_part = old.mark(), str(old.folder()), own
+        self._old_files.append(old)
+        if len(self._old_files) > _MAX_OLD_FILES:
+            self._close_old_files()
         new.end_line()
         return True
 
     def _write(self, data: bytes) -> None:
         if not data:
             return
-        if self._new:
-            self._enter(self.file.mark(), data)
+        if self._ended_part:
+            self._enter_new_part(self.file.mark(), data)
         size, tail = self.file.size, self.file.tail
         if (start := self.file.append(data)) != size:  # another program has emptied or extended it at this very moment
             before = self.file.mark() | {"bytes": size, "tail": digest(tail)}
-            self._new = before, str(self._path.parent), False
-            self._enter(self.file.mark_at(start), data)
+            self._ended_part = before, str(self._path.parent), False
+            self._enter_new_part(self.file.mark_at(start), data)
 
-    def _enter(self, mark: dict[str, Any], data: bytes) -> None:
-        assert self._new is not None  # noqa: S101 - the callers have checked it
-        (before, folder, own), self._new = self._new, None
-        head = data[:TAIL]
+    def _enter_new_part(self, mark: dict[str, Any], data: bytes) -> None:
+        """Enter in the record that a part begins at `mark`, with the lines `data`."""
+        assert self._ended_part is not None  # noqa: S101 - the callers have checked it
+        before, folder, own = self._ended_part
+        self._ended_part = None
+        head = data[:TAIL]  # an empty file has no tail, so its first bytes will identify it
         mark |= {"head": digest(head), "head_bytes": len(head)}
         self._part += 1
         self._record.enter(Entry(run=self.run, part=self._part, mark=mark, before=before, folder=folder, own=own))
@@ -227,25 +271,26 @@ class FileSeries:
 
     def state(self) -> dict[str, Any]:
         """Return what a resumed run must know: which file it is, and how much of it belongs to the run so far."""
-        return {**self.file.mark(), "run": self.run, "part": self._part, "new": self._new, "at": SYSTEM_CLOCK.wall()}
+        position = {"run": self.run, "part": self._part, "new": self._ended_part, "at": SYSTEM_CLOCK.wall()}
+        return self.file.mark() | position
 
     def make_durable(self) -> None:
         """Wait until everything that was written is on the disk. Can be called from any thread."""
-        self._close_left()
+        self._close_old_files()
         self.file.make_durable()
 
     def close(self) -> None:
         """Make everything durable, and close the files."""
         try:
-            self._close_left()
+            self._close_old_files()
         finally:
             self.file.close()
 
-    def _close_left(self) -> None:
-        with self._left_lock:
-            while self._left:
-                self._left[0].close()
-                del self._left[0]
+    def _close_old_files(self) -> None:
+        with self._old_files_lock:
+            while self._old_files:
+                self._old_files[0].close()
+                del self._old_files[0]
 
     # --- Resume ---
 
@@ -256,19 +301,28 @@ class FileSeries:
         """
         if "run" not in state:
             return self._resume_from_first_version(state["bytes"], keep=keep)
-        self.run, self._part, self._new = state["run"], state["part"], state["new"]
+        self.run = state["run"]
+        self._part = state["part"]
+        self._ended_part = state["new"]
         mark = {name: state[name] for name in ("file", "bytes", "tail")}
         if takeovers := self._record.takeovers_after(self.run, self._part):
-            own = self._record.after(self.run, self._part)
-            self._tell_of_takeovers(takeovers, has_written=bool(own) or takeovers[0]["before"] != mark)
-            self._new = None
-            if takeovers[-1]["run"] != self.run:
-                self._part = 1 + (own[-1]["part"] if own else self._part)
+            own_entries = self._record.after(self.run, self._part)
+            has_later_lines = bool(own_entries) or takeovers[0]["before"] != mark
+            self._tell_of_takeovers(takeovers, has_written=has_later_lines)
+            self._ended_part = None
+            last_takeover = takeovers[-1]
+            if last_takeover["run"] != self.run:  # the file ends with another run's lines, so continue after them
+                last_part = own_entries[-1]["part"] if own_entries else self._part
+                self._part = last_part + 1
                 self._take_over("resume")
                 return 0
-            mark, self._part = takeovers[-1]["mark"], takeovers[-1]["part"]
+            # An earlier resume of this run has taken the file back. Only the lines since then can be removed.
+            mark = last_takeover["mark"]
+            self._part = last_takeover["part"]
         later = self._record.after(self.run, self._part)
-        return (self._keep_later if keep else self._remove_later)(mark, later, state["at"])
+        if keep:
+            return self._keep_later(mark, later, since=state["at"])
+        return self._remove_later(mark, later, since=state["at"])
 
     def _tell_of_takeovers(self, takeovers: list[Entry], *, has_written: bool) -> None:
         level = "warning"
@@ -277,70 +331,85 @@ class FileSeries:
         elif has_written:
             text = "was written by another run since the checkpoint; the lines of both stay, so some may be there twice"
         else:
-            text, level = "was written by another run since the checkpoint, whose lines stay", "info"
+            text = "was written by another run since the checkpoint, whose lines stay"
+            level = "info"
         self._node.tell("sink.file_changed", f"{self._path} {text}; the next lines follow what is there", level)
 
-    def _stretches(self, mark: dict[str, Any], later: list[Entry], since: float) -> Iterator[_Stretch]:
-        """Yield where the run has written after `mark`, the newest first."""
+    def _find_parts(self, mark: dict[str, Any], later: list[Entry], since: float) -> Iterator[_Part]:
+        """Yield where the run has written after `mark`, the newest first.
+
+        `later` has the run's entries after the checkpoint, and `since` is the checkpoint's wall time.
+        """
         folders = {Path(entry["folder"]) for entry in later}
-        starts, ends = [mark, *(entry["mark"] for entry in later)], [*(entry["before"] for entry in later), None]
-        pairs = [*zip(starts, ends, strict=True)]
-        # With `_new`, no line had been written to the file of the checkpoint.
-        for start, end in reversed(pairs if self._new is None else pairs[1:]):
-            place = (end and find_file(self._path, end, folders, since)) or find_file(self._path, start, folders, since)
-            yield _Stretch(place, start, end["bytes"] if end else None)
+        starts = [mark, *(entry["mark"] for entry in later)]
+        ends = [*(entry["before"] for entry in later), None]
+        bounds = [*zip(starts, ends, strict=True)]
+        if self._ended_part is not None:  # the checkpoint lay between two parts, so `mark` begins none
+            del bounds[0]
+        for start, end in reversed(bounds):
+            place = find_file(self._path, end, folders, since) if end else None
+            if place is None:
+                place = find_file(self._path, start, folders, since)
+            yield _Part(place, start, end["bytes"] if end else None)
 
     def _remove_later(self, mark: dict[str, Any], later: list[Entry], since: float) -> int:
+        """Remove the lines after `mark`, and their entries `later`. Return the number of lines."""
         lines = 0
-        first: Path | None = self._path
-        for place, start, end in self._stretches(mark, later, since):
+        checkpoint_file: Path | None = self._path
+        for place, start, end in self._find_parts(mark, later, since):
             if place is not None:
-                lines += count_lines(place, start["bytes"], end)[0]
+                lines += count_lines(place, start["bytes"], end).lines
                 remove_bytes(place, start["bytes"], end)
             if start is mark:
-                first = place
+                checkpoint_file = place
             elif place is not None and place != self._path and not place.stat().st_size:
                 place.unlink()
         parts = {entry["part"] for entry in later}
         self._record.replace([e for e in self._record.entries if e["run"] != self.run or e["part"] not in parts])
-        self.file.look_again()
-        if first != self._path:
-            self._continue_elsewhere(mark, first, own=bool(later) and later[0]["own"])
-        if self._new is None and self.file.size > mark["bytes"]:  # the next resume must spare these lines too
+        self.file.refresh()
+        if checkpoint_file != self._path:
+            self._continue_elsewhere(mark, checkpoint_file, own=bool(later) and later[0]["own"])
+        if self._ended_part is None and self.file.size > mark["bytes"]:
+            # Lines of another program follow the mark. Begin a part after them, so that the next resume spares them.
             self._part += 1
             self._record.enter(self._entry(self.file.mark(), mark))
         return lines
 
     def _keep_later(self, mark: dict[str, Any], later: list[Entry], since: float) -> int:
-        stretches = [*self._stretches(mark, later, since)]
-        counts = [count_lines(place, start["bytes"], end) if place else (0, 0) for place, start, end in stretches]
+        """Continue after the last whole line that the run has written. Return the number of lines after `mark`."""
+        parts = [*self._find_parts(mark, later, since)]
+        counts = [count_lines(place, start["bytes"], end) if place else LineCount(0, 0) for place, start, end in parts]
         if later:
-            self._part, self._new = later[-1]["part"], None
-        if stretches:
-            place, last, _ = stretches[0]
+            self._part = later[-1]["part"]
+            self._ended_part = None
+        if parts:
+            place, last_mark, _ = parts[0]  # the newest
             if place is not None:
-                self._remove_torn_line(place, counts[0][1])
-                last = mark_in(place, counts[0][1])
+                self._remove_torn_line(place, counts[0].end)
+                last_mark = mark_in(place, counts[0].end)
             if place != self._path:
-                self._continue_elsewhere(last, place, own=False)
-        return sum(lines for lines, _ in counts)
+                self._continue_elsewhere(last_mark, place, own=False)
+        return sum(count.lines for count in counts)
 
     def _remove_torn_line(self, place: Path, start: int) -> None:
         if remove_bytes(place, start):
-            self.file.look_again()
+            self.file.refresh()
             self._node.tell(
                 "sink.file_changed", f"a crash has left half a line in {place}, which was removed", "warning"
             )
 
     def _continue_elsewhere(self, state: dict[str, Any], place: Path | None, *, own: bool) -> None:
-        """Continue although the file of the checkpoint is not at the path: move it back, or begin a new one."""
+        """Continue although the file with the mark `state` is not at the path, but at `place`, or gone (None).
+
+        If the sink's `own` rotation has moved it and the path has no lines, move it back. Otherwise begin a new part.
+        """
         if place is not None and own and not self.file.size:
             self.file.close()
             place.replace(self._path)
             self.file = GrowingFile(self._path, self._node.name)
             return
         before = {name: state[name] for name in ("file", "bytes", "tail")}
-        self._new = before, str((place or self._path).parent), False
+        self._ended_part = before, str((place or self._path).parent), False
         self.file.end_line()
         if place is not None or state["bytes"]:
             where = f"is {place} now" if place else "was deleted, shortened or moved elsewhere"
@@ -350,7 +419,7 @@ class FileSeries:
             self._node.tell("sink.file_changed", text, "warning")
 
     def _resume_from_first_version(self, size: int, *, keep: bool) -> int:
-        """Resume from a checkpoint of the first version, which only knows how many bytes there were."""
+        """Resume from a checkpoint of the first release, which saved only the size of the file."""
         if self.file.ends_line(size):
             lines, end = count_lines(self._path, size)
             if keep:
@@ -358,7 +427,7 @@ class FileSeries:
             else:
                 self.file.cut(size)
             return lines
-        self.file.look_again()
+        self.file.refresh()
         self.file.end_line()
         text = f"{self._path} has changed since the checkpoint: it was renamed, shortened or replaced"
         self._node.tell("sink.file_changed", f"{text}; the next lines follow what is there", "warning")

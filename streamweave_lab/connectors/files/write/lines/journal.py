@@ -1,4 +1,11 @@
-"""LinesJournal: how a JSONLinesFile writes on one loop, where a resume takes later lines back."""
+"""LinesJournal: how a JSONLinesFile writes outside a cluster. It appends each line at once.
+
+A checkpoint saves a *mark*: the name of the run, which file it writes, and how many bytes that has. A crash may leave
+lines after the mark, which `go_back` removes or keeps. The sink's driver calls `check`, then `begin` for a new run or
+`go_back` for a resumed one, and then the other methods.
+
+`FileSeries` does the work on the files, also if they were rotated. This class adds the sink's `mode` and `max_seconds`.
+"""
 
 from __future__ import annotations
 
@@ -22,20 +29,26 @@ if TYPE_CHECKING:
 
 
 class LinesJournal(Undoable):
-    """Appends lines at once, and completes a file when it is old enough."""
+    """Appends lines at once, and rotates a file when it is old enough. `destination` serves only for its checks."""
 
     _files: FileSeries
+    """Set by `_open`, because making a journal must open nothing."""
 
     def __init__(self, sink: JSONLinesFile, destination: LinesDestination) -> None:
-        self._sink, self._destination, self._path = sink, destination, destination.path
+        self._sink = sink
+        self._destination = destination
+        self._path = destination.path
         self._is_open = False
         self._last_mark: Mark = {}
+        """The mark at `close`, for a checkpoint that is taken afterwards."""
 
     def check(self, mark: Mark | None) -> None:
         """Raise an exception if the file cannot be written, is in use, or `mode` or `mark` is refused."""
-        self._destination.check_access(needs_folder=bool(self._sink.max_bytes or self._sink.max_seconds))
+        rotates = bool(self._sink.max_bytes or self._sink.max_seconds)
+        self._destination.check_access(needs_folder=rotates)
         if mark is None:
             self._sink._check_mode()
+        # A hidden record lists the run's latest files. Marks of the first release have no "run", and do not use it.
         elif "run" in mark and Record(self._path).has_forgotten(mark["run"], mark["part"]):
             raise StateError(
                 f"{self._sink!r}: the checkpoint is too old: too many files have followed {self._path} since then to "
@@ -44,17 +57,20 @@ class LinesJournal(Undoable):
 
     def begin(self) -> None:
         """Open the file, and do with the lines of earlier runs what `mode` says."""
-        sink, has_existed = self._sink, self._path.exists()
+        sink = self._sink
+        has_existed = self._path.exists()
         files = self._open()
         sink._check_mode()  # again, now that no other writer can add lines
         with explain_errors(self._path, "written"):
-            has_store = sink._link is not None and sink._link.has_store
+            has_store = sink._link is not None and sink._link.has_store  # `_link` describes the sink's run
             if sink.mode != "append":
-                Ledger(self._path).clear()
+                Ledger(self._path).clear()  # notes on where runs in a cluster have put the old lines
+            # The record of runs is needed only if there may be other runs' lines, or this run may be resumed.
             files.begin(new_writer(sink), sink.mode, on_record=has_existed or has_store)
             if sink.mode == "replace":
-                if (counts := Counts(self._path)).read():  # so that a run on shards finds out when it resumes
-                    counts.begin(files.run, "append", list)
+                counts = Counts(self._path)
+                if counts.read():  # a run in a cluster has written here; displace it, so that it cannot resume
+                    counts.begin(files.run, "append", old_files=list)  # `list()` gives no files
                 for file in sink._old_files():
                     if file != self._path:
                         file.unlink()
@@ -66,11 +82,11 @@ class LinesJournal(Undoable):
             return files.resume(mark, keep=keep)
 
     def take_back(self, given_up: GivenUp) -> TakenBack:
-        """See `Undoable`."""
+        """Roll back to a savepoint: remove the later lines of this sink, and of shards on which it no longer runs."""
         return self._sink._take_back_with(lambda sink: LinesTakingBack(sink, given_up).run())
 
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
-        """Write lines."""
+        """Write lines. The first in a file sets `due`, the time at which the driver calls `look` to rotate it."""
         self._files.append(pending.rows)
         if self.due is None and self._sink.max_seconds is not None:
             self.due = self._sink.clock.now() + self._sink.max_seconds
@@ -78,16 +94,16 @@ class LinesJournal(Undoable):
 
     def look(self) -> None:
         """Continue in a new file if the present one was moved, or is old enough."""
-        self._files.follow(at_once=True)
+        self._files.handle_changes(at_once=True)
         if self.due is not None and self._sink.clock.now() >= self.due:
-            self._files.complete()
+            self._files.rotate()
             self.due = None
 
     def mark(self) -> Mark:
         """Return which file it is, and how many of its bytes belong to the run so far."""
         if not self._is_open:
             return self._last_mark
-        self._files.follow(at_once=True)
+        self._files.handle_changes(at_once=True)
         return self._files.state()
 
     def sync(self) -> None:
@@ -101,7 +117,8 @@ class LinesJournal(Undoable):
     def close(self) -> None:
         """Close the files."""
         if self._is_open:
-            self._is_open, self._last_mark = False, self._files.state()
+            self._last_mark = self._files.state()
+            self._is_open = False
             self._files.close()
 
     def _open(self) -> FileSeries:

@@ -1,4 +1,8 @@
-"""Take files of lines back to a savepoint of workers from before the ledger, which has their lengths."""
+"""Truncate the files of a JSONLinesFile to the lengths that an old savepoint has recorded.
+
+Earlier releases saved `{file name: [size, checksum]}` in the savepoint of a cluster. A rollback to such a savepoint
+calls `cut_back`; `lengths_of` makes that format, for tests. After a crash, `cut_back` can simply be called again.
+"""
 
 from __future__ import annotations
 
@@ -13,29 +17,31 @@ from streamweave_lab.state.system_files import sync_folder
 
 _TAIL = 4096
 """So many bytes before its end show whether a file is still the same."""
-_CHUNK = 1 << 20
+_CHUNK_BYTES = 1 << 20
 
 
 def lengths_of(files: Iterable[Path]) -> dict[str, Any]:
     """Return for the name of each file its size, and a checksum of its end."""
     sizes = {file: file.stat().st_size for file in files}
-    return {file.name: [size, _tail(file, size)] for file, size in sizes.items()}
+    return {file.name: [size, _checksum_before(file, size)] for file, size in sizes.items()}
 
 
 def cut_back(files: Sequence[Path], lengths: Mapping[str, Any]) -> tuple[int, Path | None]:
-    """Shorten files to their `lengths`, and delete those that came later. Return the number of lines removed.
+    """Shorten files to their `lengths`, and delete those that came later. Return the number of lines removed, and None.
 
-    If a file is not the one that was measured, nothing changes, and it is returned too.
+    If a file is not the one that was measured, change nothing, and return 0 and that file.
     """
     for file in files:
-        if file.name in lengths and _tail(file, lengths[file.name][0]) != lengths[file.name][1]:
-            return 0, file
+        if file.name in lengths:
+            size, checksum = lengths[file.name]
+            if _checksum_before(file, size) != checksum:
+                return 0, file
     removed = 0
     for file in files:
         size = lengths[file.name][0] if file.name in lengths else 0
         with file.open("r+b") as opened:
             opened.seek(size)
-            removed += sum(chunk.count(b"\n") for chunk in iter(partial(opened.read, _CHUNK), b""))
+            removed += sum(chunk.count(b"\n") for chunk in iter(partial(opened.read, _CHUNK_BYTES), b""))
             opened.truncate(size)
             os.fsync(opened.fileno())
         if file.name not in lengths:
@@ -44,7 +50,7 @@ def cut_back(files: Sequence[Path], lengths: Mapping[str, Any]) -> tuple[int, Pa
     return removed, None
 
 
-def _tail(file: Path, size: int) -> str:
+def _checksum_before(file: Path, size: int) -> str:
     with file.open("rb") as opened:
         start = opened.seek(max(0, size - _TAIL))
         return sha256(opened.read(size - start)).hexdigest()

@@ -1,4 +1,15 @@
-"""Find a file again that was renamed, copied or compressed since a checkpoint, and count or remove its lines."""
+"""Find a file of lines again that was renamed, copied or compressed, as logrotate does, and count or remove its lines.
+
+A resumed JSONLinesFile needs this to remove the lines that it wrote after its checkpoint. It knows a file by a *mark*,
+which describes the file at one moment:
+
+    "file"                  its inode number
+    "bytes"                 its size
+    "tail"                  a digest of its last `TAIL` bytes
+    "head", "head_bytes"    optional: a digest and the length of the bytes written next, to identify an empty file
+
+In a compressed file, offsets count uncompressed bytes. `place` is always the path at which a file is now.
+"""
 
 from __future__ import annotations
 
@@ -7,11 +18,11 @@ import gzip
 import lzma
 import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import chain, islice
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any, cast
+from typing import IO, TYPE_CHECKING, Any, NamedTuple, cast
 
 from streamweave_lab.connectors.files.write.growing_file import TAIL, digest
 
@@ -20,37 +31,49 @@ if TYPE_CHECKING:
 
 _COMPRESSED: dict[str, Callable[..., Any]] = {".gz": gzip.open, ".bz2": bz2.open, ".xz": lzma.open}
 _BLOCK = 1 << 20
-_MOST_FOLDERS = 1_000
+_MAX_FOLDERS = 1_000
 """In how many folders to look for a file that was moved to another folder."""
 _CLOCK_DIFFERENCE = 60.0
 """By how many seconds the times of files may differ from the clock of the process."""
 
 
+class LineCount(NamedTuple):
+    """The result of `count_lines`."""
+
+    lines: int
+    end: int
+    """The offset after the last whole line."""
+
+
 def find_file(path: Path, mark: dict[str, Any], folders: set[Path], since: float) -> Path | None:
     """Return where the file with this mark is now, or None if it is gone.
 
-    It may be at `path`, have another name, or be a copy. `mark` is that of a `GrowingFile`. `since` is when the last
-    line in question was written, in seconds since 1970-01-01 UTC: older copies do not have that line.
+    It was written at `path`. `folders` are further folders to search. `since` is a wall time at which the file was
+    still being written, in seconds since 1970-01-01 UTC: older copies cannot have the lines in question.
     """
-    renamed = _renamed(path, mark["file"], folders)
-    if not mark["bytes"] and "head" not in mark:
-        # Only its number on the disk is known, which another file can get once this one is deleted.
+    renamed = _with_inode(path, mark["file"], folders)
+    elsewhere: Iterable[Path] = ()
+    if mark["bytes"] or "head" in mark:
+        elsewhere = _in_nearby_folders(path, mark["file"])
+    else:
+        # Only its inode is known, which another file can get once this one is deleted. So ask for a similar name too.
         renamed = (place for place in renamed if place.name.startswith(path.stem))
-    elsewhere = _moved(path, mark["file"]) if mark["bytes"] or "head" in mark else ()
     candidates = chain([path], renamed, _copies(path, folders, since), elsewhere)
-    return next((place for place in candidates if _fits(place, mark)), None)
+    return next((place for place in candidates if _has_mark(place, mark)), None)
 
 
-def count_lines(place: Path, start: int, end: int | None = None) -> tuple[int, int]:
+def count_lines(place: Path, start: int, end: int | None = None) -> LineCount:
     """Return how many whole lines lie from `start` to `end` (None: to the end of the file), and where they end."""
-    lines, position, last = 0, start, start
+    lines = 0
+    position = last_line_end = start
     with open_file(place, "rb") as file:
         file.seek(start)
         while block := file.read(_BLOCK if end is None else max(0, min(_BLOCK, end - position))):
-            if found := block.count(b"\n"):
-                lines, last = lines + found, position + block.rindex(b"\n") + 1
+            if newlines := block.count(b"\n"):
+                lines += newlines
+                last_line_end = position + block.rindex(b"\n") + 1
             position += len(block)
-    return lines, last
+    return LineCount(lines, last_line_end)
 
 
 def mark_in(place: Path, size: int) -> dict[str, Any]:
@@ -83,9 +106,10 @@ def remove_bytes(place: Path, start: int, end: int | None = None) -> bool:
     return True
 
 
-def _fits(place: Path, mark: dict[str, Any]) -> bool:
+def _has_mark(place: Path, mark: dict[str, Any]) -> bool:
     """Return whether the file at `place` is the one with this mark, or a copy of it, perhaps with more lines."""
-    size, head = mark["bytes"], mark.get("head")
+    size = mark["bytes"]
+    head = mark.get("head")
     try:
         if not size and head is None:  # it had no line yet that could identify it
             return place.suffix not in _COMPRESSED and place.stat().st_ino == mark["file"]
@@ -99,11 +123,13 @@ def _fits(place: Path, mark: dict[str, Any]) -> bool:
 
 
 def _compress_again(place: Path, start: int, end: int | None) -> None:
+    """Replace a compressed file by a copy without the bytes from `start` to `end`. A crash leaves the old file."""
     new = place.with_name(f".{place.name}.new")
     with open_file(place, "rb") as file, open_file(new, "wb", place.suffix) as target:
-        while start and (piece := file.read(min(start, _BLOCK))):
-            target.write(piece)
-            start -= len(piece)
+        to_copy = start
+        while to_copy and (block := file.read(min(to_copy, _BLOCK))):
+            target.write(block)
+            to_copy -= len(block)
         if end is not None:
             target.write(_read_from(file, end))
     shutil.copymode(place, new)
@@ -116,24 +142,24 @@ def _read_from(file: IO[bytes], start: int) -> bytes:
 
 
 def open_file(place: Path, mode: str, suffix: str | None = None) -> IO[bytes]:
-    """Open a file, which may be compressed."""
+    """Open a file with the compression that its suffix names, or `suffix` if that is given."""
     return cast("IO[bytes]", _COMPRESSED.get(suffix or place.suffix, open)(place, mode))
 
 
-def _renamed(path: Path, number: int, folders: set[Path]) -> Iterator[Path]:
-    """Yield files with this number on the disk, in the folder of `path` and in `folders`."""
+def _with_inode(path: Path, inode: int, folders: set[Path]) -> Iterator[Path]:
+    """Yield files with this inode, in the folder of `path` and in `folders`."""
     for entry in _entries(path, folders):
-        if entry.inode() == number and entry.is_file():
+        if entry.inode() == inode and entry.is_file():
             yield Path(entry)
 
 
-def _moved(path: Path, number: int) -> Iterator[Path]:
-    """Yield files with this number in folders next to the file, such as an archive, or next to its folder."""
+def _in_nearby_folders(path: Path, inode: int) -> Iterator[Path]:
+    """Yield files with this inode in folders next to the file, such as an archive, or next to its folder."""
     with suppress(OSError):
         nearby = (
             Path(entry) for each in (path.parent, path.parent.parent) for entry in os.scandir(each) if entry.is_dir()
         )
-        yield from _renamed(path, number, {*islice(nearby, _MOST_FOLDERS)})
+        yield from _with_inode(path, inode, {*islice(nearby, _MAX_FOLDERS)})
 
 
 def _copies(path: Path, folders: set[Path], since: float) -> Iterator[Path]:
@@ -145,6 +171,7 @@ def _copies(path: Path, folders: set[Path], since: float) -> Iterator[Path]:
 
 
 def _entries(path: Path, folders: set[Path]) -> Iterator[os.DirEntry[str]]:
+    """Yield the contents of the folder of `path` and of `folders`, as far as they can be read."""
     for folder in {path.parent, *folders}:
         with suppress(FileNotFoundError, NotADirectoryError, PermissionError), os.scandir(folder) as entries:
             yield from entries

@@ -1,4 +1,12 @@
-"""Record: a hidden file that says, in order, which run has begun to write where."""
+"""Record: the hidden file `.<name>.streamweave`, which says which run has written which lines of a JSONLinesFile.
+
+The output may be rotated, and several runs may append to it in turn. A resumed run must remove its own lines from after
+its checkpoint, and no others. So a run adds an entry, as a line of JSON, whenever it begins a new *part*: a range of
+lines in one file. A position is given as a *mark*: the file's inode, its size, and a digest of its last bytes.
+
+An entry is on the disk before the first line of its part, so a crash never leaves lines that the record does not know.
+It may leave half an entry. Reading skips that, and the next `enter` rewrites the file without it.
+"""
 
 from __future__ import annotations
 
@@ -12,16 +20,17 @@ from typing import Any, NotRequired, TypedDict
 from streamweave_lab.connectors.files.write.growing_file import replace_durably
 from streamweave_lab.state.system_files import sync_folder
 
-_MOST_ENTRIES = 1_000
-"""How many files a resumed run can find again. While its graph has a savepoint, it can find all."""
+_MAX_ENTRIES = 1_000
+"""How many entries stay when the record is shortened, which happens when it has twice as many."""
 
 
 class Entry(TypedDict):
-    """A place at which a run has begun to write."""
+    """The beginning of a part. The keys are stored on the disk."""
 
     run: str
+    """The name of the run, which it keeps when it is resumed."""
     part: int
-    """Its number among the entries of the run."""
+    """The number of the part within the run, from 1."""
     mark: dict[str, Any]
     """The mark of the file, taken where the run's first line begins."""
     before: dict[str, Any]
@@ -35,16 +44,14 @@ class Entry(TypedDict):
 
 
 class Record:
-    """The entries for the files at `path`.
+    """The entries for the output at `path`. All stay while `keeps_all` returns True, as it does with a savepoint."""
 
-    An entry is on the disk before the first line that follows it. So a crash never leaves lines that nobody knows.
-    """
-
-    def __init__(self, path: Path, keeps_all: Callable[[], bool] = bool) -> None:
+    def __init__(self, path: Path, keeps_all: Callable[[], bool] = lambda: False) -> None:
         self._keeps_all = keeps_all
         self._path = path.with_name(f".{path.name}.streamweave")
         self.entries: list[Entry] = []
         self._is_torn = False
+        """Whether the file ends with half an entry."""
         with suppress(FileNotFoundError):
             for line in self._path.read_text("utf-8").splitlines(keepends=True):
                 self._is_torn = not line.endswith("\n")
@@ -57,30 +64,33 @@ class Record:
 
     def has_forgotten(self, run: str, part: int) -> bool:
         """Return whether entries of `run` after its number `part` were dropped to make room for later ones."""
-        oldest = self.entries[0] if len(self.entries) > _MOST_ENTRIES else None
-        return oldest is not None and oldest["run"] == run and oldest["part"] > part + 1
+        if len(self.entries) <= _MAX_ENTRIES:  # a shortened record has more
+            return False
+        oldest = self.entries[0]
+        return oldest["run"] == run and oldest["part"] > part + 1
 
     def takeovers_after(self, run: str, part: int) -> list[Entry]:
-        """Return the takeovers of all runs since the entry `part` of `run`, in order."""
-        found: list[Entry] = []
+        """Return the entries of all runs that have a "takeover" and follow the entry `part` of `run`, in order."""
+        takeovers: list[Entry] = []
         for entry in self.entries:
             if entry["run"] == run and entry["part"] <= part:
-                found.clear()
+                takeovers.clear()
             elif "takeover" in entry:
-                found.append(entry)
-        return found
+                takeovers.append(entry)
+        return takeovers
 
     def enter(self, entry: Entry) -> None:
         """Add an entry."""
-        is_full = len(self.entries) >= 2 * _MOST_ENTRIES and not self._keeps_all()
+        is_full = len(self.entries) >= 2 * _MAX_ENTRIES and not self._keeps_all()
         if self._is_torn or is_full:
-            self.replace([*(self.entries[-_MOST_ENTRIES:] if is_full else self.entries), entry])
+            staying = self.entries[-_MAX_ENTRIES:] if is_full else self.entries
+            self.replace([*staying, entry])
             return
         with self._path.open("a", encoding="utf-8") as file:
             file.write(json.dumps(entry) + "\n")
             file.flush()
             os.fsync(file.fileno())
-        if not self.entries:
+        if not self.entries:  # the file is new
             sync_folder(self._path.parent)
         self.entries.append(entry)
 
@@ -92,4 +102,5 @@ class Record:
             replace_durably(self._path, ((json.dumps(entry) + "\n").encode() for entry in entries))
         else:
             self._path.unlink(missing_ok=True)
-        self.entries, self._is_torn = entries, False
+        self.entries = entries
+        self._is_torn = False

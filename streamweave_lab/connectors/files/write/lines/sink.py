@@ -1,4 +1,9 @@
-"""JSONLinesFile: a sink that writes each item as a line of JSON, and each line once even after a crash."""
+"""JSONLinesFile: a sink that writes each item as a line of JSON, and each line once even after a crash.
+
+This file has the settings, and turns items into lines. On one event loop, `LinesJournal` appends them at once, and a
+resume removes those after its checkpoint. On the shards of a cluster (copies of the graph that each handle some keys),
+`LinesDestination` writes them after the checkpoint that contains them.
+"""
 
 from __future__ import annotations
 
@@ -25,8 +30,8 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
 
-_FEW = 4
-"""Fewer items are written sooner one by one."""
+_MIN_BATCH = 4
+"""Fewer items than this are encoded faster one by one."""
 
 
 class JSONLinesFile(FileSink):
@@ -40,8 +45,9 @@ class JSONLinesFile(FileSink):
     become ISO 8601 text. NaN and Infinity are written as these words, which Python and pandas read but strict JSON
     forbids; with `allow_nan=False` such items leave by the port `error`. So do items that JSON cannot hold, such as a
     key that is neither text nor a number. A `Failure` is always written: its error, and each part of its item that JSON
-    cannot hold, become their repr. Lines are in the file right after the node's turn, and on the disk with each
-    checkpoint and at the end. Bytes become base64 if the item is a dataclass or Struct, and otherwise UTF-8 text.
+    cannot hold, become their repr; its fields are `node`, `item`, `error` and `time`. A Decimal becomes text with all
+    digits. Bytes become base64 if the item is a dataclass or Struct, and otherwise UTF-8 text. Lines are in the file as
+    soon as the sink has processed their batch, and on the disk with each checkpoint and at the end.
 
     **An existing file.** `mode` says what a run that is not resumed does with files that are not empty: "new" refuses
     them, "append" continues at the end, and "replace" begins anew.
@@ -50,11 +56,14 @@ class JSONLinesFile(FileSink):
     lines then go to a new file at `path`, at the latest after the next checkpoint or SIGHUP, and an event reports it.
     With `max_bytes` or `max_seconds` the sink itself begins a new file when one has that size or age, and names the
     complete ones `rows-000001.jsonl`, `rows-000002.jsonl` and so on. Each line is in exactly one of the files, also
-    after a crash. A small hidden file next to them records which run has written which lines.
+    after a crash. Keep the hidden file `.rows.jsonl.streamweave` with them: it records which run has written which
+    lines. Other programs must not add lines, because a resume may remove those. Windows cannot rename a file that a
+    reader has open, so there it grows beyond its limit meanwhile, and the event `sink.file_changed` warns.
 
     **On shards** the lines are a part of the checkpoint, and are written right after its commit. If the items come
     from several shards, each has a file of its own, such as `rows.shard-3.jsonl`; `rows*.jsonl` has each line once.
     With `max_bytes` or `max_seconds`, a file has its number from the start, and is complete when the next one exists.
+    If you move a file after its worker died while writing, some lines may be both in it and in the next.
 
     Raises: FileNotFoundError if the folder does not exist; GraphError for another mode, a limit that is not more than
     0, a URL, or the name of a compressed file. The run fails with FileExistsError if `mode` is "new" and the file is
@@ -82,21 +91,25 @@ class JSONLinesFile(FileSink):
 
     def reopen(self) -> None:
         """Look now whether the file was renamed, and if so continue in a new one. SIGHUP after a rotation does this."""
-        self._driver.look_soon()
+        self._driver.look_soon()  # the driver then calls `LinesJournal.look`
 
     def line_for(self, item: Any) -> bytes:
         """Return the line of an item, with its end. Raises: ValueError or TypeError if JSON cannot hold it."""
-        base64 = type(item) is not dict and (is_dataclass(item) or isinstance(item, Struct))  # as `types=` reads them
+        # A source that is given such a class as `types=` decodes its bytes from base64.
+        base64 = type(item) is not dict and (is_dataclass(item) or isinstance(item, Struct))
         # A lone surrogate becomes \ud800, which is also its escape in JSON.
         return to_json_line(item, allow_nan=self.allow_nan, base64=base64).encode(errors="backslashreplace") + b"\n"
 
     def _lines_for(self, items: list[Any]) -> list[bytes] | None:
-        """Return what `line_for` would, but sooner, if all items are dicts of plain values. Otherwise return None."""
-        if len(items) < _FEW or getattr(self.line_for, "__func__", None) is not JSONLinesFile.line_for:
+        """Return what `line_for` would, but faster, if all items are dicts of plain values. Otherwise return None."""
+        if len(items) < _MIN_BATCH:
+            return None
+        if getattr(self.line_for, "__func__", None) is not JSONLinesFile.line_for:  # a user has overridden it
             return None
         if set(map(type, items)) != {dict}:
             return None
-        if not PLAIN_TYPES.issuperset(map(type, chain(*map(dict.values, items), *items))):
+        values_and_keys = chain(*map(dict.values, items), *items)
+        if not PLAIN_TYPES.issuperset(map(type, values_and_keys)):
             return None
         encode = JSONEncoder(ensure_ascii=False, allow_nan=self.allow_nan, separators=(",", ":")).encode
         try:
@@ -105,12 +118,15 @@ class JSONLinesFile(FileSink):
             return None
 
     def _cut_back(self, lengths: Mapping[str, Any]) -> None:
+        """Roll back to a savepoint of an earlier release, which has recorded the `lengths` of the files."""
+        # A shard, which has a `_placement`, cuts only the files for which it is responsible.
         files = self._old_files() if self._placement else [*files_by_shard(self._full_path())]
         removed, changed = cut_back(files, lengths)
         if changed:
-            said = f"{changed} has been changed or replaced since the savepoint, so {self.name} removes no rows there"
-            self.tell("sink.rows_kept", f"{said}; those that come again are there twice", "warning")
-        tell_of_later_rows(self, removed, ())
+            text = f"{changed} has been changed or replaced since the savepoint, so {self.name} removes no rows there"
+            self.tell("sink.rows_kept", f"{text}; those that come again are there twice", "warning")
+        tell_of_later_rows(self, removed, ())  # reports how many lines were removed
 
     def _undoable(self, destination: Any) -> Undoable | None:
+        """Return the writer that is used outside a cluster."""
         return LinesJournal(self, destination)

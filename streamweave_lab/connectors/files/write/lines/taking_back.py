@@ -1,7 +1,14 @@
-"""Remove the lines that were written after a state, on one loop and on shards in any order.
+"""Roll the files of a JSONLinesFile back to a savepoint, by removing all lines that were written after it.
 
-A shard notes each *stretch* in the ledger: lines that follow each other in one file. The note has the number of the
-first line, and says where that is. An empty note ends a stretch.
+A *writer* is the name of the sink in one run, or on one shard of a cluster. Since the savepoint, both kinds of writers
+may have used the same files, in any order. Each kind leaves its own trail:
+
+- Outside a cluster, a writer has entries in the `Record`, and its saved state is a *mark*: a position in a file.
+- A shard has a count of its lines in `Counts`, and its saved state is a `Pending`: numbered lines that it still had to
+  write. For each *stretch*, which is a range of adjacent lines in one file, it has a note in the `Ledger`. The note has
+  the number of the first line, and says where that is. An empty note says that the lines from its number on are gone.
+
+The newest lines are removed first, and their trail after them. So after a crash the rollback can be repeated.
 """
 
 from __future__ import annotations
@@ -26,46 +33,58 @@ if TYPE_CHECKING:
 
 
 class LinesTakingBack:
-    """Works on the files of one shard, the newest lines first. A crash at any step leaves enough to do it again."""
+    """Rolls back the files of one shard, or of a sink in one place. `given_up` has the savepoint's states."""
 
     def __init__(self, sink: JSONLinesFile, given_up: GivenUp) -> None:
-        self._sink, self._given_up, self._path = sink, given_up, sink._full_path()
-        self._ledger, self._counts = Ledger(self._path, sink._has_savepoints), Counts(self._path)
-        self._rows = 0
-        self._kept: list[str] = []
+        self._sink = sink
+        self._given_up = given_up
+        self._path = sink._full_path()
+        self._ledger = Ledger(self._path, keeps_all=sink._has_savepoints)
+        self._counts = Counts(self._path)
+        self._lines_removed = 0
+        self._reasons: list[str] = []
+        """Why some lines could not be removed."""
 
     def run(self) -> TakenBack:
         """Remove the lines. Raises: OSError, StateError."""
-        noted, given_up = self._ledger.numbers(), self._given_up
-        later = given_up.later([*noted, *self._counts.read(), *(each["run"] for each in Record(self._path).entries)])
-        for writer in later:
-            self._remove_stretches(writer, 0)
+        given_up = self._given_up
+        known_writers = [*self._ledger.numbers(), *self._counts.read(), *self._writers_on_record()]
+        later_writers = given_up.later(known_writers)  # those that began after the savepoint, the newest first
+        for writer in later_writers:
+            self._remove_stretches(writer, since=0)
             for number in self._ledger.numbers().get(writer, ()):
                 self._ledger.remove(writer, number)
             self._remove_from_record(writer)
-        saved = [state for shard, state in given_up.states if shard == self._sink._shard]
-        for state in saved:
-            if "first" in state:
+        saved_states = [state for shard, state in given_up.states if shard == self._sink._shard]
+        for state in saved_states:
+            if "first" in state:  # only a Pending has this key
                 self._return_to_pending(Pending(**state))
             else:
                 self._return_to_mark(state)
-        self._counts.end([*later, *map(writer_in, saved)], given_up.line)
-        return TakenBack(self._rows, self._kept)
+        # Stop old workers that may still be alive. `line` stands for the writers that begin after this rollback.
+        self._counts.end([*later_writers, *map(writer_in, saved_states)], successor=given_up.line)
+        return TakenBack(self._lines_removed, self._reasons)
 
-    # --- Writers on one loop ---
+    def _writers_on_record(self) -> list[str]:
+        return [entry["run"] for entry in Record(self._path).entries]
+
+    # --- Writers outside a cluster ---
 
     def _return_to_mark(self, mark: dict[str, Any]) -> None:
-        if not any(self._given_up.is_present(each["run"]) for each in Record(self._path).entries):
-            with closing(FileSeries(self._path, self._sink, None, self._sink._has_savepoints)) as files:
-                self._rows += files.resume(mark, keep=False)
+        """Remove a writer's lines after `mark`, as a resume does."""
+        if any(map(self._given_up.is_present, self._writers_on_record())):
+            return  # a writer from after this rollback has begun, so the rollback is done already
+        with closing(FileSeries(self._path, self._sink, keeps_all=self._sink._has_savepoints)) as files:
+            self._lines_removed += files.resume(mark, keep=False)
 
     def _remove_from_record(self, writer: str) -> None:
-        """Remove the lines of a writer on one loop, and the entries of any writer, unless another run has followed."""
+        """Remove the lines of a writer outside a cluster, and any writer's entries, unless another run has followed."""
         first = next(iter(Record(self._path).after(writer, 0)), None)
         if first is None:
             return
-        if first["mark"]["file"]:  # the entry of a shard has no place
-            self._return_to_mark({**first["mark"], "run": writer, "part": first["part"], "new": None, "at": 0.0})
+        if first["mark"]["file"]:  # the inode; it is 0 in the entry of a shard
+            state_at_start = {**first["mark"], "run": writer, "part": first["part"], "new": None, "at": 0.0}
+            self._return_to_mark(state_at_start)
         record = Record(self._path)
         if not record.takeovers_after(writer, first["part"]):
             record.replace([each for each in record.entries if each["run"] != writer])
@@ -73,61 +92,72 @@ class LinesTakingBack:
     # --- Writers on shards ---
 
     def _return_to_pending(self, pending: Pending) -> None:
-        writer, count = pending.writer, self._counts.read().get(pending.writer)
-        if count is not None and count < pending.end:
+        """Leave a shard's writer with exactly its lines before `pending.end`."""
+        writer = pending.writer
+        count = self._counts.read().get(writer)  # None if another writer has displaced it
+        if count is not None and count < pending.end:  # a crash came between the savepoint and its `write`
             LinesDestination(self._sink).write(pending._replace(begun=True))
         numbers = self._ledger.numbers().get(writer, [])
-        is_known = not pending.end or any(number <= pending.end for number in numbers)
-        if not is_known and (count is None or count > pending.end):
-            self._kept.append(f"the notes next to {self._path} do not reach back so far")
-        reasons = len(self._kept)
-        self._remove_stretches(writer, pending.end)
+        notes_reach_back = pending.end == 0 or any(number <= pending.end for number in numbers)
+        may_have_later_lines = count is None or count > pending.end
+        if may_have_later_lines and not notes_reach_back:
+            self._reasons.append(f"the notes next to {self._path} do not reach back so far")
+        reasons_before = len(self._reasons)
+        self._remove_stretches(writer, since=pending.end)
         if count == pending.end:  # it has written no later lines, whatever has become of its files
-            del self._kept[reasons:]
+            del self._reasons[reasons_before:]
 
     def _remove_stretches(self, writer: str, since: int) -> None:
-        """Remove a writer's lines from the number `since` on."""
-        end = None
+        """Remove a writer's lines from the number `since` on, one stretch at a time."""
+        end = None  # the number after the last line of the stretch; not known for the newest
         for start in reversed(self._ledger.numbers().get(writer, ())):
-            first, emptied = max(start, since), None
+            first_removed = max(start, since)
+            emptied_file = None
             if note := self._ledger.read(writer, start):
                 if end is None and self._is_followed(writer):
-                    self._kept.append(f"another run has written to {self._path} since")
-                    end = first
+                    self._reasons.append(f"another run has written to {self._path} since")
+                    end = first_removed
                 else:
-                    emptied = self._cut(json.loads(note), first - start, None if end is None else end - first)
-            self._ledger.add(writer, first)
-            if end is not None and end > first:
+                    max_lines = None if end is None else end - first_removed
+                    emptied_file = self._cut(json.loads(note), staying=first_removed - start, max_lines=max_lines)
+            # Move the empty note back, so that a repeated rollback skips what is done.
+            self._ledger.add(writer, first_removed)
+            if end is not None and end > first_removed:
                 self._ledger.remove(writer, end)
-            if emptied not in (None, self._path):
-                emptied.unlink()
+            if emptied_file not in (None, self._path):  # a numbered or spare file
+                emptied_file.unlink()
             if start <= since:
                 return
             end = start
 
     def _is_followed(self, writer: str) -> bool:
         """Return whether the lines at the end of the files may be those of another run."""
-        others = [*self._counts.read(), *(each["run"] for each in Record(self._path).takeovers_after(writer, 1))]
+        takeovers = Record(self._path).takeovers_after(writer, part=1)
+        others = [*self._counts.read(), *(entry["run"] for entry in takeovers)]
         return not all(map(self._given_up.is_ours, others))
 
-    def _cut(self, note: dict[str, Any], staying: int, most: int | None) -> Path | None:
-        """Remove at `most` so many lines after the first of a stretch. Return the file if nothing is left of it."""
+    def _cut(self, note: dict[str, Any], staying: int, max_lines: int | None) -> Path | None:
+        """Truncate a stretch's file after the stretch's first `staying` lines. Return the file if it is empty then.
+
+        If that would remove more than `max_lines`, some are another program's, and nothing is removed.
+        """
         path = self._path.with_name(note["name"])
-        place = find_file(path, note["mark"], set(), 0.0)
+        mark = note["mark"]  # identifies the file as it was after the first line of the stretch
+        place = find_file(path, mark, folders=set(), since=0.0)
         if place is None:
             with suppress(FileNotFoundError):  # the first line was never written whole, or is removed already
-                found = path.stat()
-                if found.st_ino == note["mark"]["file"] and note["offset"] <= found.st_size < note["mark"]["bytes"]:
+                stat = path.stat()
+                if stat.st_ino == mark["file"] and note["offset"] <= stat.st_size < mark["bytes"]:
                     place = path
         if place is None:
-            self._kept.append(f"{path} was moved away or changed")
+            self._reasons.append(f"{path} was moved away or changed")
             return None
         with open_file(place, "rb") as file:
             size = file.seek(note["offset"]) + sum(map(len, islice(file, staying)))
-        lines = count_lines(place, size)[0]
-        if most is not None and lines > most:
-            self._kept.append(f"another program has written to {place} since")
+        lines = count_lines(place, size).lines
+        if max_lines is not None and lines > max_lines:
+            self._reasons.append(f"another program has written to {place} since")
             return None
         remove_bytes(place, size)
-        self._rows += lines
+        self._lines_removed += lines
         return None if size else place

@@ -1,4 +1,12 @@
-"""Write the rows of a spool as a Parquet or Arrow file, and read them back."""
+"""The `RowFormat`s of ArrowFile and ParquetFile: turn items into staged rows, and staged rows into a finished file.
+
+Rows first wait in a *spool*, a hidden staging file that can be truncated after a crash. There each row is four bytes of
+length, followed by the list of its cells in MessagePack. `write` makes an Arrow or Parquet file of a spool. `read_back`
+does the reverse, for a resumed run that must continue a file which was finished after its checkpoint.
+
+Checkpoints save the `schema`, which is a pair: the serialised Arrow schema, and the text of the one that the user gave
+("" if none). They differ because types that were not given are learned from the items; until then they are `null`.
+"""
 
 from __future__ import annotations
 
@@ -20,61 +28,74 @@ _BATCH_ROWS = 2_000
 """How many rows are Python objects at a time."""
 _GROUP_BYTES = 16 * BLOCK
 """The size of a row group in memory."""
-_LENGTH = 4
+_LENGTH_BYTES = 4
 """How many bytes before a row give its length."""
 
 
 class ArrowFormat:
-    """Keeps rows as MessagePack. The schema is the present Arrow schema as bytes, and the given one as text."""
+    """Writes Arrow IPC files. `given` is the sink's `schema=`, or None."""
 
     def __init__(self, given: Any, compression: str | None) -> None:
-        self._compression, self._given = compression, ""
-        self._cells: Convert | None = None
+        self._compression = compression
+        self._given_text = ""
+        self._to_cells: Convert | None = None
+        """Turns an item into its list of cells; made when it is first needed."""
         self.schema: Any = None
+        """None until the columns are known."""
         if given is not None:
             columns = given_schema(given)
             record_converter(columns)  # refuses types that cannot be written
-            self._given = str(pa.struct(columns))
-            self.schema = columns.serialize().to_pybytes(), self._given
+            self._given_text = str(pa.struct(columns))
+            self.schema = columns.serialize().to_pybytes(), self._given_text
 
     def row(self, item: Any) -> bytes:
         """Return an item as a spool keeps it, and learn types from it. Raises an exception if it does not fit."""
         if self.schema:
-            self._cells = self._cells or record_converter(_columns(self.schema))
-            with suppress(UnknownTypeError):
-                return _packed(self._cells(item))
+            self._to_cells = self._to_cells or record_converter(_columns(self.schema))
+            with suppress(UnknownTypeError):  # the item has the first value for a type that is still `null`
+                return _packed(self._to_cells(item))
         row_fields(item)  # refuses an item without fields
         known = _columns(self.schema)
-        columns = pa.schema(list(completed(pa.struct(known) if self.schema else pa.null(), item)), known.metadata)
-        cells = record_converter(columns)
-        row = _packed(cells(item))
-        self._cells, self.schema = cells, (columns.serialize().to_pybytes(), self._given)
+        known_type = pa.struct(known) if self.schema else pa.null()
+        columns = pa.schema(list(completed(known_type, item)), known.metadata)  # with the types that the item shows
+        to_cells = record_converter(columns)
+        row = _packed(to_cells(item))  # first, so that a refused item does not change the schema
+        self._to_cells = to_cells
+        self.schema = columns.serialize().to_pybytes(), self._given_text
         return row
 
     def continues(self, schema: Any) -> bool:
-        """Return whether the given schema, if any, is that of a checkpoint."""
-        earlier = re.escape(schema[1]).replace("null", "(?:null|map<.+>)")  # earlier releases left some maps open
-        return self._given in ("", str(pa.struct(_columns(schema)))) or bool(re.fullmatch(earlier, self._given))
+        """Return whether a run may resume with a checkpoint's `schema`: the user gave none, or one that agrees."""
+        _, given_then = schema
+        # Earlier releases saved `null` for some columns that are maps now.
+        pattern = re.escape(given_then).replace("null", "(?:null|map<.+>)")
+        if self._given_text in ("", str(pa.struct(_columns(schema)))):
+            return True
+        return bool(re.fullmatch(pattern, self._given_text))
 
     def write(self, spool: IO[bytes], file: IO[bytes], schema: Any) -> None:
         """Write a whole file, one row group at a time."""
-        columns, group, size = _columns(schema), [], 0
+        columns = _columns(schema)
+        group = []
+        size = 0
         with self._writer(file, columns) as writer:
             while rows := _next_rows(spool):
-                pairs = zip(zip(*rows, strict=True), columns.types, strict=True)
-                group.append(pa.record_batch([pa.array(cells, kind) for cells, kind in pairs], schema=columns))
-                size += group[-1].nbytes + len(rows)
+                cells_by_column = zip(*rows, strict=True)
+                arrays = [pa.array(cells, kind) for cells, kind in zip(cells_by_column, columns.types, strict=True)]
+                group.append(pa.record_batch(arrays, schema=columns))
+                size += group[-1].nbytes + len(rows)  # a byte more for each row, because nulls may take no room
                 if size >= _GROUP_BYTES:
                     writer.write_table(pa.Table.from_batches(group))
-                    group, size = [], 0
+                    group = []
+                    size = 0
             if group:
                 writer.write_table(pa.Table.from_batches(group))
 
     def read_back(self, file: IO[bytes], schema: Any) -> Iterator[bytes]:
         """Yield the rows of a file as its spool had them."""
-        cells = record_converter(_columns(schema))
+        to_cells = record_converter(_columns(schema))
         for batch in self._batches(file):
-            yield from (_packed(cells(row)) for row in batch.to_pylist())
+            yield from (_packed(to_cells(row)) for row in batch.to_pylist())
 
     def count(self, file: IO[bytes]) -> int:
         """Return how many rows a file has."""
@@ -82,8 +103,13 @@ class ArrowFormat:
 
     def whole_rows(self, spool: IO[bytes]) -> Iterator[bytes]:
         """Yield the rows of a spool, without a last one that is incomplete."""
-        while length := int.from_bytes(head := spool.read(_LENGTH)):
-            if len(row := head + spool.read(length)) < _LENGTH + length:
+        while True:
+            head = spool.read(_LENGTH_BYTES)
+            length = int.from_bytes(head)
+            if not length:
+                return
+            row = head + spool.read(length)
+            if len(row) < _LENGTH_BYTES + length:
                 return
             yield row
 
@@ -112,18 +138,24 @@ class ParquetFormat(ArrowFormat):
 
 
 def _columns(schema: Any) -> Any:
+    """Return the `pyarrow.Schema` in a saved schema; an empty one for None."""
     return pa.ipc.read_schema(pa.py_buffer(schema[0])) if schema else pa.schema([])
 
 
 def _packed(cells: list[Any]) -> bytes:
     data = msgpack.encode(cells)
-    return len(data).to_bytes(_LENGTH) + data
+    return len(data).to_bytes(_LENGTH_BYTES) + data
 
 
 def _next_rows(spool: IO[bytes]) -> list[Any]:
+    """Read the next batch of rows from a spool, each as its list of cells. Return [] at the end."""
     rows: list[Any] = []
-    decode, size = msgpack.Decoder(ext_hook=from_extension).decode, 0
-    while len(rows) < _BATCH_ROWS and size < BLOCK and (length := int.from_bytes(spool.read(_LENGTH))):
+    decode = msgpack.Decoder(ext_hook=from_extension).decode
+    size = 0
+    while len(rows) < _BATCH_ROWS and size < BLOCK:
+        length = int.from_bytes(spool.read(_LENGTH_BYTES))
+        if not length:
+            break
         rows.append(decode(spool.read(length)))
         size += length
     return rows

@@ -1,4 +1,8 @@
-"""ParquetFile and ArrowFile: sinks that write items as rows with typed columns."""
+"""ParquetFile and ArrowFile: sinks that write items as rows with typed columns.
+
+This file has only their settings. The base `TableFile` stages the rows and finishes the files, and `_format` returns
+the object that encodes them. That is imported late, because it needs pyarrow, which is optional.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,10 @@ from streamweave_lab.extras import needing
 
 
 class _ColumnarFile(TableFile):
+    """The arguments that both sinks share."""
+
     _compressions: ClassVar[tuple[str | None, ...]]
+    """The allowed values of `compression`."""
 
     def __init__(
         self,
@@ -29,12 +36,14 @@ class _ColumnarFile(TableFile):
         max_seconds: Duration | None = None,
     ) -> None:
         super().__init__(name, path, mode, max_bytes, max_rows, max_seconds)
-        self.schema, self.compression = schema, compression
+        self.schema = schema
+        self.compression = compression
+        # Refuse every suffix of a compression, such as .gz.
         check_suffix(self, self.path, (), "this format is compressed inside the file, as compression= says")
         if compression not in self._compressions:
             raise GraphError(f"{self!r}: compression must be one of {self._compressions}, not {compression!r}")
         try:
-            self._format()
+            self._format()  # reports a bad schema or a missing pyarrow now, and not in the run
         except (TypeError, ValueError) as error:
             raise GraphError(f"{self!r}: the schema cannot be used: {error}") from None
 
@@ -46,6 +55,10 @@ class ParquetFile(_ColumnarFile):
     a `pyarrow.Schema`, or a dict such as `{"id": "int32", "price": float}`. By default the first item gives the names,
     and a column gets the type of its annotation, or else of its first value that is not None. A missing field is null.
     An item with a further field, or with a value that its column cannot hold exactly, leaves by the port `error`.
+
+    **Types.** Dates and times keep their own types, in UTC if they have a zone. A Decimal becomes `decimal128(38, 18)`,
+    and a list a list. A dict becomes a struct, in which a missing key is None, or a map if it is annotated like
+    `dict[str, int]`.
 
     **Files.** With `max_rows`, `max_bytes` (of rows, before compression) or `max_seconds` the files are
     `rows-000001.parquet` and so on. Without them the file appears at the end of the run. Each shard has its own files.

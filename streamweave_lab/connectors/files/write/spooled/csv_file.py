@@ -1,4 +1,9 @@
-"""CSVFile: a sink that writes each item as a row of a CSV file."""
+"""CSVFile: a sink that writes each item as a row of a CSV file.
+
+The base `TableFile` collects the rows in a *spool*, a hidden staging file that can be truncated after a crash.
+`_CSVFormat` does all that is special to CSV: it turns an item into a line for the spool, and a full spool into the
+finished file, with header, encoding and compression. For a resumed run it can also read such a file back.
+"""
 
 from __future__ import annotations
 
@@ -27,17 +32,23 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_plain
 
+_HEADER = 2
+"""The index of the header line in the schema of `_CSVFormat`."""
+
 
 class CSVFile(TableFile):
     """Writes every item as a row of a CSV file, effectively once. The file appears when it is whole.
 
     **Items** are mappings, NamedTuples, dataclasses, Structs or pydantic models. The `columns` are names or a class; by
     default they are the fields of the first item. None and a missing field become an empty cell, times ISO 8601 text,
-    and lists and dicts JSON. An item with a further field, or with text that `encoding` lacks, leaves by `error`.
+    and lists and dicts JSON. A Decimal keeps all its digits. An item with a further field, or with text that `encoding`
+    lacks, leaves by the port `error`.
 
     **Spreadsheets** run text such as `=1+1` as a formula. With `escape_formulas=True`, cells and names that begin like
     one get an apostrophe in front; numbers, also as text, never do. That is the default with `encoding="utf-8-sig"`,
-    which Excel expects. Otherwise text is unchanged, and the first such cell causes a warning unless it is False.
+    which Excel expects. Otherwise text is unchanged, and the first such cell causes the warning `sink.formula`, unless
+    `escape_formulas` is False. Programs that read the file see the apostrophe too. The protection holds only if the
+    spreadsheet splits the lines at your `delimiter`.
 
     **Files.** A path that ends in .gz, .bz2, .xz or .zst is compressed. With `max_rows`, `max_bytes` (of rows, before
     compression) or `max_seconds` the files are `rows-000001.csv` and so on, each with a header. Without them the file
@@ -72,12 +83,14 @@ class CSVFile(TableFile):
             raise GraphError(f"{self!r}: delimiter must be one character, and not a quote or a line end")
         if isinstance(columns, str):
             raise GraphError(f"{self!r}: columns must be a list of names, such as [{columns!r}]")
-        self.delimiter, self.header, self.encoding = delimiter, header, encoding
+        self.delimiter = delimiter
+        self.header = header
+        self.encoding = encoding
         self.escape_formulas = escape_formulas
         try:
             names = names_in(columns) if isinstance(columns, type) else columns
             self.columns = None if names is None else checked_names(names)
-            "".join((delimiter, *(self.columns or ()))).encode(encoding)
+            "".join((delimiter, *(self.columns or ()))).encode(encoding)  # raises if the encoding cannot write them
         except (ValueError, LookupError) as error:
             raise GraphError(f"{self!r}: check columns= and encoding=: {error}") from None
         self._format()  # reports a missing extra now
@@ -87,74 +100,88 @@ class CSVFile(TableFile):
 
 
 class _CSVFormat:
-    """Keeps rows as lines in UTF-8. The schema is the names, the delimiter, the header line and the encoding."""
+    """The `RowFormat` of a CSVFile. A spool has the lines in UTF-8, without a header.
+
+    The `schema` is (column names, delimiter, header line or "", encoding), or None until the columns are known. It is a
+    plain tuple because checkpoints save it.
+    """
 
     def __init__(self, sink: CSVFile) -> None:
-        self._sink, self._open = sink, _opener(sink.path.suffix.lower())
+        self._sink = sink
+        self._open_compressed = _opener(sink.path.suffix.lower())
         # writerow returns what `write` returns, here the line itself.
-        self._line = csv.writer(SimpleNamespace(write=str), delimiter=sink.delimiter).writerow
+        self._to_line = csv.writer(SimpleNamespace(write=str), delimiter=sink.delimiter).writerow
         is_for_excel = lookup(sink.encoding).name == "utf-8-sig"
         self._escapes = is_for_excel if sink.escape_formulas is None else sink.escape_formulas
-        self._looks = self._escapes or sink.escape_formulas is None
-        """Whether to look for formulas. One warning is enough."""
+        self._seeks_formulas = self._escapes or sink.escape_formulas is None
+        """Whether to look for formulas, to escape them or to warn. One warning is enough."""
         self._has_rows = False
         self.schema: Any = sink.columns and self._schema_for(sink.columns)
 
     def row(self, item: Any) -> bytes:
-        named = row_fields(item)
-        schema = self.schema or self._schema_for(checked_names(named))
-        names, delimiter, _, encoding = schema
-        cells: Collection[Any] = named.values()
-        if tuple(named) != names:
-            check_no_others(named, set(names), "columns")
-            cells = [*map(named.get, names)]
+        """Return the line of an item for the spool. Without `columns`, the first item gives the schema."""
+        fields = row_fields(item)
+        schema = self.schema or self._schema_for(checked_names(fields))
+        names, delimiter, header, encoding = schema
+        cells: Collection[Any] = fields.values()
+        if tuple(fields) != names:
+            check_no_others(fields, set(names), "columns")
+            cells = [*map(fields.get, names)]
         if not PLAIN_TYPES.issuperset(map(type, cells)):
             cells = [each if type(each) in PLAIN_TYPES else _cell(each) for each in cells]
-        is_risky = self._looks and has_formula(cells)
-        line: str = self._line(escaped(cells) if is_risky and self._escapes else cells)
+        is_risky = self._seeks_formulas and has_formula(cells)
+        line: str = self._to_line(escaped(cells) if is_risky and self._escapes else cells)
         if len(line) == len(names) + 1:  # only delimiters and the line end, which readers skip as an empty line
             line = delimiter.join(['""'] * len(names)) + "\r\n"
         if encoding != "utf-8" and line.encode(encoding).decode(encoding) != line:
             raise ValueError(f'{encoding} would change a character of this row; use encoding="utf-8"')
         row = line.encode()
-        if (
-            self._looks
-            and not self._escapes
-            and (is_risky or (not self._has_rows and schema[2] and has_formula(names)))
-        ):
-            self._warn()
-        self.schema, self._has_rows = schema, True
+        if self._seeks_formulas and not self._escapes:
+            header_is_risky = not self._has_rows and header and has_formula(names)  # checked with the first row
+            if is_risky or header_is_risky:
+                self._warn_of_formula()
+        self.schema = schema
+        self._has_rows = True
         return row
 
     def continues(self, schema: Any) -> bool:
-        names, delimiter, header, encoding = self._schema_for(self._sink.columns or schema[0])
+        """Return whether the sink's settings agree with the `schema` of a checkpoint."""
+        saved_names = schema[0]
+        names, delimiter, header, encoding = self._schema_for(self._sink.columns or saved_names)
         # A run keeps the header with which it has begun, whatever `escape_formulas` says now.
-        headers = (self._line(names), self._line(escaped(names))) if header else ("",)
+        headers = (self._to_line(names), self._to_line(escaped(names))) if header else ("",)
         return any(schema == (names, delimiter, each, encoding) for each in headers)
 
     def write(self, spool: IO[bytes], file: IO[bytes], schema: Any) -> None:
-        decode, encode = getincrementaldecoder("utf-8")().decode, getincrementalencoder(self._sink.encoding)().encode
-        with self._open(file, "wb") as target:
-            target.write(encode(schema[2] if schema else ""))
+        """Write a whole file: the header, and the lines of a spool."""
+        decode = getincrementaldecoder("utf-8")().decode
+        encode = getincrementalencoder(self._sink.encoding)().encode
+        with self._open_compressed(file, "wb") as target:
+            target.write(encode(schema[_HEADER] if schema else ""))
             while block := spool.read(BLOCK):
                 target.write(encode(decode(block)))
             target.write(encode("", final=True))
 
     def read_back(self, file: IO[bytes], schema: Any) -> Iterator[bytes]:
-        to_skip = len(schema[2])
-        for text in self._texts(file):
+        """Yield the bytes of the spool from which a file was written."""
+        to_skip = len(schema[_HEADER])
+        for text in self._read_text(file):
             yield text[to_skip:].encode()
             to_skip = max(0, to_skip - len(text))
 
     def count(self, file: IO[bytes]) -> int:
-        lines = is_quoted = 0
-        for text in self._texts(file):
-            stretches = text.split('"')
-            lines += sum(each.count("\n") for each in stretches[is_quoted::2])
-            is_quoted = (is_quoted + len(stretches) - 1) % 2
-        return max(0, lines - bool(self._sink.header))
+        """Return how many rows a file has. A newline inside quotes ends no row."""
+        lines = 0
+        quotes = 0
+        for text in self._read_text(file):
+            segments = text.split('"')  # these lie outside and inside quotes in turn
+            first_outside = quotes % 2
+            lines += sum(segment.count("\n") for segment in segments[first_outside::2])
+            quotes += len(segments) - 1
+        return max(0, lines - 1) if self._sink.header else lines
 
     def whole_rows(self, spool: IO[bytes]) -> Iterator[bytes]:
+        """Yield the rows of a spool, without a last one that a crash has left incomplete."""
         lines: list[bytes] = []
         quotes = 0
         for line in spool:
@@ -164,14 +191,14 @@ class _CSVFormat:
                 yield b"".join(lines)
                 lines.clear()
 
-    def _texts(self, file: IO[bytes]) -> Iterator[str]:
+    def _read_text(self, file: IO[bytes]) -> Iterator[str]:
         decode = getincrementaldecoder(self._sink.encoding)().decode
-        with self._open(file, "rb") as source:
+        with self._open_compressed(file, "rb") as source:
             while block := source.read(BLOCK):
                 yield decode(block)
 
-    def _warn(self) -> None:
-        self._looks = False
+    def _warn_of_formula(self) -> None:
+        self._seeks_formulas = False
         text = (
             f"{self._sink.path} gets text that a spreadsheet would run as a formula; pass escape_formulas=True to keep "
             f"it text there, or escape_formulas=False if no spreadsheet opens this file"
@@ -179,12 +206,13 @@ class _CSVFormat:
         self._sink.tell("sink.formula", text, "warning")
 
     def _schema_for(self, names: tuple[str, ...]) -> tuple[Any, ...]:
-        header = self._line(escaped(names) if self._escapes else names) if self._sink.header else ""
+        header = self._to_line(escaped(names) if self._escapes else names) if self._sink.header else ""
         header.encode(self._sink.encoding)  # refuses the item now, instead of the whole file later
         return names, self._sink.delimiter, header, self._sink.encoding
 
 
 def _cell(value: Any) -> Any:
+    """Return the cell for a value that is not None, a number or a text."""
     value = to_plain(value)
     if isinstance(value, datetime) and not nanoseconds_of(value):
         return value.isoformat(timespec="microseconds")  # pandas parses a column only if all cells have one format
@@ -195,13 +223,12 @@ def _cell(value: Any) -> Any:
 def _opener(suffix: str) -> Callable[..., Any]:
     """Return a function that wraps an open file in the compression of `suffix`, and leaves it open."""
     openers: dict[str, Callable[..., Any]] = {
-        ".gz": lambda file, mode: gzip.GzipFile("", mode, 6, file, mtime=0),
+        ".gz": lambda file, mode: gzip.GzipFile("", mode, compresslevel=6, fileobj=file, mtime=0),
         ".bz2": bz2.open,
         ".xz": lzma.open,
     }
     if suffix == ".zst":
         with needing("A .zst file", "files"):
-            openers[suffix] = import_module(
-                "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd"
-            ).open
+            module = "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd"
+            openers[suffix] = import_module(module).open
     return openers.get(suffix, lambda file, _: nullcontext(file))

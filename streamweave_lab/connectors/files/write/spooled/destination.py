@@ -1,6 +1,14 @@
-"""SpoolDestination: how a table file is written on shards, after each commit.
+"""SpoolDestination: how a CSV, Parquet or Arrow sink writes on a shard, which is one copy of the graph in a cluster.
 
-The checkpoint also says where a file ends, so every worker makes the same file of a spool.
+Rows are written only after the checkpoint that contains them is committed. They come as a `Pending`: the `rows` from
+number `first` to before `end`, of a `writer`, which is the name of this sink in this run and on this shard. They go to
+a *spool*, a hidden staging file, which is converted into the real file when it is full.
+
+1. Before the checkpoint, `layout` divides the rows into numbered *pieces*, and gives each a spool and an offset.
+2. After the commit, `write` puts each piece there, converts the spool after its last piece, and counts the piece.
+
+A crash may leave a piece half written or uncounted. The next worker calls `restore`, and repeats step 2 with the same
+pieces, so it makes the same files.
 """
 
 from __future__ import annotations
@@ -21,29 +29,39 @@ class _Piece(NamedTuple):
     """The rows from number `start` to before `end`, and their place."""
 
     number: int
+    """Counts the pieces of a writer from 1."""
     start: int
     end: int
     file: int
+    """The number of the output file, and of its spool."""
     offset: int
+    """The byte of the spool at which the rows begin."""
     is_last: bool
+    """Whether the file is finished after these rows."""
 
 
 class SpoolDestination:
     """The files of one shard as a `Destination`."""
 
-    can_refuse = False
+    can_refuse = False  # `write` rejects no row, so the sink need not keep the items
 
     def __init__(self, sink: FileSink, spools: Spools) -> None:
-        self._sink, self.spools = sink, spools
+        self._sink = sink
+        self.spools = spools
         self.row = spools.format.row
         """Returns an item as a spool keeps it."""
         self._pieces: list[_Piece] = []
-        self._placed_rows = self._placed_pieces = self._written_pieces = 0
-        self._has_begun = self._has_ended = False
+        """The pieces that may not be written yet."""
+        self._placed_rows = 0
+        """How many rows `layout` has put into pieces so far."""
+        self._placed_pieces = 0
+        self._written_pieces = 0
+        self._has_begun = False
+        self._has_ended = False
 
     @cached_property
     def _part(self) -> Part:
-        """The file to which the next row goes."""
+        """The number, size and age of the file to which the next row goes."""
         with explain_errors(self.spools.path, "written"):
             return self.spools.first_part()
 
@@ -51,7 +69,8 @@ class SpoolDestination:
         """Raise an exception if the files cannot be written, are in use, or hold rows that must not be lost."""
         self.spools.check_access(self._sink.name)
         self._sink._check_mode()
-        if self._sink._handover is None:  # or such rows become a file before this run begins
+        # With a handover, this sink continues former writers, whose staged rows become a file before this run begins.
+        if self._sink._handover is None:
             with explain_errors(self.spools.path, "written"):
                 self.spools.check_no_rows_left()
 
@@ -63,16 +82,20 @@ class SpoolDestination:
         """Do nothing: no file stays open."""
 
     def layout(self, pending: Pending) -> tuple[Any, ...]:
-        """Give the new rows their places, and return those of all."""
-        now, limits, schema = self._sink.clock.wall(), self.spools.limits, self.spools.format.schema
+        """Give the new rows their places. Return what a checkpoint saves: all pieces, and the state after them."""
+        now = self._sink.clock.wall()
+        schema = self.spools.format.schema
         self._pieces = [piece for piece in self._pieces if piece.number > self._written_pieces]
         while self._placed_rows < pending.end:
             offset = self._part.size
-            end, is_full = self._part.take(pending.rows, self._placed_rows - pending.first, limits, now)
-            self._place(pending.first + end, offset, is_last=is_full)
+            start_index = self._placed_rows - pending.first
+            end_index, is_full = self._part.add_fitting(pending.rows, start_index, self.spools.limits, now)
+            self._add_piece(pending.first + end_index, offset, is_last=is_full)
         part = self._part
-        if self._is_old(now) or (self._has_ended and (part.rows or (not part.number and schema is not None))):
-            self._place(pending.end, part.size, is_last=True)
+        # The file without a number, which has 0, is written even without rows, if its columns are known.
+        is_worth_writing = part.rows > 0 or (part.number == 0 and schema is not None)
+        if self._is_old(now) or (self._has_ended and is_worth_writing):
+            self._add_piece(pending.end, part.size, is_last=True)  # has no rows, and only finishes the file
         return [tuple(piece) for piece in self._pieces], schema, astuple(self._part), self._placed_pieces
 
     def is_commit_due(self) -> bool:
@@ -87,39 +110,43 @@ class SpoolDestination:
         """Continue after the rows of a checkpoint."""
         pieces, schema, part, self._placed_pieces = pending.layout
         self.spools.restore_schema(schema)
-        self._pieces, self._part, self._placed_rows = [_Piece(*piece) for piece in pieces], Part(*part), pending.end
+        self._pieces = [_Piece(*piece) for piece in pieces]
+        self._part = Part(*part)
+        self._placed_rows = pending.end
 
     def write(self, pending: Pending) -> Written:
-        """Write the pieces that are not written yet; see `Destination`. Raises: OSError, StateError."""
-        spools, writer = self.spools, pending.writer
+        """Write the pieces that are not written yet, and finish their files. Raises: OSError, StateError."""
+        spools = self.spools
+        writer = pending.writer
         pieces, schema, *_ = pending.layout
-        written = PieceWriter(self._sink, spools.path, writer)
+        piece_writer = PieceWriter(self._sink, spools.path, writer)
         if not (pending.begun or self._has_begun):
             with explain_errors(spools.path, "written"):
                 spools.begin(writer)
             self._has_begun = True
         for piece in map(_Piece._make, pieces):
-            if not written.has(piece.number):
-                self._write_rows(written, pending, piece)
+            if not piece_writer.has(piece.number):
+                self._write_rows(piece_writer, pending, piece)
                 if piece.is_last:
-                    spools.publish(writer, piece.file, schema, partial(written.has, piece.number))
-                written.count(piece.number)
+                    spools.publish(writer, piece.file, schema, is_done=partial(piece_writer.has, piece.number))
+                piece_writer.count(piece.number)
             if piece.is_last:
                 spools.discard(writer, piece.file)
             self._written_pieces = max(self._written_pieces, piece.number)
         return Written()
 
-    def _place(self, end: int, offset: int, *, is_last: bool) -> None:
+    def _add_piece(self, end: int, offset: int, *, is_last: bool) -> None:
+        """Make a piece of the rows that have none yet, up to the number `end`."""
         self._placed_pieces += 1
         self._pieces.append(_Piece(self._placed_pieces, self._placed_rows, end, self._part.number, offset, is_last))
         self._placed_rows = end
         if is_last:
             self._part = Part(self._part.number + 1)
 
-    def _write_rows(self, written: PieceWriter, pending: Pending, piece: _Piece) -> None:
+    def _write_rows(self, piece_writer: PieceWriter, pending: Pending, piece: _Piece) -> None:
         spool = self.spools.spool(pending.writer, piece.file)
         rows = b"".join(pending.rows[piece.start - pending.first : piece.end - pending.first])
-        if not written.write(piece.number, spool, piece.offset, rows):
+        if not piece_writer.write(piece.number, spool, piece.offset, rows):
             raise StateError(
                 f"{self._sink!r}: rows are missing in {spool}; give all workers the same folder, or start the run "
                 f"anew if that file was deleted"

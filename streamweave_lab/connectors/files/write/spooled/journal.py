@@ -1,4 +1,13 @@
-"""SpoolJournal: how a table file is written on one loop, where a resume takes later rows back."""
+"""SpoolJournal: how a CSV, Parquet or Arrow sink writes outside a cluster.
+
+Each row is appended at once to a *spool*, a hidden staging file. When that is full, or the run ends, it is converted
+into the real file. This is slow, so `next_chore` hands it to the sink's driver, which runs it in a thread and meanwhile
+holds back further rows. The driver calls `check`, then `begin` for a new run or `go_back` for a resumed one.
+
+A checkpoint saves a *mark*: the `writer` (the name of this sink in this run), the columns, and the `Part`, which says
+which file is being filled and how far. A crash may leave rows and whole files from after the mark. `Recovery` removes
+or keeps them.
+"""
 
 from __future__ import annotations
 
@@ -23,20 +32,27 @@ class SpoolJournal(Undoable):
     """Appends rows to a spool at once. Making a file of a full spool is a chore."""
 
     def __init__(self, sink: FileSink, spools: Spools) -> None:
-        self._sink, self._spools = sink, spools
-        self._writer, self._part = new_writer(sink), Part(0)
-        self._lock: GrowingFile | None = None
-        self._file: GrowingFile | None = None
+        self._sink = sink
+        self._spools = spools
+        self._writer = new_writer(sink)
+        self._part = Part(0)  # `begin` or `go_back` sets the real one
+        self._lock_file: GrowingFile | None = None
+        """An empty file whose lock keeps other runs out; None while it is not held."""
+        self._spool_file: GrowingFile | None = None
+        """The spool of `_part`; None until it is needed."""
         self._schema: Any = None
         """The schema that is saved next to the spool. It fits all rows that were appended."""
-        self._rest: list[bytes] = []
+        self._overflow: list[bytes] = []
         """Appended rows that wait for the next spool."""
-        self._is_full = self._has_begun = self._has_ended = False
+        self._is_full = False
+        """Whether the spool must become a file before any further row is written."""
+        self._has_begun = False
+        self._has_ended = False
 
     def check(self, mark: Mark | None) -> None:
         """Raise an exception if the files cannot be written, are in use, or do not fit `mode` or `mark`."""
         if mark is None:
-            SpoolDestination(self._sink, self._spools).check()
+            SpoolDestination(self._sink, self._spools).check()  # a new run needs the same checks as in a cluster
         else:
             self._spools.check_access(self._sink.name)
             with explain_errors(self._spools.path, "read"):
@@ -44,7 +60,7 @@ class SpoolJournal(Undoable):
 
     def begin(self) -> None:
         """Do with the files of earlier runs what `mode` says."""
-        self._hold()
+        self._acquire_lock()
         with explain_errors(self._spools.path, "written"):
             self._part = self._spools.first_part()
             self._spools.begin(self._writer)
@@ -52,16 +68,18 @@ class SpoolJournal(Undoable):
 
     def go_back(self, mark: Mark, *, keep: bool) -> int:
         """Take back or keep the rows and files from after `mark`. Return the number of rows."""
-        self._hold()
+        self._acquire_lock()
         with explain_errors(self._spools.path, "written"):
             recovery = Recovery(self._sink, self._spools, mark)
             rows = recovery.keep() if keep else recovery.take_back()
-        self._writer, self._part, self._has_begun = mark["writer"], recovery.part, True
-        self._watch_age()
+        self._writer = mark["writer"]
+        self._part = recovery.part
+        self._has_begun = True
+        self._set_deadline()
         return rows
 
     def take_back(self, given_up: GivenUp) -> TakenBack:
-        """See `Undoable`."""
+        """Roll back to a savepoint: remove the later rows of this sink, and of shards on which it no longer runs."""
         return self._sink._take_back_with(lambda sink: take_back_files(sink, given_up))
 
     def check_taking_back(self, mark: Mark) -> None:
@@ -73,16 +91,18 @@ class SpoolJournal(Undoable):
         if (schema := self._spools.format.schema) is not self._schema:
             self._spools.save_schema(self._writer, schema)
             self._schema = schema
-        self._rest = pending.rows[self._fill(pending.rows, 0) :]
+        fitting = self._fill(pending.rows, start=0)
+        self._overflow = pending.rows[fitting:]
         return Written()
 
     def look(self) -> None:
         """Have the present file finished if it is old enough."""
         if self.due is not None and self._sink.clock.now() >= self.due:
-            self._is_full, self.due = True, None
+            self._is_full = True
+            self.due = None
 
     def next_chore(self) -> Callable[[], None] | None:
-        """Hand over the finishing of a file that is full."""
+        """Return the work of finishing a full file, for the sink's thread; None if there is none."""
         return self._finish_files if self._is_full else None
 
     def mark(self) -> Mark:
@@ -90,18 +110,20 @@ class SpoolJournal(Undoable):
         return {"writer": self._writer, "part": asdict(self._part), "schema": self._spools.format.schema}
 
     def sync(self) -> None:
-        """Wait until all rows are on the disk. Earlier spools were when they were closed."""
-        if file := self._file:
+        """Wait until all rows are on the disk. Earlier spools were synced when they were closed."""
+        if file := self._spool_file:
             file.make_durable()
 
     def finish(self) -> None:
-        """Have the last file finished. A file without a number is written even if it has no rows."""
+        """Have the last file finished. The file without a number, which has 0, is written even if it has no rows."""
         if not self._has_ended:
-            self._has_ended, self._is_full = True, bool(self._part.rows or not self._part.number)
+            self._has_ended = True
+            self._is_full = self._part.rows > 0 or self._part.number == 0
 
     def close(self) -> None:
-        """Make a file of the rows so far, because nobody may ever resume this run, and release the files."""
-        has_begun, self._has_begun = self._has_begun, False
+        """Make a file of the rows so far, because this run may never be resumed, and release the files."""
+        has_begun = self._has_begun
+        self._has_begun = False  # so that a second call writes nothing
         try:
             if has_begun:
                 self._finish_files()
@@ -111,65 +133,72 @@ class SpoolJournal(Undoable):
         finally:
             self._release()
 
-    def _hold(self) -> None:
-        if self._lock is None:
+    def _acquire_lock(self) -> None:
+        if self._lock_file is None:
             with explain_errors(self._spools.path, "written"):
                 self._spools.counts.folder.mkdir(exist_ok=True)
-            self._lock = GrowingFile(self._spools.lock, self._sink.name)
+            self._lock_file = GrowingFile(self._spools.lock, self._sink.name)
 
     def _release(self) -> None:
-        lock, self._lock = self._lock, None
+        lock = self._lock_file
+        self._lock_file = None
         try:
             self._close_spool()
         finally:
             if lock is not None:
                 lock.close()
 
-    def _spool(self) -> GrowingFile:
-        if self._file is None:
-            self._file = GrowingFile(self._spools.spool(self._writer, self._part.number), self._sink.name)
-        return self._file
+    def _open_spool(self) -> GrowingFile:
+        if self._spool_file is None:
+            self._spool_file = GrowingFile(self._spools.spool(self._writer, self._part.number), self._sink.name)
+        return self._spool_file
 
     def _close_spool(self) -> None:
         try:
-            if self._file is not None:
-                self._file.close()
+            if self._spool_file is not None:
+                self._spool_file.close()
         finally:
-            self._file = None
+            self._spool_file = None
 
     def _fill(self, rows: list[bytes], start: int) -> int:
-        """Write the rows from `start` that fit into the present file, or none. Return where they end."""
+        """Write the rows from the index `start` that fit into the present file. Return the index after them."""
         part = Part(**vars(self._part))  # a copy, so that a failed write counts nothing
-        end, is_full = part.take(rows, start, self._spools.limits, self._sink.clock.wall())
+        end, is_full = part.add_fitting(rows, start, self._spools.limits, self._sink.clock.wall())
         data = b"".join(rows[start:end])
-        self._spool().append(data)
+        self._open_spool().append(data)
         part.checksum = crc32(data, part.checksum or 0)
-        self._part, self._is_full = part, is_full
-        self._watch_age()
+        self._part = part
+        self._is_full = is_full
+        self._set_deadline()
         return end
 
     def _finish_files(self) -> None:
         """Finish each full file, and write the rows that wait. After an error, the next call does the rest."""
         done = 0
         try:
-            while self._is_full or done < len(self._rest):
+            while self._is_full or done < len(self._overflow):
                 if self._is_full:
                     self._finish_file()
                 else:
-                    done = self._fill(self._rest, done)
+                    done = self._fill(self._overflow, done)
         finally:
-            del self._rest[:done]
+            del self._overflow[:done]
 
     def _finish_file(self) -> None:
         number = self._part.number
-        self._spool()
+        self._open_spool()  # creates it, if the file has no rows
         self._close_spool()
         self._spools.finish(self._writer, number, self._schema or self._spools.format.schema)
-        self._is_full, self.due = False, None
-        if number or not self._has_ended:  # a resumed run continues the file without a number
+        self._is_full = False
+        self.due = None
+        # After the end, the mark must still name the file without a number, because a resumed run continues that.
+        if number != 0 or not self._has_ended:
             self._part = Part(number + 1)
 
-    def _watch_age(self) -> None:
-        seconds, clock = self._spools.limits.seconds, self._sink.clock
-        if seconds and self._part.rows and self.due is None:
-            self.due = clock.now() + seconds - min(max(0.0, clock.wall() - self._part.since), seconds)
+    def _set_deadline(self) -> None:
+        """Set `due`, at which the driver calls `look`, to the time when the file reaches `max_seconds`."""
+        max_seconds = self._spools.limits.seconds
+        clock = self._sink.clock
+        if max_seconds and self._part.rows and self.due is None:
+            age = max(0.0, clock.wall() - self._part.since)  # in wall time, because it may span a restart
+            self.due = clock.now() + max_seconds - min(age, max_seconds)

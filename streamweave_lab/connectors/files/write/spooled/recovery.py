@@ -1,4 +1,16 @@
-"""Recovery: what a resume on one loop does with the spools and files from after its checkpoint."""
+"""Recovery: bring the files of a CSV, Parquet or Arrow sink in line with the checkpoint from which a run resumes.
+
+Such a sink appends rows to a *spool*, a hidden staging file, and converts each full spool into the output file with the
+same number. Number 0 is the only file of a sink without limits. A checkpoint saves a *mark*: the `writer` (the name of
+the sink in this run), the columns, and the `part`, which has the number, size, rows and checksum of the current spool.
+
+A crash may leave more rows in that spool, half a row at its end, and later spools and files. The spool itself may have
+become a file already. There are two ways to go on:
+
+- `take_back` removes all that came after the mark, because the sources will send it again. If the spool has become a
+  file, it is rebuilt from that file.
+- `keep` keeps every whole row, because the sources cannot send it again.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +34,7 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.node import Node
 
 _UNREADABLE = (ValueError, EOFError, lzma.LZMAError, zlib.error)
+"""The errors of reading a damaged file."""
 
 
 class Recovery:
@@ -31,110 +44,132 @@ class Recovery:
     """
 
     def __init__(self, sink: Node, spools: Spools, mark: Mark, *, last_file: int | None = None) -> None:
-        """With the number of its `last_file`, the writer need not be the last one to have begun here."""
-        self._sink, self._spools, self._writer = sink, spools, mark["writer"]
+        """A rollback gives the number of the writer's `last_file`. Then later runs may have written here too."""
+        self._sink = sink
+        self._spools = spools
+        self._writer = mark["writer"]
         self.part = Part(**mark["part"])
-        """The file with which the run continues."""
+        """The spool with which the run continues. `take_back` and `keep` update it."""
         spools.restore_schema(mark["schema"])
         if last_file is None and spools.counts.is_taken_from(self._writer):
             raise begun_anew(sink, spools.path)
-        self._last_file = spools.counts.read().get(self._writer, -1) if last_file is None else last_file
+        if last_file is None:  # the writer's count on the disk is that number
+            last_file = spools.counts.read().get(self._writer, -1)
+        self._last_file = last_file
+        """The highest number of a file that the writer may have finished; -1 if it is not known."""
         self._last_schema = spools.saved_schema(self._writer) or spools.format.schema
+        """The columns at the time of the crash, which may be known better than at the checkpoint."""
 
     def check(self) -> None:
         """Raise StateError if the rows of the checkpoint are in a file that has changed. This changes nothing."""
-        if self.part.rows and not self._spool_has_part() and self._file(self.part.number).exists():
+        if self.part.rows and not self._spool_has_part() and self._file_path(self.part.number).exists():
             with closing(self._read_back()) as blocks:
                 if not self._begins_with_part(blocks):
-                    raise self._changed()
+                    raise self._changed_error()
 
     def take_back(self) -> int:
         """Remove all rows after the checkpoint, and return their number."""
-        spools, writer, number, later = self._spools, self._writer, self.part.number, self._later_rows()
+        spools = self._spools
+        writer = self._writer
+        saved_number = self.part.number
+        later_rows = self._count_later_rows()
         if self.part.rows and not self._cut_spool():
             self._take_back_file()
-        first_unwanted = self.part.number if number or not self.part.rows else 1
-        for each in range(first_unwanted, self._last_file + 1):
-            self._file(each).unlink(missing_ok=True)
-        for each in spools.numbers(writer):
-            if each < number:
-                spools.finish(writer, each, spools.format.schema)
-            elif each > number or not self.part.rows:
-                spools.discard(writer, each)
-        return later
+        first_unwanted = self.part.number
+        if saved_number == 0 and self.part.rows:  # file 0 stays for its readers until its next version replaces it
+            first_unwanted = 1
+        for number in range(first_unwanted, self._last_file + 1):
+            self._file_path(number).unlink(missing_ok=True)
+        for number in spools.numbers(writer):
+            if number < saved_number:  # it was full before the checkpoint, and a crash has left it behind
+                spools.finish(writer, number, spools.format.schema)
+            elif number > saved_number or not self.part.rows:
+                spools.discard(writer, number)
+        return later_rows
 
     def keep(self) -> int:
         """Continue after all whole rows that were written, and return how many came after the checkpoint."""
-        spools, writer, number, later = self._spools, self._writer, self.part.number, self._later_rows()
-        if not later and self._last_file < max(1, number):
+        spools = self._spools
+        writer = self._writer
+        later_rows = self._count_later_rows()
+        has_finished_numbered_file = self._last_file >= max(1, self.part.number)
+        if not later_rows and not has_finished_numbered_file:  # there is nothing to keep
             return self.take_back()
-        numbers = spools.numbers(writer)
-        if self._last_schema is None and later:
-            self._set_aside(numbers)
-            return later
+        spool_numbers = spools.numbers(writer)
+        if self._last_schema is None and later_rows:
+            self._set_aside(spool_numbers)
+            return later_rows
         spools.restore_schema(self._last_schema)
-        if last := max(number, self._last_file, *numbers):
-            for each in numbers:
-                if self._cut_torn_row(each).rows:
-                    spools.finish(writer, each, self._last_schema)
+        last_number = max(self.part.number, self._last_file, *spool_numbers)
+        if last_number > 0:  # the files are numbered: finish all spools, and continue in a new one
+            for number in spool_numbers:
+                if self._cut_torn_row(number).rows:
+                    spools.finish(writer, number, self._last_schema)
                 else:
-                    spools.discard(writer, each)
-            self.part = Part(last + 1)
-            return later
-        if not numbers:  # the file stays until one with its rows and the next ones replaces it
-            with self._file(0).open("rb") as file:
-                replace_durably(self._spool(0), spools.format.read_back(file, self._last_schema))
+                    spools.discard(writer, number)
+            self.part = Part(last_number + 1)
+            return later_rows
+        # There is only file 0, so continue its spool. If that has become the file already, rebuild it from there.
+        if not spool_numbers:
+            with self._file_path(0).open("rb") as file:
+                replace_durably(self._spool_path(0), spools.format.read_back(file, self._last_schema))
         self.part = self._cut_torn_row(0)
-        return later
+        return later_rows
 
-    # --- Look ---
+    # --- Inspect ---
 
-    def _file(self, number: int) -> Path:
+    def _file_path(self, number: int) -> Path:
         return numbered_file(self._spools.path, number)
 
-    def _spool(self, number: int) -> Path:
+    def _spool_path(self, number: int) -> Path:
         return self._spools.spool(self._writer, number)
 
-    def _later_rows(self) -> int:
+    def _count_later_rows(self) -> int:
         first = self.part.number
         last = max(first, self._last_file, *self._spools.numbers(self._writer))
-        return max(0, self._rows_in(first) - self.part.rows) + sum(map(self._rows_in, range(first + 1, last + 1)))
+        in_saved_file = max(0, self._rows_in(first) - self.part.rows)
+        return in_saved_file + sum(map(self._rows_in, range(first + 1, last + 1)))
 
     def _rows_in(self, number: int) -> int:
         """Return how many rows a spool has, or else its file; 0 if that was moved away or cannot be read."""
-        with suppress(FileNotFoundError), self._spool(number).open("rb") as spool:
+        with suppress(FileNotFoundError), self._spool_path(number).open("rb") as spool:
             return sum(1 for _ in self._spools.format.whole_rows(spool))
         if number <= self._last_file:
-            with suppress(FileNotFoundError, *_UNREADABLE), self._file(number).open("rb") as file:
+            with suppress(FileNotFoundError, *_UNREADABLE), self._file_path(number).open("rb") as file:
                 return self._spools.format.count(file)
         return 0
 
     def _spool_has_part(self) -> bool:
-        with suppress(FileNotFoundError), self._spool(self.part.number).open("rb") as spool:
+        """Return whether the checkpoint's spool exists, and begins with the rows that it had then."""
+        with suppress(FileNotFoundError), self._spool_path(self.part.number).open("rb") as spool:
             return self._begins_with_part(iter(partial(spool.read, BLOCK), b""))
         return False
 
     def _read_back(self) -> Generator[bytes, None, None]:
         """Yield the rows of the checkpoint's file as its spool had them, and perhaps some later ones."""
-        row_format, size = self._spools.format, 0
+        row_format = self._spools.format
+        size = 0
         # A later row may not fit the types of the checkpoint. The checksum finds real damage.
-        with self._file(self.part.number).open("rb") as file, suppress(*_UNREADABLE):
+        with self._file_path(self.part.number).open("rb") as file, suppress(*_UNREADABLE):
             for data in row_format.read_back(file, row_format.schema):
                 yield data
-                if (size := size + len(data)) >= self.part.size:
+                size += len(data)
+                if size >= self.part.size:
                     return
 
     def _begins_with_part(self, blocks: Iterable[bytes]) -> bool:
-        left, checksum = self.part.size, 0
+        """Return whether the bytes in `blocks` begin with those that the spool had at the checkpoint."""
+        missing = self.part.size
+        checksum = 0
         for block in blocks:
-            checksum = zlib.crc32(block[:left], checksum)
-            left -= len(block)
-            if left <= 0:
-                return self.part.checksum in (None, checksum)
+            checksum = zlib.crc32(block[:missing], checksum)
+            missing -= len(block)
+            if missing <= 0:
+                return self.part.checksum in (None, checksum)  # a shard saves no checksum
         return False
 
-    def _changed(self) -> StateError:
-        path = self._file(self.part.number)
+    def _changed_error(self) -> StateError:
+        path = self._file_path(self.part.number)
         return StateError(f"{self._sink!r}: {path} has changed since the checkpoint; restore it, or move it away")
 
     # --- Change ---
@@ -142,49 +177,50 @@ class Recovery:
     def _cut_spool(self) -> bool:
         """Cut the spool back to the checkpoint. Return False if it does not have those rows."""
         if fits := self._spool_has_part():
-            _cut(self._spool(self.part.number), self.part.size)
+            _cut(self._spool_path(self.part.number), self.part.size)
         return fits
 
     def _cut_torn_row(self, number: int) -> Part:
         """Remove the half row that a crash may have left at the end of a spool, and return what it has then."""
-        part, path = Part(number, since=self.part.since), self._spool(number)
+        part = Part(number, since=self.part.since)
+        path = self._spool_path(number)
         with path.open("rb") as spool:
             for row in self._spools.format.whole_rows(spool):
-                part.size, part.rows, part.checksum = (
-                    part.size + len(row),
-                    part.rows + 1,
-                    zlib.crc32(row, part.checksum or 0),
-                )
+                part.size += len(row)
+                part.rows += 1
+                part.checksum = zlib.crc32(row, part.checksum or 0)
         if path.stat().st_size > part.size:
             _cut(path, part.size)
-            self._warn(f"a crash has left half a row for {self._file(number)}, which was removed")
+            self._warn(f"a crash has left half a row for {self._file_path(number)}, which was removed")
         return part
 
     def _take_back_file(self) -> None:
         """Make the spool again from its file, which was finished after the checkpoint."""
         number = self.part.number
-        if not (path := self._file(number)).exists():
+        if not (path := self._file_path(number)).exists():
             self._warn(
                 f"{path} was moved or deleted; if it has rows from after the checkpoint, these are written again"
             )
             self.part = Part(number + 1 if number else 0)
             return
         self._spools.discard(self._writer, number)
-        if number and self._rows_in(number) == self.part.rows:  # as after a suspend: it stays as its readers know it
+        # A numbered file without later rows, as after a suspend, stays as its readers know it.
+        if number and self._rows_in(number) == self.part.rows:
             self.part = Part(number + 1)
             return
-        replace_durably(self._spool(number), self._read_back())
+        replace_durably(self._spool_path(number), self._read_back())
         if not self._cut_spool():
             self._spools.discard(self._writer, number)
-            raise self._changed()
+            raise self._changed_error()
 
     def _set_aside(self, numbers: list[int]) -> None:
-        """Continue in a new file, and save the rows of a version that did not keep their columns next to them."""
+        """Rename these spools and continue in a new one. An earlier release wrote them without saving their columns."""
         for each in numbers:
-            place = self._spool(each).rename(self._spool(each).with_suffix(".rows"))
+            place = self._spool_path(each).rename(self._spool_path(each).with_suffix(".rows"))
             self._warn(f"the columns of the rows after the checkpoint are not known, so these stay in {place}")
-        if (last := max(self.part.number, self._last_file, *numbers)) or self._file(0).exists():
-            self.part = Part(last + 1)
+        last_number = max(self.part.number, self._last_file, *numbers)
+        if last_number > 0 or self._file_path(0).exists():
+            self.part = Part(last_number + 1)
 
     def _warn(self, text: str) -> None:
         self._sink.tell("sink.file_changed", text, "warning")

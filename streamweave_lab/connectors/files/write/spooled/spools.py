@@ -1,7 +1,15 @@
-"""Spools: hidden files that collect rows until they become a finished file.
+"""Spools: hidden staging files that collect the rows of a CSV, Parquet or Arrow sink until they become a finished file.
 
 A Parquet or gzip file cannot be cut back to a checkpoint, and is unreadable until its end is written. A spool can be
-cut back, and nobody reads it.
+cut back, and nobody reads it. Each output file has one, with the same number. A *writer* is the name of the sink in one
+run, or on one shard of a cluster. The hidden folder `.<file name>.commits` holds:
+
+    <writer>-<number>.spool     the rows of a file that is not finished
+    <writer>.schema             the columns of those rows
+    <number>-<random>.draft     the file while it is made from its spool
+
+A draft gets its real name in one step, and only then is the spool deleted. So a crash may leave a draft, or both the
+spool and its file, but never half a file. Converting the spool again mends both cases.
 """
 
 from __future__ import annotations
@@ -31,10 +39,10 @@ BLOCK = 1 << 20
 
 
 class RowFormat(Protocol):
-    """A format of files with columns."""
+    """A file format with columns. It says how rows are kept in a spool, and converts between spools and files."""
 
     schema: Any
-    """The columns as tuples of text and bytes that are replaced and never changed; None while they are unknown."""
+    """The columns, as nested tuples of text and bytes that a checkpoint can save; None while they are unknown."""
 
     def row(self, item: Any) -> bytes:
         """Return an item as a spool keeps it. Raises an exception if it does not fit."""
@@ -56,36 +64,39 @@ class RowFormat(Protocol):
 
 
 class Limits(NamedTuple):
-    """When a file is finished and the next one begins."""
+    """The limits at which a file is finished and the next one begins. None means no limit."""
 
     size: int | None
+    """In bytes of the spool."""
     rows: int | None
     seconds: float | None
 
 
 @dataclass
 class Part:
-    """The file that is being filled. Number 0 is the file without a number."""
+    """How far the current spool is filled. Checkpoints save these fields."""
 
     number: int
+    """The number in the name of its file; 0 for the file without a number."""
     size: int = 0
+    """In bytes."""
     rows: int = 0
     since: float = 0.0
     """The wall time of its first row."""
     checksum: int | None = 0
-    """Of the rows on one loop. None if it is not known."""
+    """The CRC-32 of its rows, kept only outside a cluster. None if it is not known."""
 
-    def take(self, rows: list[bytes], start: int, limits: Limits, now: float) -> tuple[int, bool]:
-        """Count the rows from `start` that fit. Return where they end, and whether the file is full."""
+    def add_fitting(self, rows: list[bytes], start: int, limits: Limits, now: float) -> tuple[int, bool]:
+        """Count the rows from the index `start` that fit. Return the index after them, and whether the file is full."""
         if not self.rows:
             self.since = now
-        for place in range(start, len(rows)):
-            if limits.size and self.rows and self.size + len(rows[place]) > limits.size:
-                return place, True
-            self.size += len(rows[place])
+        for index in range(start, len(rows)):
+            if limits.size and self.rows and self.size + len(rows[index]) > limits.size:
+                return index, True
+            self.size += len(rows[index])
             self.rows += 1
             if limits.rows and self.rows >= limits.rows:
-                return place + 1, True
+                return index + 1, True
         return len(rows), False
 
 
@@ -93,10 +104,17 @@ class Spools:
     """The spools and finished files of one sink on one shard."""
 
     def __init__(self, sink: FileSink, row_format: RowFormat, limits: Limits) -> None:
-        self.path, self.format, self.limits, self.mode = sink._full_path(), row_format, limits, sink.mode
-        self._sink, self.counts, self.ledger = sink, Counts(self.path), Ledger(self.path, sink._has_savepoints)
+        self._sink = sink
+        self.path = sink._full_path()
+        self.format = row_format
+        self.limits = limits
+        self.mode = sink.mode
+        self.counts = Counts(self.path)
+        """Owns the hidden folder, and records there which writer is the current one, and how far it has come."""
+        self.ledger = Ledger(self.path, keeps_all=sink._has_savepoints)
+        """Records which writer has made which file, for a rollback to a savepoint."""
         self.lock = self.counts.folder / "lock"
-        """The file that a run on one loop holds."""
+        """The file that a run outside a cluster locks, to keep other runs out."""
 
     def check_access(self, node: str) -> None:
         """Raise an exception if the files cannot be written, or are in use. This changes nothing."""
@@ -114,21 +132,23 @@ class Spools:
             )
 
     def has_rows_left(self, writer: str = "") -> bool:
-        """Return whether another run than `writer` has rows in spools."""
+        """Return whether another run than `writer` has rows in spools. With "", return whether any run has."""
         return any(file.stat().st_size for file in self._of_others(writer, "*.spool"))
 
     def first_part(self) -> Part:
         """Return the part with which a run begins that is not resumed."""
-        if self.mode == "append" and ((number := next_number(self.path)) > 1 or self.path.exists()):
-            return Part(number)
+        if self.mode == "append":
+            number = next_number(self.path)
+            if number > 1 or self.path.exists():  # there are old files, so add a numbered one
+                return Part(number)
         return Part(1 if any(self.limits) else 0)
 
     def begin(self, writer: str) -> None:
         """Do with the files of earlier runs what `mode` says, and remove their spools."""
-        left = [*self._of_others(writer, "*.spool"), *self._of_others(writer, "*.schema")]
+        leftovers = [*self._of_others(writer, "*.spool"), *self._of_others(writer, "*.schema")]
         self.check_no_rows_left(writer)
         self.counts.begin(writer, self.mode, self._sink._old_files)
-        for file in left:
+        for file in leftovers:
             file.unlink(missing_ok=True)
 
     def spool(self, writer: str, number: int) -> Path:
@@ -143,9 +163,14 @@ class Spools:
         """Return a new name for a file that is not whole yet."""
         return self.counts.folder / f"{number}-{uuid4().hex}.draft"
 
-    def publish(self, writer: str, number: int, schema: Any, is_done: Callable[[], bool] = bool) -> None:
-        """Write the file of a spool, and give it its name in one step, unless another worker `is_done` with it."""
-        draft, target = self.draft(number), numbered_file(self.path, number)
+    def publish(self, writer: str, number: int, schema: Any, is_done: Callable[[], bool] = lambda: False) -> None:
+        """Write the file of a spool as a draft, and give it its name in one step.
+
+        In a cluster, a worker that was thought dead may do this at the same time as its successor. `is_done` returns
+        whether the other one has finished the file; then this one leaves it alone.
+        """
+        draft = self.draft(number)
+        target = numbered_file(self.path, number)
         with explain_errors(target, "written"):
             try:
                 with draft.open("wb") as file, self.spool(writer, number).open("rb") as spool:
@@ -153,9 +178,9 @@ class Spools:
                     file.flush()
                     os.fsync(file.fileno())
                 if not is_done():  # a worker that hangs here finds its draft removed by `discard`
-                    if may_go_back(self._sink):
+                    if may_go_back(self._sink):  # the run has a store, so it may be rolled back one day
                         self.ledger.add(writer, number)
-                    patiently(draft.replace, target)
+                    patiently(draft.replace, target)  # retries on Windows while a reader has the file open
                     sync_folder(target.parent)
             except FileNotFoundError:
                 if not is_done():
@@ -164,7 +189,7 @@ class Spools:
                 draft.unlink(missing_ok=True)
 
     def finish(self, writer: str, number: int, schema: Any) -> None:
-        """Turn a spool into its file, for a run on one loop."""
+        """Turn a spool into its file, outside a cluster. The writer's count is the number of its last file there."""
         self.counts.raise_to(writer, number)  # first, so that a resumed run knows every file of its own
         self.publish(writer, number, schema)
         self.discard(writer, number)
@@ -196,6 +221,7 @@ class Spools:
         return _as_tuples(msgpack.decode(file.read_bytes())) if file.exists() else None
 
     def _of_others(self, writer: str, pattern: str) -> list[Path]:
+        """Return the matching files of the hidden folder, except those of `writer` if that is not ""."""
         return [file for file in self.counts.folder.glob(pattern) if not (writer and file.name.startswith(writer))]
 
 

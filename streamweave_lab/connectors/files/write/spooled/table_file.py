@@ -1,4 +1,9 @@
-"""TableFile: the base of sinks whose files have columns, and appear only when they are whole."""
+"""TableFile: the base of CSVFile, ParquetFile and ArrowFile, whose files appear only when they are whole.
+
+Rows wait in a *spool*, a hidden staging file, until a limit is reached or the run ends. This class only connects the
+parts: `SpoolJournal` fills the spools on one event loop, and `SpoolDestination` on the shards of a cluster, which are
+copies of the graph. The engine calls the private methods, which override those of `DestinationSink`.
+"""
 
 from __future__ import annotations
 
@@ -41,10 +46,11 @@ class TableFile(FileSink):
         return SpoolDestination(self, Spools(self, self._format(), limits))
 
     def on_epoch(self, shard: int, epoch: int) -> TableFile:
-        """Return this sink as it runs on a shard, where a file is finished after a commit."""
+        """Return this sink as it runs on a shard, where a file is finished after the commit of a checkpoint."""
         return super().on_epoch(shard, epoch)
 
     def _check_before_replacing(self) -> None:
+        """Raise FileExistsError before a running graph is ended for this one, if `mode` would refuse its output."""
         super()._check_before_replacing()
         destination: Any = self.destination()
         if self.mode == "new" and destination.spools.has_rows_left():  # they become a file when that run ends
@@ -54,11 +60,15 @@ class TableFile(FileSink):
             )
 
     def _was_continued(self, writer: str) -> bool:
-        counts = Counts(self._full_path()).read()
+        """Return whether a start that then failed has finished the files of `writer`, this sink's former name."""
+        counts = Counts(self._full_path()).read()  # how much each current writer has written, by name
+        # Such a start has put its own writer in the place of the former one, and has written nothing.
         return bool(counts) and writer not in counts and not any(counts.values())
 
     def _undoable(self, destination: Any) -> Undoable | None:
+        """Return the writer that is used outside a cluster. It shares the spools of `destination`."""
         return SpoolJournal(self, destination.spools)
 
     def _format(self) -> RowFormat:
+        """Return a new object that encodes rows and files in the subclass's format."""
         raise NotImplementedError(f"{self.kind} must define _format")

@@ -1,6 +1,11 @@
-"""Remove the rows and files that were written after a state, on one loop and on shards in any order.
+"""Roll the files of a CSV, Parquet or Arrow sink back to a savepoint, by removing all rows that were written after it.
 
-The ledger has a note for each file of a writer. No two writers share a file.
+A *writer* is the name of the sink in one run, or on one shard of a cluster. Each output file has a number and belongs
+to one writer, as the hidden *ledger* records. Rows of unfinished files are in *spools*, hidden staging files.
+
+A writer that began after the savepoint loses all its files. A writer of the savepoint returns to its *mark*: the number
+of the file that it was filling then, and how far (a `Part`). `Recovery` does both, as for a resume. The ledger's notes
+are removed last, so after a crash the rollback can be repeated.
 """
 
 from __future__ import annotations
@@ -18,53 +23,67 @@ from streamweave_lab.connectors.files.write.spooled.spools import Part, Spools
 
 
 def take_back_files(sink: FileSink, given_up: GivenUp) -> TakenBack:
-    """Remove the rows of one shard. A crash at any step leaves enough to do it again. Raises: OSError, StateError."""
+    """Roll back the files of one shard to the states in `given_up`. Raises: OSError, StateError."""
     spools = _spools_of(sink)
-    present, noted = spools.counts.read(), spools.ledger.numbers()
-    later = given_up.later([*noted, *present])
-    saved = [state for shard, state in given_up.states if shard == sink._shard]
-    if any(map(given_up.is_present, present)):
+    current_writers = spools.counts.read()
+    files_by_writer = spools.ledger.numbers()
+    later_writers = given_up.later([*files_by_writer, *current_writers])  # began after the savepoint; the newest first
+    saved_states = [state for shard, state in given_up.states if shard == sink._shard]
+    if any(map(given_up.is_present, current_writers)):  # it began after this rollback, which is therefore done
         return TakenBack(0)
-    if not all(map(given_up.is_ours, present)):
-        return TakenBack(0, [f"another run has written to {spools.path} since"] if later or saved else [])
+    if not all(map(given_up.is_ours, current_writers)):  # an unrelated run owns the files now
+        reasons = [f"another run has written to {spools.path} since"] if later_writers or saved_states else []
+        return TakenBack(0, kept=reasons)
     rows = 0
-    for writer in later:
-        if numbers := [*noted.get(writer, ()), *spools.numbers(writer)]:
-            rows += _return_to(sink, {"writer": writer, "part": asdict(Part(min(numbers))), "schema": None})
-    for state in saved:
-        rows += _return_to(sink, _mark_after(sink, Pending(**state)) if "first" in state else state)
-    spools.counts.end([*later, *map(writer_in, saved)], given_up.line)
+    for writer in later_writers:
+        numbers = [*files_by_writer.get(writer, ()), *spools.numbers(writer)]
+        if numbers:
+            mark_at_start = {"writer": writer, "part": asdict(Part(min(numbers))), "schema": None}
+            rows += _return_to(sink, mark_at_start)
+    for state in saved_states:
+        # A shard saves a Pending, which is known by the key "first". Any other writer saves a mark.
+        mark = _complete_pending(sink, Pending(**state)) if "first" in state else state
+        rows += _return_to(sink, mark)
+    # Stop old workers that may still be alive. `line` stands for the writers that begin after this rollback.
+    spools.counts.end([*later_writers, *map(writer_in, saved_states)], successor=given_up.line)
     return TakenBack(rows)
 
 
-def _mark_after(sink: FileSink, pending: Pending) -> dict[str, Any]:
-    """Write what a shard still owed, and return how far it had come then. A shard keeps no checksum."""
-    _, schema, part, pieces = pending.layout
+def _complete_pending(sink: FileSink, pending: Pending) -> dict[str, Any]:
+    """Write a shard's rows from the savepoint, if a crash has prevented that. Return the mark after them."""
+    _, schema, part, chunks_due = pending.layout  # as `SpoolDestination.layout` has returned it
     spools = _spools_of(sink)
-    if spools.counts.read().get(pending.writer, pieces) < pieces:
+    chunks_written = spools.counts.read().get(pending.writer)  # None if another writer has followed it
+    if chunks_written is not None and chunks_written < chunks_due:
         SpoolDestination(sink, spools).write(pending._replace(begun=True))
-    return {"writer": pending.writer, "part": asdict(Part(*part)) | {"checksum": None}, "schema": schema}
+    part_fields = asdict(Part(*part)) | {"checksum": None}  # a shard keeps no checksum
+    return {"writer": pending.writer, "part": part_fields, "schema": schema}
 
 
 def _return_to(sink: FileSink, mark: dict[str, Any]) -> int:
     """Leave a writer with the rows of a mark, all in finished files. Return how many were removed."""
-    spools, writer = _spools_of(sink), mark["writer"]
+    spools = _spools_of(sink)
+    writer = mark["writer"]
     numbers = spools.ledger.numbers().get(writer, [])
-    last = max(numbers, default=-1)
-    if not numbers and writer in spools.counts.read() and "_" not in writer:  # earlier releases kept no ledger
-        last = next_number(spools.path) - 1
-    recovery = Recovery(sink, spools, mark, last_file=last)
-    rows, part = recovery.take_back(), recovery.part
-    if part.rows:
+    last_file = max(numbers, default=-1)
+    # Earlier releases kept no ledger, and their writers have no "_" in their names. All files may be such a writer's.
+    if not numbers and writer in spools.counts.read() and "_" not in writer:
+        last_file = next_number(spools.path) - 1
+    recovery = Recovery(sink, spools, mark, last_file=last_file)
+    rows = recovery.take_back()
+    part = recovery.part
+    first_removed = part.number
+    if part.rows:  # this writer will not continue, so its last spool becomes a file
         spools.publish(writer, part.number, spools.format.schema)
         spools.discard(writer, part.number)
+        first_removed += 1
     for number in reversed(numbers):
-        if number >= part.number + bool(part.rows):
+        if number >= first_removed:
             spools.ledger.remove(writer, number)
     return rows
 
 
 def _spools_of(sink: Any) -> Spools:
-    """Return new ones, because they keep the columns of the writer that they were last used for."""
+    """Return a new `Spools`. One cannot be reused, because it keeps the columns of the writer that it last served."""
     spools: Spools = sink.destination().spools
     return spools
