@@ -1,4 +1,14 @@
-"""A table as a `Destination`: its rows, `mode`, and the search for refused rows. The journals use these too."""
+"""TableDestination: the part of writing rows to a table that SQLite and PostgreSQL share.
+
+Every run uses it to turn items into rows, to apply the sink's `mode`, and to insert rows. A run outside a cluster does
+so at once, through an `Undoable`. A shard, which is one copy of the graph in a cluster, first saves its rows in a
+checkpoint, and calls `write` after the commit. The rows come as a `Pending`: those from number `first` to before `end`,
+of a `writer`, which is the name of the sink in this run and on this shard.
+
+`write` counts each writer's rows in a bookkeeping table, in the same transaction as the rows. So a crash leaves both or
+neither, and a repeated `write` skips the rows that are counted. A *journal* also records which rows of the table these
+are, so that `take_back` can delete them in a rollback to a savepoint. Subclasses keep that journal.
+"""
 # ruff: noqa: S608 - every name in a statement is a constant or quoted
 
 from __future__ import annotations
@@ -25,12 +35,13 @@ from streamweave_lab.state.stores.database import Database
 D = TypeVar("D", bound=Database)
 Row = Sequence[Any]
 Insert = Callable[[int, list[Row]], object]
-"""Writes rows in their order. It also gets the number of the first."""
+"""A function that writes rows in their order. Its arguments are the number of the first row, and the rows."""
 
 COMMITS = "_streamweave_commits"
 REPLACED = "_streamweave_replaced"
 BOOKKEEPING = {
-    # `written` counts rows. `refused` has the errors of rows whose way to the port `error` is not committed yet.
+    # `written` counts rows; it is NULL before the first write. `refused` has the errors of rows whose items may not
+    # have left by the port `error` yet. `outdated` is 1 if the writer must write no more.
     COMMITS: "writer TEXT PRIMARY KEY, sink TEXT NOT NULL, written BIGINT, refused TEXT NOT NULL, "
     "outdated BIGINT NOT NULL",
     # A table gets a new token whenever mode="replace" deletes rows.
@@ -39,7 +50,7 @@ BOOKKEEPING = {
 """The columns of the tables that both databases get."""
 
 _SIMPLE_TYPES = PLAIN_TYPES | {bytes, date, datetime, Decimal, UUID}
-"""Values that can be converted twice, unlike an iterator."""
+"""The types for which `rows` may try a conversion that `row` then repeats. An iterator would be used up."""
 
 
 class TableSink(Protocol):
@@ -65,15 +76,18 @@ def rows_message(database: object, table: str) -> str:
 
 
 class TableDestination(ABC, Generic[D]):
-    """Its rows are the values of the columns. Its layout is the columns with their types, once they are known.
+    """A table as a `Destination`. A row has the values of the columns, and the layout has their names and types.
 
     `name` is the same for all spellings of the table's name. Methods that take `db` work in its open transaction.
     """
 
     def __init__(self, sink: TableSink, database: object, name: str, *, may_go_back: bool) -> None:
-        self._notes_rows = may_go_back and not sink.key
-        """Whether `write` keeps a journal of its rows."""
-        self.sink, self._database, self._name = sink, database, name
+        self._keeps_journal = may_go_back and not sink.key
+        """Whether `write` keeps a journal. With a key, repeated rows replace themselves, so none must be deleted."""
+        self.sink = sink
+        self._database = database
+        """The path or server, for messages."""
+        self._name = name
         self.where = f"table {sink.table!r} of {database}"
         self.types = sink.columns
         """The columns and their SQL types; None until the first item, without `columns`. Never changed in place."""
@@ -82,10 +96,11 @@ class TableDestination(ABC, Generic[D]):
 
     def row(self, item: Any) -> Row:
         """Return the values of the columns. Raises: ValueError or TypeError if the item cannot be a row."""
-        fields, sink = fields_of(item), self.sink
+        fields = fields_of(item)
+        sink = self.sink
         if sink.columns is not None:
             warn_of_hidden_fields(item, sink.columns)
-        types = self.types or with_types([*map(str, fields)])
+        types = self.types or with_types([*map(str, fields)])  # the first item gives the columns, with "" as types
         if not types:
             raise ValueError("the item has no fields")
         values = values_of(fields, tuple(types), sink.key, all_fields=sink.columns is None)
@@ -98,17 +113,21 @@ class TableDestination(ABC, Generic[D]):
         names = self.types
         if not names or set(map(type, items)) != {dict}:
             return None
-        if self.sink.columns is None and set(map(len, items)) != {len(names)}:
+        if self.sink.columns is None and set(map(len, items)) != {len(names)}:  # an item has more or fewer fields
             return None
         try:
             values = map(itemgetter(*names), items)
-            rows: list[Row] = list(values if len(names) > 1 else zip(values))
-            kinds = set(map(type, chain.from_iterable(rows)))
-            if not kinds <= _SIMPLE_TYPES:
+            rows: list[Row] = list(values if len(names) > 1 else zip(values))  # one name gives no tuples by itself
+            value_types = set(map(type, chain.from_iterable(rows)))
+            if not value_types <= _SIMPLE_TYPES:
                 return None
-            if type(None) in kinds and any(None in map(itemgetter(name), items) for name in self.sink.key):
-                return None
-            return rows if kinds <= PLAIN_TYPES else list(zip(*map(self._cells, zip(*rows, strict=True)), strict=True))
+            if type(None) in value_types and any(None in map(itemgetter(name), items) for name in self.sink.key):
+                return None  # `row` refuses a key that is None
+            if value_types <= PLAIN_TYPES:
+                return rows
+            # Convert column by column, because most columns need nothing.
+            columns = map(self._cells, zip(*rows, strict=True))
+            return list(zip(*columns, strict=True))
         except (KeyError, ValueError):
             return None
 
@@ -146,27 +165,36 @@ class TableDestination(ABC, Generic[D]):
             raise StateError(f"{self.sink!r}: {rows_message(self._database, self.sink.table)}")
 
     def begin(self, db: D, writer: str) -> None:
-        """Do what `mode` says, and let earlier runs find out."""
+        """Start a new writer: refuse, keep or delete old rows by `mode`. Unless it appends, stop earlier writers."""
         self.check_mode(db)
         if self.sink.mode == "append":
             return
         # This comes first, because it waits for a worker that is writing rows.
         if commits := self._bookkeeping(db, COMMITS):
             db.execute(f"UPDATE {commits} SET outdated = 1 WHERE sink = ? AND writer <> ?", (self._identity, writer))
-        if self.sink.mode == "replace" and self._delete_rows(db) and (to := self._bookkeeping(db, REPLACED, make=True)):
+        if self.sink.mode != "replace":
+            return
+        had_rows = self._delete_rows(db)
+        if had_rows and (replaced := self._bookkeeping(db, REPLACED, make=True)):
             change = "ON CONFLICT (name) DO UPDATE SET token = excluded.token"
-            db.execute(f"INSERT INTO {to} VALUES (?, ?) {change}", (self._name, uuid4().hex))
+            db.execute(f"INSERT INTO {replaced} VALUES (?, ?) {change}", (self._name, uuid4().hex))
 
     def replacement(self, db: D, mark: Mapping[str, Any] | None = None) -> dict[str, str]:
-        """Return the part of a mark that says who has last replaced the rows. Warn if that happened after `mark`."""
+        """Return {"replaced": token} for the last time that mode="replace" has emptied the table, or {}.
+
+        A run outside a cluster saves this in its state, the `mark`. If that has another token, warn of the lost rows.
+        """
         table = self._bookkeeping(db, REPLACED, rights="SELECT")
-        found = db.execute(f"SELECT token FROM {table} WHERE name = ?", (self._name,)).fetchone() if table else None
-        if found and mark is not None and found[0] != mark.get("replaced"):
+        row = db.execute(f"SELECT token FROM {table} WHERE name = ?", (self._name,)).fetchone() if table else None
+        if not row:
+            return {}
+        (token,) = row
+        if mark is not None and token != mark.get("replaced"):
             self.warn(
                 f'a later run with mode="replace" has deleted the rows that this one had written to {self.where}; '
                 f"those from before the checkpoint do not come again"
             )
-        return {"replaced": found[0]} if found else {}
+        return {"replaced": token}
 
     def warn(self, text: str, event: str = "sink.file_changed") -> None:
         """Report something that the user must know."""
@@ -185,13 +213,13 @@ class TableDestination(ABC, Generic[D]):
         """
         numbers: Sequence[int] = range(max(since, pending.first), pending.end)
         rows = pending.rows[len(pending.rows) - len(numbers) :]
-        if None in rows:
+        if None in rows:  # stands for a row that was refused before
             numbers = [number for number, row in zip(numbers, rows, strict=True) if row is not None]
             rows = [row for row in rows if row is not None]
         return self._insert_part(db, insert, numbers, rows) if rows else {}
 
     def _insert_part(self, db: D, insert: Insert, numbers: Sequence[int], rows: list[Row]) -> dict[int, Exception]:
-        """Find refused rows by writing ever smaller parts."""
+        """Insert rows inside an SQL savepoint. If the database refuses one, try both halves, until it is found."""
         refused: dict[int, Exception] = {}
         db.execute("SAVEPOINT part")
         try:
@@ -206,7 +234,7 @@ class TableDestination(ABC, Generic[D]):
                 refused = self._insert_part(db, insert, numbers[:middle], rows[:middle])
                 refused |= self._insert_part(db, insert, numbers[middle:], rows[middle:])
         except Exception:
-            self._give_up_part(db)
+            self._undo_part(db)
             raise
         db.execute("RELEASE part")
         return refused
@@ -217,8 +245,9 @@ class TableDestination(ABC, Generic[D]):
             return self._write_in(db, pending)
 
     def _write_in(self, db: D, pending: Pending) -> Written:
-        commits, writer = self._commits_of(db, pending.writer), pending.writer
-        # This locks the writer's line, so two workers with the same checkpoint take turns.
+        writer = pending.writer
+        commits = self._commits_of(db, writer)
+        # This locks the writer's entry, so two workers with the same checkpoint take turns.
         db.execute(
             f"INSERT INTO {commits} VALUES (?, ?, NULL, '[]', 0) ON CONFLICT (writer) DO UPDATE SET sink = ?",
             (writer, self._identity, self._identity),
@@ -229,56 +258,70 @@ class TableDestination(ABC, Generic[D]):
             raise begun_anew(self.sink, self.where)
         if count is None and not pending.begun:
             self.begin(db, writer)
-        count, numbers = count or 0, range(pending.first, pending.end)
+        count = count or 0
+        numbers = range(pending.first, pending.end)
+        # A repeated write must report the same refusals as the first, although it skips those rows.
         refused: dict[int, Exception] = {n: ValueError(why) for n, why in json.loads(errors) if n in numbers}
         if count > pending.end:
             ahead = f"{self.where} has the rows of a later checkpoint already; no rows were added"
             return Written(refused, [ahead])
         if pending.layout is not None and (pending.rows or self.can_prepare(pending.layout)):
             insert = self.prepare(db, pending.layout)
-            is_noted = self._notes_rows and pending.rows and count < pending.end
-            refused |= (self._insert_noted if is_noted else self.insert)(db, insert, pending, count)
+            if self._keeps_journal and pending.rows and count < pending.end:
+                refused |= self._insert_journaled(db, insert, pending, since=count)
+            else:
+                refused |= self.insert(db, insert, pending, since=count)
         errors = json.dumps([(n, str(error)) for n, error in refused.items()])
         db.execute(f"UPDATE {commits} SET written = ?, refused = ? WHERE writer = ?", (pending.end, errors, writer))
-        return Written(refused, self.lacks(pending.first - count))
+        return Written(refused, self.missing_rows_warnings(pending.first - count))
 
     # --- Going back ---
 
     def take_back(self, given_up: GivenUp) -> TakenBack:
-        """Remove the rows of the state's shards from after it, and those of all later writers, in one transaction."""
+        """Roll back to the savepoint that `given_up` describes, in one transaction.
+
+        The savepoint's shards lose their rows from after it, and writers that began later lose all theirs.
+        """
+        # Only the state of a shard has the key "first". The caller has rolled back the others.
         saved = [Pending(**state) for _, state in given_up.states if "first" in state]
-        rows, kept, refused = 0, list[str](), list[Any]()
+        rows_removed = 0
+        reasons_for_kept_rows: list[str] = []
+        refused: list[Any] = []
         with self._transaction() as db:
             commits = self._commits_of(db, saved[0].writer if saved else "")
-            journaled = self._lock_journal(db)
+            journaled_writers = self._lock_journal(db)
             counts = dict(db.execute(f"SELECT writer, coalesce(written, 0) FROM {commits}").fetchall())
-            ends = {pending.writer: pending.end for pending in saved}
+            saved_counts = {pending.writer: pending.end for pending in saved}
             for pending in saved:
                 if counts.get(pending.writer, 0) < pending.end and pending.rows:
-                    refused += self._write_owed(db, pending)
-            for writer, end in (ends | dict.fromkeys(given_up.later([*counts, *journaled]), 0)).items():
-                # First, because this waits for a stale worker that is writing.
+                    refused += self._write_missing(db, pending)
+            later_writers = given_up.later([*counts, *journaled_writers])
+            rows_to_keep = saved_counts | dict.fromkeys(later_writers, 0)
+            for writer, end in rows_to_keep.items():
+                # Stop the writer first, because this waits for a worker that was thought dead and is still writing.
                 fence = f"UPDATE {commits} SET outdated = 1 WHERE writer = ? RETURNING coalesce(written, 0)"
-                written = sum(count for (count,) in db.execute(fence, (writer,)).fetchall())
-                if writer not in ends or written > end:
-                    taken = self._remove_rows(db, writer, end)
-                    rows, kept = rows + taken.rows, [*kept, *taken.kept]
+                written = sum(count for (count,) in db.execute(fence, (writer,)).fetchall())  # 0 without an entry
+                if writer not in saved_counts or written > end:
+                    taken = self._remove_rows(db, writer, since=end)
+                    rows_removed += taken.rows
+                    reasons_for_kept_rows += taken.kept
                     db.execute(f"UPDATE {commits} SET written = ? WHERE writer = ?", (end, writer))
-        return TakenBack(rows, kept, refused)
+        return TakenBack(rows_removed, reasons_for_kept_rows, refused)
 
-    def _write_owed(self, db: D, pending: Pending) -> list[Any]:
+    def _write_missing(self, db: D, pending: Pending) -> list[Any]:
         """Write rows that a crash has left in a checkpoint. Return the refused items, each with the reason."""
         self.restore(pending)
         refused = self._write_in(db, pending._replace(begun=True)).refused
         return [[self.item(row), str(refused[number])] for number, row in pending.since(0) if number in refused]
 
-    def lacks(self, rows: int) -> list[str]:
-        """Return a warning if the database has counted so many `rows` less than the run."""
+    def missing_rows_warnings(self, rows: int) -> list[str]:
+        """Return a warning if the database has counted `rows` fewer than the run has written; none for 0 or less."""
         why = "the database was moved, deleted or replaced by an older copy"
         return [f"{self.where} lacks {rows:,} rows that were written before: {why}"] if rows > 0 else []
 
     @property
     def _identity(self) -> str:
+        """The name of this sink and table in the column `sink` of the bookkeeping."""
         return f"{self.sink.name} {self.sink.table}"
 
     # --- What differs between databases ---
@@ -292,19 +335,19 @@ class TableDestination(ABC, Generic[D]):
         """Release the connection."""
 
     def can_prepare(self, types: Mapping[str, str]) -> bool:
-        """Return whether to create the table before the first rows, from which more might be learned."""
+        """Return whether the table can be created before any row has come. Rows may be needed to learn its types."""
         return True
 
     def _types_after(self, types: dict[str, str], values: Sequence[Any]) -> dict[str, str]:
         """Return the columns with what one more row shows about their types."""
         return types
 
-    def _give_up_part(self, db: D) -> None:
+    def _undo_part(self, db: D) -> None:
         """Undo and release the savepoint `part` after an error, if the transaction may still be committed."""
 
     @abstractmethod
-    def _insert_noted(self, db: D, insert: Insert, pending: Pending, since: int) -> dict[int, Exception]:
-        """As `insert`, and note the rows in the journal."""
+    def _insert_journaled(self, db: D, insert: Insert, pending: Pending, since: int) -> dict[int, Exception]:
+        """Do what `insert` does, and record the rows in the journal."""
 
     @abstractmethod
     def _lock_journal(self, db: D) -> Iterable[str]:
@@ -312,11 +355,11 @@ class TableDestination(ABC, Generic[D]):
 
     @abstractmethod
     def _remove_rows(self, db: D, writer: str, since: int) -> TakenBack:
-        """Delete the rows of a writer from the number `since` on; with 0 all, also of a writer on one loop."""
+        """Delete the rows of a writer from the number `since` on. With 0, it may also be a writer outside a cluster."""
 
     @abstractmethod
     def _cell(self, value: Any) -> Any:
-        """Return a value that is not None, a number or a text as plain data."""
+        """Convert a value that is not None, a number or a text into plain data for a row."""
 
     @abstractmethod
     def _is_refusal(self, error: Exception) -> bool:
@@ -332,7 +375,10 @@ class TableDestination(ABC, Generic[D]):
 
     @abstractmethod
     def _bookkeeping(self, db: D, table: str, *, make: bool = False, rights: str = "SELECT, UPDATE") -> str:
-        """Return the name in SQL of a table of `BOOKKEEPING`, or "" if it is missing, or the `rights` are."""
+        """Return the name in SQL of a table of `BOOKKEEPING`, or "" if it is missing or the role lacks the `rights`.
+
+        With `make`, create it first if that is allowed.
+        """
 
     @abstractmethod
     def _has_rows(self, db: D) -> bool:

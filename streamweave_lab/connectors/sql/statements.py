@@ -1,4 +1,4 @@
-"""The parts of statements that SQLite and PostgreSQL share."""
+"""Build the pieces of SQL that the sinks for SQLite and PostgreSQL share: quoted names, and the clause of an upsert."""
 
 from __future__ import annotations
 
@@ -11,8 +11,15 @@ def quote(name: str) -> str:
 
 
 def listed(names: Iterable[str]) -> str:
-    """Return names as a list of SQL identifiers."""
+    """Return the names quoted, and separated by commas."""
     return ", ".join(map(quote, names))
+
+
+def key_columns(key: str | Sequence[str] | None) -> tuple[str, ...]:
+    """Return a sink's argument `key` as a tuple of column names."""
+    if key is None:
+        return ()
+    return (key,) if isinstance(key, str) else tuple(key)
 
 
 def on_conflict(names: Iterable[str], key: Sequence[str]) -> str:

@@ -108,7 +108,7 @@ def test_a_run_that_breaks_off_after_a_restart_goes_on_without_a_row_lost_or_dou
 def test_a_table_whose_rows_the_database_took_back_does_not_go_on_as_if_they_were_there(tmp_path):
     drive = Drive(SQLiteTable("sink", tmp_path / "rows.db", "t", ["n"]))
     drive.batch([{"n": 1}])
-    drive.node._driver._undoable._open.db.rollback()  # as SQLite does where the disk fails
+    drive.node._driver._undoable._connection.db.rollback()  # as SQLite does where the disk fails
     for go_on in (drive.node.snapshot, lambda: drive.batch([{"n": 2}]), drive.node.finished):
         with pytest.raises(StateError, match=wording("rows.db was taken back")):
             go_on()

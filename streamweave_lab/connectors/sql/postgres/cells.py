@@ -1,8 +1,13 @@
-"""Turn values into the text that PostgreSQL reads.
+"""Turn Python values into the text that PostgreSQL reads with COPY or INSERT, for a PostgresTable.
 
-That takes two steps, because rows are made on the event loop, where the types of the table's columns are not known. A
-**cell** is None, a bool, a number or a text; or else a triple of a text, a kind of column, and what that kind gets
-instead of the text.
+That takes two steps, because rows are made on the event loop, where the types of the table's columns are not known:
+
+1. `to_cell` turns a value into a *cell*: plain data that a checkpoint can save.
+2. `copy_text` turns rows of cells into text, in the sink's thread, when the types are known.
+
+Most cells are None, a bool, a number or a string. If the text depends on the column, the cell is a *triple*:
+(default text, kind of column, alternative for that kind). The list [1, 2] becomes `("[1,2]", ARRAY, (1, 2))`, so an
+array column gets `{"1","2"}` and any other gets the JSON. A *kind* is a group of column types that are written alike.
 """
 
 from __future__ import annotations
@@ -25,24 +30,34 @@ from streamweave_lab.connector_base.json_values import to_json_line, to_jsonable
 from streamweave_lab.connectors.sql.destination import Row
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, to_plain
 
-ARRAY, INTERVAL, JSON, LOCAL_TIME = "array", "interval", "json", "local time"
+ARRAY = "array"
+INTERVAL = "interval"
+JSON = "json"
+LOCAL_TIME = "local time"
 KINDS = {"interval": INTERVAL, "json": JSON, "jsonb": JSON} | dict.fromkeys(("timestamp", "date", "time"), LOCAL_TIME)
 """The kinds of columns by the names of their types. That of an array is `ARRAY`, a space, and that of its elements."""
 
-_TYPES = {
-    bool: "BOOLEAN", int: "BIGINT", float: "DOUBLE PRECISION", Decimal: "NUMERIC", date: "DATE", UUID: "UUID",
-    bytes | bytearray | memoryview: "BYTEA", dict | list | tuple: "JSONB",
-}  # fmt: skip
+_SQL_TYPES = {
+    bool: "BOOLEAN",
+    int: "BIGINT",
+    float: "DOUBLE PRECISION",
+    Decimal: "NUMERIC",
+    date: "DATE",
+    UUID: "UUID",
+    bytes | bytearray | memoryview: "BYTEA",
+    dict | list | tuple: "JSONB",
+}
 """The types of new columns by those of their first values. All others are TEXT."""
-_TABS = bytes.maketrans(b",", b"\t")
+_COMMAS_TO_TABS = bytes.maketrans(b",", b"\t")
 _NOT_FINITE = re.compile(rb"\xcb[\x7f\xff][\xf0-\xff]")
-"""How such a float begins in MessagePack. Other values rarely have these bytes."""
-_BACKSLASH, _QUOTE = b"\1", b"\2"
-"""Stand for these characters inside a text. JSON has no control characters."""
+"""How NaN and infinity begin in MessagePack. Other values rarely have these bytes."""
+# Placeholders for an escaped backslash and an escaped quote. They are safe because JSON has no raw control characters.
+_BACKSLASH = b"\1"
+_QUOTE = b"\2"
 
 
 def kind_of(name: str) -> str:
-    """Return the kind of a column whose type has this name, such as "timestamp" or "array jsonb"."""
+    """Return the kind of a column whose type has this name, such as "timestamp" or "array jsonb"; "" if it has none."""
     array, space, element = name.rpartition(" ")
     return array + space + KINDS.get(element, "")
 
@@ -52,36 +67,45 @@ def type_of(value: Any) -> str:
     value = value.value if isinstance(value, Enum) else value
     if isinstance(value, datetime):
         return "TIMESTAMP" if value.utcoffset() is None else "TIMESTAMPTZ"
-    return "" if value is None else next((name for kind, name in _TYPES.items() if isinstance(value, kind)), "TEXT")
+    if value is None:
+        return ""
+    return next((sql_type for python_type, sql_type in _SQL_TYPES.items() if isinstance(value, python_type)), "TEXT")
 
 
 def to_cell(value: Any) -> Any:
     """Return the cell of a value. Raises: ValueError or TypeError if there is none."""
-    if type(value := to_plain(value)) in PLAIN_TYPES:
+    value = to_plain(value)
+    if type(value) in PLAIN_TYPES:
         return value
     if isinstance(value, datetime):
-        text, offset = value.isoformat(), value.utcoffset()
-        return text if offset is None else (text if offset else text.removesuffix("+00:00") + "Z", LOCAL_TIME, None)
+        text = value.isoformat()
+        offset = value.utcoffset()
+        if offset is None:
+            return text
+        if not offset:
+            text = text.removesuffix("+00:00") + "Z"
+        return text, LOCAL_TIME, None  # `_text` computes the alternative, because it needs the session's time zone
     if isinstance(value, bytes | bytearray | memoryview):
         return rf"\x{value.hex()}"
     if isinstance(value, timedelta):  # ISO 8601 would count 365 days as a year, and PostgreSQL reads no sign there
         return to_jsonable(value), INTERVAL, f"{value.days} days +{value.seconds}.{value.microseconds:06} seconds"
-    if isinstance(value, list | tuple | set | frozenset) and not hasattr(value, "_fields"):
+    if isinstance(value, list | tuple | set | frozenset) and not hasattr(value, "_fields"):  # but no NamedTuple
         return to_json_line(value, allow_nan=True), ARRAY, tuple(map(to_cell, value))
     plain = to_jsonable(value)
-    return to_cell(plain) if not isinstance(plain, dict) else to_json_line(plain, allow_nan=True)
+    return to_json_line(plain, allow_nan=True) if isinstance(plain, dict) else to_cell(plain)
 
 
 def from_json(value: Any) -> Any:
-    """Return the cell of a value that 769be4a has saved as JSON. A text was a JSON string to a column of that type."""
+    """Return the cell of a value that an earlier release has saved as JSON. A JSON column gets a string in quotes."""
     return (value, JSON, json.dumps(value)) if isinstance(value, str) else to_cell(value)
 
 
 def shown(cell: Any) -> Any:
-    """Return what stands for a cell in a `Failure`."""
+    """Return the value that represents a cell in the report of a refused row."""
     if not isinstance(cell, tuple):
         return cell
-    return json.loads(cell[0]) if cell[1] == ARRAY else cell[0]
+    text, kind, _ = cell
+    return json.loads(text) if kind == ARRAY else text
 
 
 def copy_text(rows: Sequence[Row], kinds: Sequence[str], zone: tzinfo) -> bytes:
@@ -89,57 +113,70 @@ def copy_text(rows: Sequence[Row], kinds: Sequence[str], zone: tzinfo) -> bytes:
 
     `kinds` are those of the columns, and `zone` is the time zone of the session.
     """
+    # Most batches have only plain cells. If the first row has no triple, try them as they are.
     if tuple not in map(type, rows[0]) and (text := _through_json(rows)):
         return text
-    columns = [_plain(cells, kind, zone) for cells, kind in zip(zip(*rows, strict=True), kinds, strict=True)]
+    cells_by_column = zip(*rows, strict=True)
+    columns = [_plain_column(cells, kind, zone) for cells, kind in zip(cells_by_column, kinds, strict=True)]
     if text := _through_json(list(zip(*columns, strict=True))):
         return text
     raise ValueError("the row has a value that cannot be written as text for COPY")
 
 
 def values_text(lines: Iterable[bytes]) -> bytes:
-    """Return lines of `copy_text` as a list for VALUES. Its constants have no type, so they are read as COPY does."""
+    """Return lines of `copy_text` as a list for VALUES, such as `(E'1',E'a'),(E'2',NULL)`.
+
+    These constants have no type, so the server reads them as COPY does. Strings that begin with E have COPY's escapes.
+    """
     text = b"\n".join(lines).replace(b"'", b"''").replace(b"\t", b"',E'").replace(b"\n", b"'),(E'")
-    # Strings that begin with E have the escapes of COPY. In a value every backslash is doubled, so this finds none.
+    # \N is COPY's null. This cannot match inside a value, where every backslash is doubled.
     return (b"(E'" + text + b"')").replace(rb"E'\N'", b"NULL")
 
 
 def _through_json(rows: Sequence[Row]) -> bytes:
-    """Return rows for COPY, or nothing if they have triples or floats that are not finite.
+    """Return rows in the format of COPY, or b"" if they have triples or floats that are not finite.
 
-    JSON has nearly the escapes of COPY, and making it from JSON needs no Python for each value.
+    For speed, this encodes each row as a JSON array and edits the bytes, which needs no Python for each value. JSON has
+    nearly the escapes of COPY, so mainly the brackets and quotes must go, and the commas become tabs.
     """
     text = msgspec.json.Encoder().encode_lines(rows)
-    if has_escapes := b"\\" in text:
+    has_escapes = b"\\" in text
+    if has_escapes:  # hide escaped quotes, so that every remaining quote begins or ends a string
         text = text.replace(rb"\\", _BACKSLASH).replace(rb"\"", _QUOTE)
         if rb"\u0000" in text:
             raise ValueError("PostgreSQL cannot store the character NUL in a text; remove it, or send bytes")
-    if text.count(b",") == len(rows) * (len(rows[0]) - 1) and text.count(b"[") == len(rows) == text.count(b"]"):
+    separators = len(rows) * (len(rows[0]) - 1)
+    if text.count(b",") == separators and text.count(b"[") == len(rows) == text.count(b"]"):
+        # No string has a comma or a bracket, so all can be replaced blindly.
         nulls = text.count(b"null")
-        text = text.replace(b",null", rb",\N").replace(b"[null", rb"[\N") if nulls else text
-        text = text.translate(_TABS, b'[]"')
-    else:  # texts have these characters too
-        parts = text.split(b'"')
-        between = b'"'.join(parts[::2])
-        if between.count(b"[") > len(rows):
+        if nulls:
+            text = text.replace(b",null", rb",\N").replace(b"[null", rb"[\N")
+        text = text.translate(_COMMAS_TO_TABS, b'[]"')
+    else:
+        parts = text.split(b'"')  # those with an even index lie outside the strings, and only they may change
+        outside = b'"'.join(parts[::2])
+        if outside.count(b"[") > len(rows):  # a nested array, which is a triple
             return b""
-        nulls = between.count(b"null")
-        parts[::2] = between.translate(_TABS, b"[]").replace(b"null", rb"\N").split(b'"')
+        nulls = outside.count(b"null")
+        parts[::2] = outside.translate(_COMMAS_TO_TABS, b"[]").replace(b"null", rb"\N").split(b'"')
         text = b"".join(parts)
     if nulls and _has_float_that_is_not_finite(rows):  # JSON has made it null
         return b""
-    return text.replace(rb"\u00", rb"\x").replace(_QUOTE, b'"').replace(_BACKSLASH, rb"\\") if has_escapes else text
+    if has_escapes:  # COPY writes control characters in hex
+        text = text.replace(rb"\u00", rb"\x").replace(_QUOTE, b'"').replace(_BACKSLASH, rb"\\")
+    return text
 
 
 def _has_float_that_is_not_finite(rows: Sequence[Row]) -> bool:
+    # A search in the encoded rows is faster than a look at each cell, and mostly finds nothing.
     with suppress(OverflowError):  # an integer that MessagePack cannot hold
         if not _NOT_FINITE.search(msgspec.msgpack.encode(rows)):
             return False
     return not all(isfinite(cell) for cell in chain.from_iterable(rows) if type(cell) is float)
 
 
-def _plain(cells: Sequence[Any], kind: str, zone: tzinfo) -> Sequence[Any]:
-    """Return the cells of a column as values that JSON keeps."""
+def _plain_column(cells: Sequence[Any], kind: str, zone: tzinfo) -> Sequence[Any]:
+    """Return the cells of a column with triples, NaN and infinity turned into text, so that `_through_json` works."""
     types = set(map(type, cells))
     if tuple in types:
         cells = [_text(cell, kind, zone) if type(cell) is tuple else cell for cell in cells]
@@ -149,19 +186,23 @@ def _plain(cells: Sequence[Any], kind: str, zone: tzinfo) -> Sequence[Any]:
 
 
 def _text(cell: Any, kind: str, zone: tzinfo) -> str | None:
+    """Return the text of a cell for a column of this kind; None for NULL."""
     if type(cell) is not tuple:
-        return None if cell is None else str(cell).lower() if type(cell) is bool else str(cell)
-    text, own_kind, instead = cell
-    if own_kind == ARRAY and kind.startswith(ARRAY):
-        return _array(instead, kind.removeprefix(f"{ARRAY} "), zone)
-    if own_kind != kind:
-        return str(text)
-    if kind == LOCAL_TIME:  # as INSERT does; COPY would drop the offset
-        return datetime.fromisoformat(text).astimezone(zone).replace(tzinfo=None).isoformat(" ")
-    return str(instead)
+        if cell is None:
+            return None
+        return str(cell).lower() if type(cell) is bool else str(cell)
+    default_text, cell_kind, alternative = cell
+    if cell_kind == ARRAY and kind.startswith(ARRAY):
+        return _array(alternative, kind.removeprefix(f"{ARRAY} "), zone)
+    if cell_kind != kind:
+        return str(default_text)
+    if kind == LOCAL_TIME:  # convert to the session's zone, as INSERT does; COPY would drop the offset
+        return datetime.fromisoformat(default_text).astimezone(zone).replace(tzinfo=None).isoformat(" ")
+    return str(alternative)
 
 
 def _array(cells: Sequence[Any], kind: str, zone: tzinfo) -> str:
+    """Return an array literal whose elements have this kind. A nested list adds a dimension, unless they are JSON."""
     elements = []
     for cell in cells:
         if type(cell) is tuple and cell[1] == ARRAY and kind != JSON:

@@ -1,4 +1,14 @@
-"""A table of a PostgreSQL database as a `Destination`."""
+"""PostgresDestination: the SQL with which a PostgresTable checks, creates and fills its table.
+
+The base `TableDestination` has the logic, and calls the methods here for all that is special to PostgreSQL. Rows are
+made on the event loop, as *cells*: plain data that does not depend on the types of the columns yet. All that uses the
+server runs in the sink's thread.
+
+Outside a cluster, `PostgresUndoable` calls `transaction`, `prepare` and `insert`. A shard, which is one copy of the
+graph in a cluster, calls the base's `write` after each checkpoint. That stores the rows and their count in one
+transaction, so a crash leaves both or neither. A `Journal` also records the rows of each *writer* (the sink in one run
+or shard), so that a rollback to a savepoint can delete them.
+"""
 # ruff: noqa: S608 - every name in a statement is a constant or quoted, and every value escaped
 
 from __future__ import annotations
@@ -28,36 +38,52 @@ from streamweave_lab.state.file_errors import is_outage
 from streamweave_lab.state.stores.postgres.session import Session, Statements
 
 _ROWS_AT_ONCE = 2_000
-"""The server reads so many rows while the next are turned into text."""
-_REFUSALS = ("21", "22", "23", "42601", "44", "54", "P0")
-"""SQLSTATEs: a key twice, a value, a constraint, a value's syntax, a view's check, a size, a trigger's exception."""
-_TO_CHANGE = "SELECT, INSERT, UPDATE"
+"""How many rows are turned into text at a time. The server reads one such chunk while the next is made."""
+_REFUSALS = (
+    "21",  # a key occurs twice
+    "22",  # a bad value
+    "23",  # a constraint
+    "42601",  # the syntax of a value
+    "44",  # the check of a view
+    "54",  # a size
+    "P0",  # an exception in a trigger
+)
+"""How the SQLSTATEs of those errors begin for which one row is to blame."""
+_RIGHTS_TO_CHANGE = "SELECT, INSERT, UPDATE"
 _WRITES_BETWEEN_CLEANUPS = 100
 
 
 class PostgresDestination(TableDestination[Statements]):
     """Keeps one connection. Between two writes it has no transaction, and nothing in the server's session.
 
-    769be4a saved a row as a tuple of its key and a JSON object. To differ from those, rows of two columns are lists.
+    An earlier release saved a row in checkpoints as the tuple (key, JSON object), and those can still be resumed. So
+    that the two formats differ, a row of two columns is a list, and never a tuple.
     """
 
     target: Target
     """The table, as the open transaction has found it."""
 
     def __init__(self, sink: TableSink, session: Session, *, may_go_back: bool = False) -> None:
-        super().__init__(sink, session.where, sink.table.split(".", 1)[-1], may_go_back=may_go_back)
+        name_without_schema = sink.table.split(".", 1)[-1]
+        super().__init__(sink, database=session.where, name=name_without_schema, may_go_back=may_go_back)
         self._may_journal: bool | None = None
-        """Whether the role has the rights for a journal, which shards can do without."""
-        self._noted = 0
+        """Whether the role has the rights for a journal, which shards can do without; None until that is checked."""
+        self._journaled_writes = 0
         self._session = copy(session)
-        self._fitting: tuple[Target, tuple[str, ...]] | None = None
-        """The table and the columns that were last found to fit."""
-        self._commits, self._has_existed, self._may_copy = "", False, True
-        self._needs_kinds = False
-        """Whether rows may have cells that depend on the kinds of their columns."""
+        self._last_checked: tuple[Target, tuple[str, ...]] | None = None
+        """The table and the columns that were last found to fit; None before the first `prepare`."""
+        self._commits_table = ""
+        """The name in SQL of the table that counts the rows of shards; "" until it is looked up."""
+        self._has_existed = False
+        """Whether an earlier transaction has seen the table, so that a missing one was dropped."""
+        self._may_copy = True
+        """Whether rows may be sent with COPY, which is faster than INSERT."""
+        self._needs_column_types = False
+        """Whether rows may have cells whose text depends on the type of their column."""
         self._column_types: list[str] = []
-        self._lossy: set[str] = set()
-        """The columns of which there was a warning."""
+        """The server's name for the type of each column, such as "int4"."""
+        self._warned_columns: set[str] = set()
+        """The columns for which there was a warning that they lose a part of their values."""
 
     def row(self, item: Any) -> Row:
         """Return the cells of the columns."""
@@ -71,33 +97,35 @@ class PostgresDestination(TableDestination[Statements]):
 
     def item(self, row: Row) -> Any:
         """Return the values by column."""
-        return json.loads(row[1]) if _is_json(row) else super().item([*map(cells.shown, row)])
+        return json.loads(row[1]) if _is_old_format(row) else super().item([*map(cells.shown, row)])
 
     def check(self) -> None:
         """Raise StateError if a run that is not resumed must not write here."""
-        with self.checking(lambda needs: needs.of_bookkeeping(COMMITS, _TO_CHANGE), is_new=True):
+        with self.checking(lambda needs: needs.add_bookkeeping(COMMITS, _RIGHTS_TO_CHANGE), is_new=True):
             pass
 
     @contextmanager
-    def checking(self, add: Callable[[Needs], None], *, is_new: bool) -> Iterator[Statements]:
-        """Return a transaction for further checks, if the table fits and the role has its rights. `add` names more.
+    def checking(self, add_needs: Callable[[Needs], None], *, is_new: bool) -> Iterator[Statements]:
+        """Check that the table fits and the role has its rights, and yield the transaction for further checks.
 
-        If the run `is_new`, this checks `mode` too. Nothing that is done in the transaction stays.
+        `add_needs` adds the rights that the caller needs. If the run `is_new`, this checks `mode` too. Nothing that is
+        done in the transaction stays, not even the table, which may be created as a test.
         """
         with self.transaction() as db:
-            found = self.target
+            target_before = self.target
             db.execute("SAVEPOINT checking")
-            add(needs := self._needs(db, is_new=is_new))
+            needs = self._needs(db, is_new=is_new)
+            add_needs(needs)
             needs.check(self.sink, self.where)
             if is_new:
                 self.check_mode(db)
             if self.types is not None:
-                self._fit(db, {name: kind or "TEXT" for name, kind in self.types.items()})
-            elif self.sink.key and self.target.oid is not None:
-                self._fit(db, dict.fromkeys(self.sink.key, ""))
+                self._create_and_check(db, _with_text_as_default(self.types))
+            elif self.sink.key and self.target.oid is not None:  # of the columns, only the key is known yet
+                self._create_and_check(db, dict.fromkeys(self.sink.key, ""))
             yield db
             db.execute("ROLLBACK TO checking")
-            self.target = found
+            self.target = target_before
 
     @contextmanager
     def transaction(self) -> Iterator[Statements]:
@@ -113,20 +141,25 @@ class PostgresDestination(TableDestination[Statements]):
         return self.target.oid is not None or all(types.values())
 
     def prepare(self, db: Statements, types: Mapping[str, str]) -> Callable[[int, list[Row]], int]:
-        """Create the table unless it exists, and return a function that writes rows and counts those that it stored."""
-        names, untyped = tuple(types), [name for name, kind in types.items() if not kind]
+        """Create the table unless it exists, and return a function that writes rows and counts those that it stored.
+
+        `types` has the SQL type of each column, or "" if that is not known.
+        """
+        names = tuple(types)
+        untyped = [name for name, sql_type in types.items() if not sql_type]
         if self._has_existed and self.target.oid is None:
             self.warn_of_drop()
-        if self._fitting != (self.target, names):
-            if self._fit(db, {name: kind or "TEXT" for name, kind in types.items()}) and untyped:
+        if self._last_checked != (self.target, names):
+            is_created = self._create_and_check(db, _with_text_as_default(types))
+            if is_created and untyped:
                 self.warn(
                     f"{self.where} was created with the type TEXT for {', '.join(untyped)}, because all values so far "
                     f"were None; to have another type, name it, as in columns={{{untyped[0]!r}: 'BIGINT', ...}}",
                     "sink.type_unknown",
                 )
             self._column_types = self.target.types(db, names)
-            self._fitting = self.target, names
-        elif self._needs_kinds:  # another program may have changed a type
+            self._last_checked = self.target, names
+        elif self._needs_column_types:  # another program may have changed a type
             self._column_types = self.target.types(db, names)
         return partial(self._insert, db, names, self._column_types)
 
@@ -137,36 +170,46 @@ class PostgresDestination(TableDestination[Statements]):
     # --- The table ---
 
     def _needs(self, db: Statements, *, is_new: bool) -> Needs:
-        needs, sink = Needs(db, self.target), self.sink
-        has_values = self.types is None or any(name not in sink.key for name in self.types)
-        needs.of_table(("SELECT, INSERT" + ", UPDATE" * has_values) if sink.key else "INSERT", columns_suffice=True)
+        """Return the rights that the sink needs to write its rows and, if the run `is_new`, to apply `mode`."""
+        needs = Needs(db, self.target)
+        sink = self.sink
+        if not sink.key:
+            rights = "INSERT"
+        elif self.types is None or any(name not in sink.key for name in self.types):
+            rights = _RIGHTS_TO_CHANGE
+        else:  # all columns belong to the key, so a repeated row changes nothing
+            rights = "SELECT, INSERT"
+        needs.add_table(rights, columns_suffice=True)
         if is_new and sink.mode == "new":
-            needs.of_table("SELECT", columns_suffice=True)
+            needs.add_table("SELECT", columns_suffice=True)
         if is_new and sink.mode == "replace":
-            needs.of_table("DELETE")
-            needs.of_bookkeeping(REPLACED, _TO_CHANGE, must_exist=False)
+            needs.add_table("DELETE")
+            needs.add_bookkeeping(REPLACED, _RIGHTS_TO_CHANGE, must_exist=False)
         if self.types is not None:
-            needs.of_sequences(list(self.types))
+            needs.add_sequences(list(self.types))
         elif is_new and sink.mode == "replace":  # the items may lack any column, and by then the rows are gone
-            needs.of_sequences(sink.key)
+            needs.add_sequences(sink.key)
         return needs
 
-    def _fit(self, db: Statements, types: Mapping[str, str]) -> bool:
-        """Create the table and return True, unless it exists. Raises: StateError if it does not fit."""
-        key, is_created = self.sink.key, False
-        with self._misfit():
+    def _create_and_check(self, db: Statements, types: Mapping[str, str]) -> bool:
+        """Create the table unless it exists, and return whether it was created. Raises: StateError for a misfit."""
+        key = self.sink.key
+        is_created = False
+        with self._reporting_misfit():
             if self.target.oid is None:
-                parts = [f"{quote(name)} {kind}" for name, kind in types.items()]
-                parts += [f"PRIMARY KEY ({listed(key)})"] if key else []
+                parts = [f"{quote(name)} {sql_type}" for name, sql_type in types.items()]
+                if key:
+                    parts.append(f"PRIMARY KEY ({listed(key)})")
                 is_created = self.target.create(db, self.target.name, ", ".join(parts))
                 self.target = look_up(db, self.sink.table)
             nulls = ", ".join(["NULL"] * len(types))
             insert = f"INSERT INTO {self.target.sql} ({listed(types)}) VALUES ({nulls}){on_conflict(types, key)}"
-            db.execute(f"EXPLAIN {insert}")
+            db.execute(f"EXPLAIN {insert}")  # fails if the table does not fit, and writes nothing
         return is_created
 
     @contextmanager
-    def _misfit(self) -> Iterator[None]:
+    def _reporting_misfit(self) -> Iterator[None]:
+        """Turn the server's errors into a StateError, except those that show that it is away or busy."""
         try:
             yield
         except psycopg.Error as error:
@@ -184,11 +227,12 @@ class PostgresDestination(TableDestination[Statements]):
     # --- Rows ---
 
     def _cell(self, value: Any) -> Any:
-        self._needs_kinds = True
+        self._needs_column_types = True
         return cells.to_cell(value)
 
     def _is_learning(self, types: Mapping[str, str]) -> bool:
-        return self._fitting is None and not all(types.values())
+        """Return whether the types of a table that may have to be created are still taken from the first values."""
+        return self._last_checked is None and not all(types.values())
 
     def _types_after(self, types: dict[str, str], values: Sequence[Any]) -> dict[str, str]:
         if not self._is_learning(types):
@@ -196,13 +240,17 @@ class PostgresDestination(TableDestination[Statements]):
         return {name: kind or cells.type_of(value) for (name, kind), value in zip(types.items(), values, strict=True)}
 
     def _insert(self, db: Statements, names: Sequence[str], types: Sequence[str], _first: int, rows: list[Row]) -> int:
-        if _is_json(rows[0]):  # those come first
-            rows = [[*map(cells.from_json, json.loads(row[1]).values())] if _is_json(row) else row for row in rows]
-        into, key, zone = f"{self.target.sql} ({listed(names)})", self.sink.key, db.raw.info.timezone
-        rows, kinds = fitted(rows, types), list(map(cells.kind_of, types))
+        """Write rows with COPY if possible, or else with INSERT. Return how many the table has stored."""
+        if _is_old_format(rows[0]):  # such rows come from a checkpoint, so they precede all others
+            rows = [_from_old_format(row) if _is_old_format(row) else row for row in rows]
+        into = f"{self.target.sql} ({listed(names)})"
+        key = self.sink.key
+        zone = db.raw.info.timezone  # `raw` is psycopg's connection
+        rows = fitted(rows, types)  # such as 3.0 to 3 for a column of integers
+        kinds = list(map(cells.kind_of, types))
         self._warn_of_losses(rows, names, types, zone)
-        parts = (rows[start : start + _ROWS_AT_ONCE] for start in range(0, len(rows), _ROWS_AT_ONCE))
-        texts = (cells.copy_text(part, kinds, zone) for part in parts)
+        chunks = (rows[start : start + _ROWS_AT_ONCE] for start in range(0, len(rows), _ROWS_AT_ONCE))
+        texts = (cells.copy_text(chunk, kinds, zone) for chunk in chunks)
         with db.raw.cursor() as cursor:
             if self._may_copy and self.target.takes_copy and not key:
                 with cursor.copy(f"COPY {into} FROM STDIN".encode()) as stream:
@@ -212,18 +260,23 @@ class PostgresDestination(TableDestination[Statements]):
             stored = 0
             for text in texts:
                 lines = text.split(b"\n")[:-1]
-                if key:  # a statement may change a row only once
+                if key:  # a statement may change a row only once, so keep the last line of each key
                     key_of = itemgetter(*map(names.index, key))
-                    lines = [*{key_of(line.split(b"\t")): line for line in lines}.values()]
-                start, end = f"INSERT INTO {into} VALUES ".encode(), on_conflict(names, key).encode()
+                    line_by_key = {key_of(line.split(b"\t")): line for line in lines}
+                    lines = [*line_by_key.values()]
+                start = f"INSERT INTO {into} VALUES ".encode()
+                end = on_conflict(names, key).encode()
                 stored += cursor.execute(start + cells.values_text(lines) + end).rowcount
             return stored
 
     def _warn_of_losses(self, rows: list[Row], names: Sequence[str], types: Sequence[str], zone: tzinfo) -> None:
-        for place, (name, kind) in enumerate(zip(names, types, strict=True)):
-            column = map(itemgetter(place), rows)
-            if name not in self._lossy and (loss := loss_in(column, kind, zone, is_key=name in self.sink.key)):
-                self._lossy.add(name)
+        """Warn once for each column that silently drops a part of its values, such as the time of day."""
+        for index, (name, type_name) in enumerate(zip(names, types, strict=True)):
+            if name in self._warned_columns:
+                continue
+            column = map(itemgetter(index), rows)
+            if loss := loss_in(column, type_name, zone, is_key=name in self.sink.key):
+                self._warned_columns.add(name)
                 self.warn(f"the column {name!r} of {self.where} {loss}", "sink.values_changed")
 
     def _is_refusal(self, error: Exception) -> bool:
@@ -232,35 +285,39 @@ class PostgresDestination(TableDestination[Statements]):
         # Row security has the SQLSTATE of a missing right, and its message may be translated.
         return (error.sqlstate or "").startswith(_REFUSALS) or error.diag.source_function == "ExecWithCheckOptions"
 
-    # --- Counting after the commit ---
+    # --- Writing on a shard, and rolling back ---
 
     @contextmanager
     def _transaction(self) -> Iterator[Statements]:
         with self.transaction() as db:
-            # The successor of a worker that hangs in a transaction waits so long. No timeout would end a COPY.
+            # If this worker hangs, the server frees its locks after this time. That would not end a COPY, so use none.
             db.execute("SET LOCAL idle_in_transaction_session_timeout = '5s'")
             self._may_copy = False
-            self._needs_kinds = True  # another process may have made the rows
+            self._needs_column_types = True  # another process may have made the rows
             yield db
 
-    def _insert_noted(self, db: Statements, insert: Any, pending: Pending, since: int) -> dict[int, Exception]:
+    def _insert_journaled(self, db: Statements, insert: Any, pending: Pending, since: int) -> dict[int, Exception]:
+        """Insert the rows from the number `since` on, and journal them. Return the errors of refused rows."""
         if not self._has_journal(db):
             return self.insert(db, insert, pending, since)
         journal = Journal(self.target, pending.writer)
         journal.enter(db, max(since, pending.first))
-        self._noted += 1
-        if self._noted % _WRITES_BETWEEN_CLEANUPS == 0:
+        self._journaled_writes += 1
+        if self._journaled_writes % _WRITES_BETWEEN_CLEANUPS == 0:
             journal.forget_old_writes(db, self.sink._has_savepoints)
 
         def insert_and_note(first: int, rows: list[Row]) -> None:
-            journal.note(db, self.target, first, first, len(rows), insert(first, rows))
+            stored = insert(first, rows)
+            # A shard has no numbered snapshots, so the journal files its rows under the number of the first.
+            journal.note(db, self.target, snapshot=first, first=first, sent=len(rows), stored=stored)
 
         return self.insert(db, insert_and_note, pending, since)
 
     def _has_journal(self, db: Statements) -> bool:
         """Create the journal if the role may use one, and return whether it may."""
         if self._may_journal is None:
-            Journal.add_needs(needs := Needs(db, self.target), self.target)
+            needs = Needs(db, self.target)
+            Journal.add_needs(needs, self.target)
             self._may_journal = needs.are_met
         if self._may_journal:
             Journal.create(db, self.target)
@@ -268,27 +325,30 @@ class PostgresDestination(TableDestination[Statements]):
 
     def _lock_journal(self, db: Statements) -> list[str]:
         db.execute("SELECT pg_advisory_xact_lock(hashtext(?))", (f"streamweave_lab back {self.target.sql}",))
-        return Journal(self.target, "").writers(db) if self._has_journal(db) else []
+        return Journal(self.target, writer="").writers(db) if self._has_journal(db) else []
 
     def _remove_rows(self, db: Statements, writer: str, since: int) -> TakenBack:
         if not self._has_journal(db):
             return TakenBack(0, [f"the role lacks the rights to delete from {self.where} and to keep a journal"])
         journal = Journal(self.target, writer)
-        kept = [] if journal.end(db, since) else [f"the journal of {self.where} does not know them all"]
+        knows_all_rows = journal.stop_writer(db, since)
+        kept = [] if knows_all_rows else [f"the journal of {self.where} does not know them all"]
         later = journal.go_back(db, self.target, since, keep=False)
         if left := later.sent - later.deleted:
             kept.append(f"other programs, a view or a trigger have changed or taken {left} of them in {self.where}")
         return TakenBack(later.deleted, kept)
 
     def _commits_of(self, db: Statements, writer: str) -> str:
-        if not self._commits:  # 769be4a counted in the first schema of the search path
+        """Return the name in SQL of the table that counts the rows of `writer`, and create it if need be."""
+        # An earlier release kept it in the first schema of the search path. A writer that has begun there stays there.
+        if not self._commits_table:
             (oid,) = db.execute("SELECT to_regclass(?)::oid::bigint", (COMMITS,)).fetchone()
             query = f"SELECT FROM {COMMITS} WHERE writer = ?"
             is_there = oid and not lacking(db, oid, "SELECT") and db.execute(query, (writer,)).fetchall()
-            self._commits = COMMITS if is_there else self.target.beside(COMMITS)
-        if self._commits != COMMITS:
+            self._commits_table = COMMITS if is_there else self.target.beside(COMMITS)
+        if self._commits_table != COMMITS:
             self.target.create_bookkeeping(db, {COMMITS: BOOKKEEPING[COMMITS]})
-        return self._commits
+        return self._commits_table
 
     def _bookkeeping(self, db: Statements, table: str, *, make: bool = False, rights: str = "SELECT, UPDATE") -> str:
         if make and may_in_schema(db, self.target, "CREATE"):
@@ -297,5 +357,15 @@ class PostgresDestination(TableDestination[Statements]):
         return "" if oid is None or lacking(db, oid, rights) else self.target.beside(table)
 
 
-def _is_json(row: Row) -> bool:
+def _with_text_as_default(types: Mapping[str, str]) -> dict[str, str]:
+    return {name: sql_type or "TEXT" for name, sql_type in types.items()}
+
+
+def _is_old_format(row: Row) -> bool:
+    """Return whether a row is the (key, JSON object) of an earlier release."""
     return type(row) is tuple and len(row) == 2
+
+
+def _from_old_format(row: Row) -> Row:
+    _, json_object = row
+    return [*map(cells.from_json, json.loads(json_object).values())]

@@ -1,6 +1,11 @@
-"""Give cells the types of their columns where nothing is lost, and find what a column loses without a word.
+"""Adapt a PostgresTable's values to the types of their columns, and detect what a column would silently lose.
 
-COPY reads text, and refuses "3.0" as an integer. pandas keeps whole numbers with gaps as floats, and a gap as NaN.
+pandas keeps whole numbers with gaps as floats, and a gap as NaN. But the sink sends text, and PostgreSQL refuses "3.0"
+and "nan" as integers. So `fitted` turns these into 3 and None. `loss_in` finds times that a column stores only in part.
+
+Both get *cells*, the values as `cells.py` prepares them: None, a bool, a number, a string, or a tuple. A list is the
+tuple (JSON text, ARRAY, its cells), and a time with a zone is (ISO text, LOCAL_TIME, None). Types have the server's
+names, such as "int4" or "array int4".
 """
 
 from __future__ import annotations
@@ -15,45 +20,52 @@ from typing import Any
 from streamweave_lab.connectors.sql.destination import Row
 from streamweave_lab.connectors.sql.postgres.cells import ARRAY, LOCAL_TIME
 
-_WHOLE = frozenset({"int2", "int4", "int8", "bool"})
-_WITHOUT_NAN = frozenset({"date", "time", "timetz", "timestamp", "timestamptz", "interval", "uuid"})
-_WHOLE_DECIMAL = re.compile(r"(-?\d+)\.0*|(-?\d+)E\+(\d\d?)")
-_LOCAL_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?")
+_WHOLE_NUMBER_TYPES = frozenset({"int2", "int4", "int8", "bool"})
+_TYPES_WITHOUT_NAN = frozenset({"date", "time", "timetz", "timestamp", "timestamptz", "interval", "uuid"})
+_WHOLE_DECIMAL = re.compile(r"(-?\d+)\.0*|(-?\d+)E\+(\d\d?)")  # such as "3.00" or "3E+2"
+_TIME_WITHOUT_ZONE = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?")
 
 
 def fitted(rows: list[Row], types: Sequence[str]) -> list[Row]:
     """Return the rows with whole numbers and None where the columns' `types` need them. Other cells stay."""
-    for place, name in enumerate(types):
-        if name.removeprefix(f"{ARRAY} ") in _WHOLE:
-            fit, plain = _whole, {int, bool, type(None)}
-        elif name in _WITHOUT_NAN:
-            fit, plain = _unless_nan, {str, tuple, type(None)}
+    for index, type_name in enumerate(types):
+        if type_name.removeprefix(f"{ARRAY} ") in _WHOLE_NUMBER_TYPES:
+            convert = _to_whole_number
+            fine_as_they_are = {int, bool, type(None)}
+        elif type_name in _TYPES_WITHOUT_NAN:
+            convert = _nan_to_none
+            fine_as_they_are = {str, tuple, type(None)}
         else:
             continue
-        if not plain.issuperset(map(type, map(itemgetter(place), rows))):
-            rows = [(*row[:place], fit(row[place]), *row[place + 1 :]) for row in rows]
+        column = map(itemgetter(index), rows)
+        if not fine_as_they_are.issuperset(map(type, column)):
+            rows = [(*row[:index], convert(row[index]), *row[index + 1 :]) for row in rows]
     return rows
 
 
-def _unless_nan(cell: Any) -> Any:
-    return cell if cell == cell else None
+def _nan_to_none(cell: Any) -> Any:
+    return cell if cell == cell else None  # only NaN differs from itself
 
 
-def _whole(cell: Any) -> Any:
+def _to_whole_number(cell: Any) -> Any:
+    """Return a whole number without its fraction, and None for NaN. Other cells stay, for the server to judge."""
     if type(cell) is float:
-        return int(cell) if cell.is_integer() else _unless_nan(cell)
-    if type(cell) is str and (found := _WHOLE_DECIMAL.fullmatch(cell)):  # the cell of a Decimal
-        return found[1] or found[2] + "0" * int(found[3])
+        return int(cell) if cell.is_integer() else _nan_to_none(cell)
+    if type(cell) is str and (match := _WHOLE_DECIMAL.fullmatch(cell)):  # the cell of a Decimal
+        before_point, mantissa, exponent = match.groups()
+        return before_point or mantissa + "0" * int(exponent)
     if type(cell) is tuple and cell[1] == ARRAY:
-        return cell[0], ARRAY, tuple(map(_whole, cell[2]))
+        json_text, _, elements = cell
+        return json_text, ARRAY, tuple(map(_to_whole_number, elements))
     return cell
 
 
-def loss_in(cells: Iterable[Any], name: str, zone: tzinfo, *, is_key: bool) -> str | None:
-    """Return what a column with the type `name` loses of these cells, and the remedy. `zone` is the session's."""
-    if name == "date" and any(each.time() != time() for each in _local_times(cells, zone)):
+def loss_in(cells: Iterable[Any], type_name: str, zone: tzinfo, *, is_key: bool) -> str | None:
+    """Return the end of a warning if a column of this type loses a part of these cells. `zone` is the session's."""
+    if type_name == "date" and any(each.time() != time() for each in _local_times(cells, zone)):
         return "is a date, so it drops the time of day; give it the type timestamptz, or send dates"
-    if name == "timestamp" and is_key and any(each.fold for each in _local_times(cells, zone)):
+    # `fold` is 1 in the second pass of the hour that is repeated when summer time ends.
+    if type_name == "timestamp" and is_key and any(each.fold for each in _local_times(cells, zone)):
         return (
             f"is a key without a time zone, so two instants of the hour that {zone} repeats share one row; "
             f"give it the type timestamptz"
@@ -62,9 +74,10 @@ def loss_in(cells: Iterable[Any], name: str, zone: tzinfo, *, is_key: bool) -> s
 
 
 def _local_times(cells: Iterable[Any], zone: tzinfo) -> Iterable[datetime]:
+    """Yield the times among the cells, as a clock in `zone` shows them."""
     for cell in set(cells):
         if type(cell) is tuple and cell[1] == LOCAL_TIME:
             yield datetime.fromisoformat(cell[0]).astimezone(zone)
-        elif type(cell) is str and _LOCAL_TIME.fullmatch(cell):
+        elif type(cell) is str and _TIME_WITHOUT_ZONE.fullmatch(cell):
             with suppress(ValueError):  # the server refuses that text, or knows what it means
                 yield datetime.fromisoformat(cell)

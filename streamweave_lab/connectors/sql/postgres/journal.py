@@ -1,4 +1,13 @@
-"""Record which rows a run has written after which checkpoint, so that a resumed run can delete the later ones."""
+"""Journal: record which rows a PostgresTable wrote after which checkpoint, so that a resume can delete the later ones.
+
+A *writer* is the name of the sink in one run, and a resumed run keeps it; `run` is a random id that differs for each
+start. A *snapshot* is the number of a checkpoint: rows that are written after snapshot n are recorded under n. A shard,
+which is one copy of the graph in a cluster, uses its count of rows as that number. `target` is the user's table.
+
+The journal is two tables in the same schema: one with a line for each writer, and one with a line for each statement
+that has written rows. They change in the same transactions as the rows. So a crash may leave rows from after the last
+checkpoint, but none that the journal lacks, and `go_back` deletes them.
+"""
 # ruff: noqa: S608 - every name in a statement is a constant or quoted
 
 from __future__ import annotations
@@ -17,7 +26,8 @@ from streamweave_lab.state.stores.database import Database
 SNAPSHOTS_KEPT = 1_000
 """How many snapshots a run can go back."""
 
-_RUNS, _WRITES = "_streamweave_runs", "_streamweave_writes"
+_RUNS = "_streamweave_runs"
+_WRITES = "_streamweave_writes"
 _TABLES = {
     # `written` counts the rows of `run`. No run can go back to before the snapshot `oldest`.
     _RUNS: """writer TEXT PRIMARY KEY, run TEXT NOT NULL, written BIGINT NOT NULL, snapshot BIGINT NOT NULL,
@@ -25,7 +35,7 @@ _TABLES = {
     # Of the rows that were `sent`, the table itself has `stored` those that no trigger or rule took.
     _WRITES: """writer TEXT, snapshot BIGINT, run TEXT, first BIGINT, target OID NOT NULL, sent BIGINT NOT NULL,
         stored BIGINT NOT NULL, PRIMARY KEY (writer, snapshot, run, first)""",
-    REPLACED: BOOKKEEPING[REPLACED],
+    REPLACED: BOOKKEEPING[REPLACED],  # shows whether mode="replace" has emptied a table
 }
 
 
@@ -33,10 +43,13 @@ class Later(NamedTuple):
     """The snapshots and rows that a journal has recorded after a checkpoint."""
 
     snapshot: int = -1
-    """The newest that it has heard of."""
+    """The newest recorded snapshot; -1 if there is none."""
     sent: int = 0
+    """The rows that the sink has sent to the server."""
     stored: int = 0
+    """Those of them that the table itself has stored."""
     deleted: int = 0
+    """Those of them that `go_back` has totals and deleted."""
 
 
 def too_old() -> StateError:
@@ -48,9 +61,9 @@ def too_old() -> StateError:
 
 
 class Journal:
-    """One line for each statement that has written rows. All methods work in the open transaction.
+    """The journal of one writer. All methods work in the open transaction.
 
-    COPY does not say where it puts rows. But PostgreSQL stamps each row with the number of the savepoint that wrote it,
+    COPY does not say where it puts rows. But PostgreSQL stamps each row with the id of the SQL savepoint that wrote it,
     `xmin`, and the line is written in the same savepoint. So the rows of a line are those with its own `xmin`. VACUUM
     FULL and CLUSTER keep that number. If more rows have it than the line has counted, they are not only ours: a trigger
     has changed others, or the numbers have wrapped around. Then none is deleted.
@@ -60,18 +73,20 @@ class Journal:
     """
 
     def __init__(self, target: Target, writer: str) -> None:
-        self._runs, self._writes = target.beside(_RUNS), target.beside(_WRITES)
+        self._runs = target.beside(_RUNS)  # the quoted name, in the schema of the user's table
+        self._writes = target.beside(_WRITES)
         self._table = quote(target.name)
-        self._writer, self._run = writer, uuid4().hex
+        self._writer = writer
+        self._run = uuid4().hex
 
     @staticmethod
     def add_needs(needs: Needs, target: Target) -> None:
-        """Note the rights that a run and its resume need."""
+        """Add the rights that a run and its resume need to `needs`."""
         if target.stores_rows:
-            needs.of_table("SELECT, DELETE")
-        needs.of_bookkeeping(_RUNS, ALL_RIGHTS)
-        needs.of_bookkeeping(_WRITES, "SELECT, INSERT, DELETE")
-        needs.of_bookkeeping(REPLACED, "SELECT")
+            needs.add_table("SELECT, DELETE")
+        needs.add_bookkeeping(_RUNS, ALL_RIGHTS)
+        needs.add_bookkeeping(_WRITES, "SELECT, INSERT, DELETE")
+        needs.add_bookkeeping(REPLACED, "SELECT")
 
     def check(self, db: Database, target: Target, snapshot: int) -> None:
         """Raise StateError if a snapshot is too old to go back to. This changes nothing."""
@@ -95,7 +110,10 @@ class Journal:
         return int(last)
 
     def lock(self, db: Database) -> int:
-        """Return how many rows this run has written. Raises: StoreHeldError if another run has taken over."""
+        """Lock the writer's line, and return how many rows this run has written.
+
+        Raises: StoreHeldError if another run has taken over.
+        """
         run, written = db.execute(
             f"""INSERT INTO {self._runs} VALUES (?, ?, 0, -1, 0, now())
             ON CONFLICT (writer) DO UPDATE SET seen = now() RETURNING run, written""",
@@ -107,16 +125,16 @@ class Journal:
             )
         return int(written)
 
-    def note(self, db: Database, target: Target, snapshot: int, first: int, sent: int, stored: int) -> None:
-        """Record rows that were written after `snapshot`, in the savepoint that has written them."""
+    def note(self, db: Database, target: Target, *, snapshot: int, first: int, sent: int, stored: int) -> None:
+        """Record rows from the number `first` on, written after `snapshot`. Call this in their SQL savepoint."""
         line = (self._writer, snapshot, self._run, first, target.oid, sent, stored if target.stores_rows else 0)
         db.execute(f"INSERT INTO {self._writes} VALUES (?, ?, ?, ?, ?::bigint::oid, ?, ?)", line)
 
-    def count(self, db: Database, written: int) -> None:
+    def set_count(self, db: Database, written: int) -> None:
         """Record how many rows this run has written. Call `lock` first."""
         db.execute(f"UPDATE {self._runs} SET written = ? WHERE writer = ?", (written, self._writer))
 
-    def record(self, db: Database, snapshot: int, *, keeps_all: bool) -> None:
+    def record_snapshot(self, db: Database, snapshot: int, *, keeps_all: bool) -> None:
         """Record the last snapshot, and forget the rows of old ones unless it `keeps_all`. Call `lock` first."""
         db.execute(
             f"""WITH old AS (DELETE FROM {self._writes} WHERE writer = ? AND snapshot < ? RETURNING snapshot)
@@ -146,11 +164,16 @@ class Journal:
         """Return the writers of all tables in the schema."""
         return [writer for (writer,) in db.execute(f"SELECT writer FROM {self._runs}").fetchall()]
 
-    def end(self, db: Database, snapshot: int) -> bool:
+    def stop_writer(self, db: Database, snapshot: int) -> bool:
         """Let the writer's run write no more. Return whether all its rows after `snapshot` are known."""
         query = f"UPDATE {self._runs} SET run = '' WHERE writer = ? RETURNING oldest"
-        found = db.execute(query, (self._writer,)).fetchone()
-        return not snapshot if found is None else bool(found[0] <= snapshot)
+        line = db.execute(query, (self._writer,)).fetchone()
+        if line is None:  # the journal does not know the writer
+            return snapshot == 0
+        (oldest,) = line
+        return bool(oldest <= snapshot)
+
+    # --- All writers ---
 
     @staticmethod
     def create(db: Database, target: Target) -> None:
@@ -159,12 +182,14 @@ class Journal:
 
     def go_back(self, db: Database, target: Target, snapshot: int, *, keep: bool) -> Later:
         """Delete or `keep` the rows that were written after `snapshot`. This reads the whole table if there are any."""
-        later, arguments = f"FROM {self._writes} WHERE writer = ? AND snapshot >= ?", (self._writer, snapshot)
+        later = f"FROM {self._writes} WHERE writer = ? AND snapshot >= ?"
+        arguments = (self._writer, snapshot)
         sums = "coalesce(max(snapshot), -1), coalesce(sum(sent), 0)::bigint, coalesce(sum(stored), 0)::bigint"
-        found = Later(*db.execute(f"SELECT {sums} {later}", arguments).fetchone())
+        totals = Later(*db.execute(f"SELECT {sums} {later}", arguments).fetchone())
         if keep:
-            return found
-        if found.stored and target.stores_rows:
+            return totals
+        if totals.stored and target.stores_rows:
+            # `ours` has the xmin of each later line. `sure` has those whose rows do not exceed the line's count.
             (deleted,) = db.execute(
                 f"""WITH ours AS (SELECT xmin AS stamp, sum(stored) AS stored {later} AND target = ?::bigint::oid
                         GROUP BY 1 HAVING count(*) = 1),
@@ -174,6 +199,6 @@ class Journal:
                 SELECT count(*) FROM gone""",
                 (*arguments, target.oid),
             ).fetchone()
-            found = found._replace(deleted=deleted)
+            totals = totals._replace(deleted=deleted)
         db.execute(f"DELETE {later}", arguments)
-        return found
+        return totals

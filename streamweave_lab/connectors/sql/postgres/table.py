@@ -1,4 +1,9 @@
-"""PostgresTable: a sink that writes each item as a row of a table, and each row once even after a crash."""
+"""PostgresTable: a sink that writes each item as a row of a table, and each row once even after a crash.
+
+This file has only the settings. On one event loop, `PostgresUndoable` writes the rows at once, and a resume deletes
+those after its checkpoint. On the workers of a cluster, `PostgresDestination` writes them after the checkpoint that
+contains them. The engine calls the private methods, which override those of `DestinationSink`.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +16,7 @@ from streamweave_lab.connector_base.destination import Destination
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.json_values import with_types
 from streamweave_lab.connector_base.lineage import may_go_back, new_writer
+from streamweave_lab.connectors.sql.statements import key_columns
 from streamweave_lab.extras import needing
 
 if TYPE_CHECKING:
@@ -26,9 +32,14 @@ class PostgresTable(DestinationSink):
 
     **Items** are mappings, NamedTuples, dataclasses or pydantic models. `columns` names the fields to write, or maps
     them to SQL types such as {"delay": "REAL NOT NULL"}. Without it, the fields of the first item are the columns. The
-    table is created if it does not exist; a column without a type gets that of its first value. Values are stored as a
-    plain COPY or INSERT stores them. An item that lacks a column, or that the database refuses, leaves by the port
-    `error`.
+    table is created if it does not exist. An item that lacks a column or, without `columns`, has a further field leaves
+    by the port `error`. So does one that the database refuses. A generated column must not be among the sink's columns.
+
+    **Types.** A new column without a type gets that of its first value: BIGINT, DOUBLE PRECISION, TIMESTAMPTZ, JSONB
+    and so on, or TEXT if all values so far were None. Values are stored as a plain COPY or INSERT stores them, so
+    `numeric(5, 2)` and `real` round, and `timestamptz` reads a time without an offset in the session's time zone. A
+    column of integers takes 3.0 as 3, and refuses 3.5. NaN becomes NULL in columns of integers, booleans and times. A
+    warning says if a `date` column drops a time of day, or if a `timestamp` key joins two instants of a repeated hour.
 
     **Keys.** Without `key`, each item is a new row, and a resumed run deletes the rows that it wrote after its
     checkpoint, if their sources send them again. With `key`, one column or several, an item replaces the row with the
@@ -36,10 +47,11 @@ class PostgresTable(DestinationSink):
 
     **Other programs** see rows at once, and may read, change and delete them, and add their own. If a resumed run
     cannot find a row that it must delete, an event reports it. To know its own rows, a run with a store keeps tables in
-    the table's schema whose names begin with `_streamweave_`.
+    the table's schema whose names begin with `_streamweave_`. It grants their use to every role that may create tables
+    in the schema or insert into your table.
 
     **The server** is used in a thread. While it is away or the table is locked, the run waits and shows why. It may be
-    behind a pooler in transaction mode.
+    behind a pooler such as PgBouncer, in session mode or in transaction mode.
 
     **On workers** the rows are a part of the checkpoint, and are written right after its commit. Other programs see
     only rows that stay.
@@ -52,7 +64,7 @@ class PostgresTable(DestinationSink):
     if the server has never answered, or if the checkpoint is older than the last 1,000.
     """
 
-    _can_undo = True
+    _can_undo = True  # it defines `_undoable`
 
     def __init__(
         self,
@@ -70,34 +82,39 @@ class PostgresTable(DestinationSink):
         self._session = Session(url, patient=False)
         self.table = table
         self.columns = None if columns is None else with_types(columns)
-        self.key = () if key is None else (key,) if isinstance(key, str) else tuple(key)
+        self.key = key_columns(key)
         self.mode = mode or ("append" if self.key else "new")
         check_table(self, self.columns, self.key, self.mode)
 
     def destination(self) -> Destination:
         """Return the table, without connecting."""
-        return self._table_of_server()
+        return self._make_destination()
 
-    def _table_of_server(self) -> PostgresDestination:
+    def _make_destination(self) -> PostgresDestination:
         from streamweave_lab.connectors.sql.postgres.destination import PostgresDestination  # needs the extra
 
         return PostgresDestination(self, self._session, may_go_back=may_go_back(self))
 
     def _check_before_replacing(self) -> None:
+        """Raise StateError before a running graph is ended for this one, if `mode` would refuse that graph's rows."""
         if self.mode == "new":
-            with closing(self._table_of_server()) as destination, destination.transaction() as db:
+            with closing(self._make_destination()) as destination, destination.transaction() as db:
                 destination.check_mode(db)
 
     def _replaces_by(self) -> tuple[str, ...]:
+        """Return the columns by which a row replaces an earlier one."""
         return self.key
 
     def _adds_rows(self) -> bool:
+        """Return whether a run that is not resumed adds its rows to those of an earlier one."""
         return self.mode == "append" and not self.key
 
     def _undoable(self, destination: PostgresDestination) -> Undoable:
+        """Return the writer that is used outside a cluster."""
         from streamweave_lab.connectors.sql.postgres.undoable import PostgresUndoable  # needs the extra
 
-        return PostgresUndoable(destination, new_writer(self), can_resume=self._link is None or self._link.has_store)
+        can_resume = self._link is None or self._link.has_store  # `_link` describes the sink's run, if it has one
+        return PostgresUndoable(destination, new_writer(self), can_resume=can_resume)
 
 
 __all__ = ["PostgresTable"]

@@ -1,4 +1,14 @@
-"""Write rows to a PostgreSQL table at once, and take them back at a resume."""
+"""PostgresUndoable: how a PostgresTable writes outside a cluster. It commits rows at once; a resume deletes later ones.
+
+The sink's driver calls `check`, then `begin` for a new run or `go_back` for a resumed one, and then `append` for each
+batch of numbered rows. At a checkpoint it calls `mark`, saves the result, and calls `sync`. A *mark* has the "writer",
+which is the name of this sink in this run, and the "snapshot", which numbers the checkpoints. It may also have
+"replaced", a token that changes whenever a run with mode="replace" empties the table.
+
+A crash may leave committed rows from after the mark. The `Journal`, a table on the server, knows them, and `go_back`
+deletes or keeps them. If the connection breaks during a commit, the driver repeats `append`. That must not write the
+rows twice, so it asks the journal's count of rows or, without a journal, the server for the outcome of that commit.
+"""
 
 from __future__ import annotations
 
@@ -22,35 +32,43 @@ from streamweave_lab.state.stores.postgres.session import Statements, UnknownOut
 _LAST_CRASH = "(SELECT stats_reset::text FROM pg_stat_bgwriter)"
 """Changes with a crash or a failover. The number of a lost transaction may then be given to another."""
 _OUTCOME = f"SELECT CASE WHEN ?::text IS NOT DISTINCT FROM {_LAST_CRASH} THEN txid_status(?) END"  # noqa: S608 - a constant
+"""Gives "committed", "aborted" or "in progress" for a transaction, or NULL if the server has crashed since."""
 _REMEDY = "with key= each row would be there once"
 
 
-class _UnwantedError(Exception):
-    """Ends the transaction of a run that was stopped."""
+class _RunStoppedError(Exception):
+    """Rolls back the transaction of a run that was stopped."""
 
 
-class _Doubt(NamedTuple):
-    """A write whose commit got no answer."""
+class _UnansweredCommit(NamedTuple):
+    """A write of the rows from number `first` to before `end`, whose commit got no answer."""
 
     transaction: int
     last_crash: str | None
+    """The value of `_LAST_CRASH` in that transaction."""
     first: int
     end: int
     refused: dict[int, Exception]
+    """The errors of the rows that the server has refused, by their numbers."""
 
 
 class PostgresUndoable(Undoable):
     """Works in the sink's thread. It keeps a journal only if the run `can_resume`, and the rows have no key."""
 
-    is_quick = False
+    is_quick = False  # calls wait for the server, so the driver makes them in a thread
 
     def __init__(self, destination: PostgresDestination, writer: str, *, can_resume: bool) -> None:
-        self._destination, self._sink = destination, destination.sink
+        self._destination = destination
+        """Has the connection, and the SQL for checking, creating and filling the table."""
+        self._sink = destination.sink
         self._needs_journal = can_resume and not self._sink.key
         self._journal: Journal | None = None
-        self._writer, self._snapshot = writer, 0
+        self._writer = writer
+        self._snapshot = 0
+        """The number of the last mark. New rows are journaled under it."""
         self._replacement: dict[str, str] = {}
-        self._doubt: _Doubt | None = None
+        """The entry "replaced" for marks, if there is one."""
+        self._unanswered: _UnansweredCommit | None = None
 
     def check(self, mark: Mark | None) -> None:
         """Raise StateError if rights are lacking, the table does not fit, or `mode` or `mark` is refused."""
@@ -77,57 +95,68 @@ class PostgresUndoable(Undoable):
 
     def go_back(self, mark: Mark, *, keep: bool) -> int:
         """Delete or `keep` the rows that were written after the checkpoint. Warn of those that cannot be found."""
-        destination, snapshot = self._destination, mark["snapshot"]
-        self._writer, self._snapshot = mark["writer"], snapshot
+        destination = self._destination
+        snapshot = mark["snapshot"]
+        self._writer = mark["writer"]
+        self._snapshot = snapshot
         with destination.transaction() as db:
             self._replacement = destination.replacement(db, mark)
             if not self._needs_journal:
                 return 0
             target = destination.target
             self._journal = journal = Journal(target, self._writer)
-            last = journal.take_over(db, target)
+            last_snapshot = journal.take_over(db, target)
             new = journal.go_back(db, target, snapshot, keep=keep)
-            old = old_journal.go_back(db, target, self._writer, snapshot, keep=keep)
-            later = Later(max(last, new.snapshot, old.snapshot), *map(sum, zip(new[1:], old[1:], strict=True)))
+            old = old_journal.go_back(db, target, self._writer, snapshot, keep=keep)  # that of an earlier release
+            later = Later(
+                snapshot=max(last_snapshot, new.snapshot, old.snapshot),
+                sent=new.sent + old.sent,
+                stored=new.stored + old.stored,
+                deleted=new.deleted + old.deleted,
+            )
             if keep:  # they stay in the journal, as rows from before the next snapshot
                 self._snapshot = max(snapshot, later.snapshot)
-            journal.record(db, self._snapshot, keeps_all=True)
+            journal.record_snapshot(db, self._snapshot, keeps_all=True)
             if later.snapshot < snapshot:
                 self._warn("the database is older than the checkpoint, or another one; rows may be missing")
             if not keep:
-                self._report_left(later, are_replaced=self._replacement.get("replaced") != mark.get("replaced"))
+                self._warn_of_remaining(later, are_replaced=self._replacement.get("replaced") != mark.get("replaced"))
         return later.sent if keep else later.deleted
 
     def take_back(self, given_up: GivenUp) -> TakenBack:
-        """See `Undoable`."""
-        rows = sum(self.go_back(state, keep=False) for _, state in given_up.states if "first" not in state)
+        """Roll back to a savepoint: delete the later rows of its writers, and all rows of writers that began later."""
+        # A state with the key "first" is that of a shard in a cluster, which the destination handles.
+        marks = [state for _, state in given_up.states if "first" not in state]
+        rows = sum(self.go_back(mark, keep=False) for mark in marks)
         taken = self._destination.take_back(given_up)
         return taken._replace(rows=taken.rows + rows)
 
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
         """Write the rows that an earlier attempt has not written, in one transaction."""
-        written, doubt = Written(), self._doubt
+        written = Written()
+        commit = self._unanswered
         try:
-            with suppress(_UnwantedError), self._destination.transaction() as db:
-                since = self._written_before(db, pending)
-                refused = doubt.refused if doubt and since > pending.first else {}
+            with suppress(_RunStoppedError), self._destination.transaction() as db:
+                since = self._first_unwritten(db, pending)
+                # If the unanswered commit has succeeded, its refusals are still to be reported.
+                refused = commit.refused if commit and since > pending.first else {}
                 refused = refused | self._insert(db, pending, since)
-                written = Written(refused, self._destination.lacks(pending.first - since))
+                written = Written(refused, self._destination.missing_rows_warnings(pending.first - since))
                 if self._journal is not None:
-                    self._journal.count(db, pending.end)
-                if since < pending.end:
+                    self._journal.set_count(db, pending.end)
+                if since < pending.end:  # describe this commit, in case it gets no answer
                     transaction, last_crash = db.execute(f"SELECT txid_current(), {_LAST_CRASH}").fetchone()
-                    doubt = _Doubt(transaction, last_crash, max(since, pending.first), pending.end, refused)
+                    commit = _UnansweredCommit(transaction, last_crash, max(since, pending.first), pending.end, refused)
                 if not is_wanted():
-                    raise _UnwantedError
+                    raise _RunStoppedError
         except UnknownOutcomeError:
-            self._doubt = doubt
+            self._unanswered = commit
             raise
-        self._doubt = None
+        self._unanswered = None
         return written
 
     def mark(self) -> Mark:
-        """Return the number under which the journal knows the rows written so far."""
+        """Return the mark of the rows written so far. Later rows are journaled under its number."""
         self._snapshot += 1
         return {"writer": self._writer, "snapshot": self._snapshot, **self._replacement}
 
@@ -136,7 +165,7 @@ class PostgresUndoable(Undoable):
         if self._journal is not None:
             with self._destination.transaction() as db:
                 self._journal.lock(db)
-                self._journal.record(db, self._snapshot, keeps_all=self._sink._has_savepoints())
+                self._journal.record_snapshot(db, self._snapshot, keeps_all=self._sink._has_savepoints())
 
     def close(self) -> None:
         """Close the connection."""
@@ -150,36 +179,42 @@ class PostgresUndoable(Undoable):
         if self._needs_journal:
             Journal.add_needs(needs, self._destination.target)
 
-    def _written_before(self, db: Statements, pending: Pending) -> int:
-        """Return the number of the first row that must be written. Raises: TimeoutError if that is still open."""
+    def _first_unwritten(self, db: Statements, pending: Pending) -> int:
+        """Return the number of the first row that must be written. Raises: TimeoutError if that is not decided yet."""
         if self._journal is not None:
             return self._journal.lock(db)
-        if (doubt := self._doubt) is None or self._sink.key:
+        commit = self._unanswered
+        if commit is None or self._sink.key:  # with a key, writing rows again does no harm
             return pending.first
-        (outcome,) = db.execute(_OUTCOME, (doubt.last_crash, doubt.transaction)).fetchone()
+        (outcome,) = db.execute(_OUTCOME, (commit.last_crash, commit.transaction)).fetchone()
         if outcome == "in progress":
             raise TimeoutError(f"{self._destination.where}: the last commit on a broken connection has not ended yet")
         if outcome is None:
             self._warn(
                 f"the server has crashed in a commit, and cannot say whether it has stored "
-                f"{how_many(doubt.end - doubt.first, 'row')}; they are written again, and may be there twice; with a "
+                f"{how_many(commit.end - commit.first, 'row')}; they are written again, and may be there twice; with a "
                 f"store or {_REMEDY}",
                 "sink.rows_repeated",
             )
-        return doubt.end if outcome == "committed" else doubt.first
+        return commit.end if outcome == "committed" else commit.first
 
     def _insert(self, db: Statements, pending: Pending, since: int) -> dict[int, Exception]:
-        destination, journal = self._destination, self._journal
+        """Insert and journal the rows from the number `since` on. Return the errors of refused rows."""
+        destination = self._destination
+        journal = self._journal
         insert = destination.prepare(db, destination.types or {})
 
         def insert_and_note(first: int, rows: list[Row]) -> None:
             stored = insert(first, rows)
             if journal is not None:
-                journal.note(db, destination.target, self._snapshot, first, len(rows), stored)
+                journal.note(
+                    db, destination.target, snapshot=self._snapshot, first=first, sent=len(rows), stored=stored
+                )
 
         return destination.insert(db, insert_and_note, pending, since)
 
-    def _report_left(self, later: Later, *, are_replaced: bool) -> None:
+    def _warn_of_remaining(self, later: Later, *, are_replaced: bool) -> None:
+        """Warn of later rows that could not be deleted. With `are_replaced`, another run has emptied the table."""
         if later.sent > later.stored:
             self._warn(
                 f"a view, rule or trigger has taken {later.sent - later.stored} of the {later.sent} rows written after "

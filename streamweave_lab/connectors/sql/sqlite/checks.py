@@ -1,4 +1,8 @@
-"""Check an existing database before a run writes to it. Nothing here changes the database."""
+"""Check whether a SQLiteTable can write to a database, before its run does. Nothing here changes or creates a file.
+
+`check_empty` and `check_fits` serve the checks of a graph before it starts, and return a message or "". The starting
+run uses the other functions to check again, and raises errors. A table *fits* if the sink's INSERT is valid for it.
+"""
 
 from __future__ import annotations
 
@@ -12,14 +16,14 @@ from pathlib import Path
 from streamweave_lab.connectors.sql.destination import rows_message
 from streamweave_lab.connectors.sql.sqlite.statements import create_table, exists, has_rows, insert_statement
 
-_BRIEFLY = 0.02
+_LOCK_WAIT_SECONDS = 0.02
 """Seconds for which a check before the run waits for a lock. The run checks again."""
 
 
 def check_empty(path: Path, table: str) -> str:
     """Return a message if the table has rows, or "". Leave a database that cannot be read to `check_fits`."""
     try:
-        with open_unchanged(path, _BRIEFLY) as db:
+        with open_unchanged(path, _LOCK_WAIT_SECONDS) as db:
             return rows_message(path, table) if has_rows(db, table) else ""
     except (sqlite3.Error, OSError):
         return ""
@@ -28,7 +32,7 @@ def check_empty(path: Path, table: str) -> str:
 def check_fits(path: Path, table: str, columns: Mapping[str, str] | None, key: tuple[str, ...]) -> str:
     """Return a message if the database is damaged or its table does not fit `columns` and `key`, or ""."""
     try:
-        with open_unchanged(path, _BRIEFLY) as db:
+        with open_unchanged(path, _LOCK_WAIT_SECONDS) as db:
             try_columns(db, table, columns, key)
     except sqlite3.OperationalError as error:
         return misfit_message(path, table, error) if is_misfit(error) else ""
@@ -39,9 +43,11 @@ def check_fits(path: Path, table: str, columns: Mapping[str, str] | None, key: t
 
 def try_columns(db: sqlite3.Connection, table: str, columns: Mapping[str, str] | None, key: tuple[str, ...]) -> None:
     """Raise sqlite3.OperationalError if the table does not fit, or could not be created."""
-    if columns is not None and (exists(db, table) or exists(db, table, "view")):
-        insert_statement(db, table, columns, key)
-    elif columns is not None:
+    if columns is None:  # only the first item will tell them
+        return
+    if exists(db, table) or exists(db, table, "view"):
+        insert_statement(db, table, columns, key)  # compiles the INSERT, and does not run it
+    else:
         with closing(sqlite3.connect(":memory:")) as empty:
             create_table(empty, table, columns, key)
             insert_statement(empty, table, columns, key)
@@ -49,6 +55,7 @@ def try_columns(db: sqlite3.Connection, table: str, columns: Mapping[str, str] |
 
 def is_misfit(error: sqlite3.OperationalError) -> bool:
     """Return whether a statement is wrong for the table, and neither a lock nor the disk is to blame."""
+    # SQLITE_ERROR is the code for wrong SQL. Errors that this package raises itself have no code, and mean the same.
     return getattr(error, "sqlite_errorcode", sqlite3.SQLITE_ERROR) == sqlite3.SQLITE_ERROR
 
 
@@ -63,8 +70,8 @@ def open_unchanged(path: Path, seconds: float) -> Iterator[sqlite3.Connection]:
     if path.is_file() and not os.access(path, os.W_OK):
         raise PermissionError(errno.EACCES, os.strerror(errno.EACCES))
     is_new = not path.exists() and path.parent.is_dir() and os.access(path.parent, os.W_OK)
-    # Not mode=ro, which leaves an empty log next to the file.
+    # Not mode=ro, which leaves an empty write-ahead log next to the file.
     uri = ":memory:" if is_new else f"{path.absolute().as_uri()}?mode=rw"
     with closing(sqlite3.connect(uri, uri=True, timeout=seconds)) as db:
-        db.execute("SELECT 1 FROM sqlite_master LIMIT 1")
+        db.execute("SELECT 1 FROM sqlite_master LIMIT 1")  # fails if the file is no database
         yield db

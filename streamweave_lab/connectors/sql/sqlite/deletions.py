@@ -1,7 +1,10 @@
-"""Record which rows any program has deleted from a table.
+"""Deletions: record which rows any program has deleted from a SQLite table.
 
-SQLite gives the ids of deleted rows to new ones: after a consumer has emptied a table, its next row is row 1 again,
-whoever writes it. A trigger therefore records the id of each deleted row.
+The sink's `Journal` remembers its rows by their ids, so that a resumed run can delete them. But SQLite gives the ids of
+deleted rows to new ones: after a consumer has emptied a table, its next row is row 1 again, whoever writes it. A
+trigger therefore records the id of each deleted row, and the journal calls `take` to strike those ids off.
+
+The trigger runs in the transaction of the deletion, so no crash can separate the two.
 """
 # ruff: noqa: S608 - every name in a statement is a constant or quoted
 
@@ -13,7 +16,9 @@ from streamweave_lab.connectors.sql.sqlite.statements import exists
 from streamweave_lab.connectors.sql.statements import quote
 
 DELETED = "_streamweave_deleted"
+"""The table with the recorded ids, each with the `name` of its table."""
 WATCHED = "_streamweave_watched"
+"""The table that says for each `name` from which id on (`since`) deletions are recorded."""
 IdRange = tuple[int, int]
 """The first and the last of consecutive row ids."""
 
@@ -22,8 +27,10 @@ class Deletions:
     """The ids of rows that were deleted from `table`. All methods work in the open transaction."""
 
     def __init__(self, db: sqlite3.Connection, table: str) -> None:
-        self._db, self._name = db, table
-        self._trigger, self._index = f"{DELETED}_{table}", f"_streamweave_ids_{table}"
+        self._db = db
+        self._table = table
+        self._trigger = f"{DELETED}_{table}"
+        self._index = f"_streamweave_ids_{table}"
 
     def create_tables(self) -> None:
         """Create the tables that hold the ids, unless they exist."""
@@ -34,17 +41,19 @@ class Deletions:
         )
 
     @property
-    def complete(self) -> bool:
+    def is_complete(self) -> bool:
         """Whether all deletions were recorded and no id has changed. False if the table was dropped and recreated."""
         return exists(self._db, self._trigger, "trigger") and exists(self._db, self._index, "index")
 
     def start(self) -> None:
         """Record deletions from now on."""
-        if self.complete:
+        if self.is_complete:
             return
-        table, name = quote(self._name), "'" + self._name.replace("'", "''") + "'"
-        [(column, *_)] = self._db.execute("SELECT name FROM pragma_table_info(?) LIMIT 1", (self._name,)).fetchall()
-        self._db.execute(f"INSERT OR IGNORE INTO {WATCHED} VALUES (?, 0)", (self._name,))
+        table = quote(self._table)
+        name = "'" + self._table.replace("'", "''") + "'"  # a literal, because a trigger takes no parameters
+        # The index below needs a column, and any will do.
+        [(column,)] = self._db.execute("SELECT name FROM pragma_table_info(?) LIMIT 1", (self._table,)).fetchall()
+        self._db.execute(f"INSERT OR IGNORE INTO {WATCHED} VALUES (?, 0)", (self._table,))
         self._db.execute(
             f"CREATE TRIGGER IF NOT EXISTS {quote(self._trigger)} AFTER DELETE ON {table} "
             f"WHEN OLD.rowid >= (SELECT since FROM {WATCHED} WHERE name = {name}) "
@@ -53,28 +62,28 @@ class Deletions:
         # VACUUM changes the row ids of a table without an index. This index is always empty.
         self._db.execute(f"CREATE INDEX IF NOT EXISTS {quote(self._index)} ON {table} ({quote(column)}) WHERE 0")
 
-    def ignore_before(self, row: int) -> None:
+    def ignore_before(self, row_id: int) -> None:
         """Stop recording deletions of rows with smaller ids."""
-        self._db.execute(f"UPDATE {WATCHED} SET since = ? WHERE name = ?", (row, self._name))
+        self._db.execute(f"UPDATE {WATCHED} SET since = ? WHERE name = ?", (row_id, self._table))
 
-    def include_from(self, row: int) -> None:
+    def include_from(self, row_id: int) -> None:
         """Record deletions at least from this id on."""
-        self._db.execute(f"UPDATE {WATCHED} SET since = ?1 WHERE name = ?2 AND since > ?1", (row, self._name))
+        self._db.execute(f"UPDATE {WATCHED} SET since = ?1 WHERE name = ?2 AND since > ?1", (row_id, self._table))
 
     def take(self) -> list[IdRange]:
         """Return the recorded ids, sorted and without overlaps, and forget them."""
-        if self._db.execute(f"SELECT 1 FROM {DELETED} WHERE name = ? LIMIT 1", (self._name,)).fetchone() is None:
+        if self._db.execute(f"SELECT 1 FROM {DELETED} WHERE name = ? LIMIT 1", (self._table,)).fetchone() is None:
             return []
         # In a run of consecutive ids, each id minus its row number gives the same value.
         ranges = self._db.execute(
             f"SELECT min(id), max(id) FROM (SELECT id, id - row_number() OVER (ORDER BY id) AS gap FROM "
             f"(SELECT DISTINCT id FROM {DELETED} WHERE name = ?)) GROUP BY gap ORDER BY 1",
-            (self._name,),
+            (self._table,),
         ).fetchall()
-        self._db.execute(f"DELETE FROM {DELETED} WHERE name = ?", (self._name,))
+        self._db.execute(f"DELETE FROM {DELETED} WHERE name = ?", (self._table,))
         return ranges
 
     def delete_all_rows(self) -> None:
         """Empty the table, without the trigger, which would record each row."""
         self._db.execute(f"DROP TRIGGER IF EXISTS {quote(self._trigger)}")
-        self._db.execute(f"DELETE FROM {quote(self._name)}")
+        self._db.execute(f"DELETE FROM {quote(self._table)}")

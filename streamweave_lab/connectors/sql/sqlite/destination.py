@@ -1,4 +1,12 @@
-"""A table of a SQLite file as a `Destination`."""
+"""SQLiteDestination: the SQL with which a SQLiteTable checks, creates and fills its table.
+
+The base `TableDestination` has the logic, and calls the methods here for all that is special to SQLite. A shard, which
+is one copy of the graph in a cluster, writes through the base's `write` after each checkpoint. That stores the rows and
+their count in one transaction, so a crash leaves both or neither. Outside a cluster, `SQLiteUndoable` has its own
+connection, and passes it to `prepare` and `insert`.
+
+A `Journal` records the row ids of each *writer* (the sink in one run or shard), so that a rollback can delete them.
+"""
 
 from __future__ import annotations
 
@@ -32,16 +40,21 @@ BUSY_SECONDS = 1.0
 """How long one attempt in the sink's thread waits for other writers."""
 _ROWS_IN_A_STATEMENT = 256
 _ROW_ERRORS = (
-    sqlite3.DataError, sqlite3.IntegrityError, sqlite3.InterfaceError, sqlite3.ProgrammingError, OverflowError,
+    sqlite3.DataError,
+    sqlite3.IntegrityError,
+    sqlite3.InterfaceError,
+    sqlite3.ProgrammingError,
+    OverflowError,
     ValueError,
-)  # fmt: skip
+)
+"""The errors for which one row is to blame. Its item leaves by the port `error`, and the other rows are written."""
 
 
 class SQLiteDestination(TableDestination[sqlite3.Connection]):
     """Opens the database for each write, so it holds no lock in between, and finds a file that was replaced."""
 
     def __init__(self, sink: TableSink, path: Path, *, may_go_back: bool = False) -> None:
-        super().__init__(sink, path, sink.table.lower(), may_go_back=may_go_back)
+        super().__init__(sink, database=path, name=sink.table.lower(), may_go_back=may_go_back)
         self.path = path
 
     def check(self) -> None:
@@ -51,26 +64,33 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
 
     @contextmanager
     def checking(self, types: Mapping[str, str] | None, seconds: float) -> Iterator[sqlite3.Connection]:
-        """Return the database for further checks, if the table fits. Wait `seconds` for a lock."""
+        """Check that the table fits the columns `types`, and yield the database. Wait `seconds` for a lock."""
         with explain_errors(self.path, "opened"), open_unchanged(self.path, seconds) as db:
-            with self._fitting():
+            with self._reporting_misfit():
                 try_columns(db, self.sink.table, types, self.sink.key)
             yield db
 
     def prepare(self, db: sqlite3.Connection, types: Mapping[str, str]) -> Insert:
-        """Create the table unless it exists, and return how to write to it. Raises: StateError if it does not fit."""
-        with self._fitting():
+        """Create the table unless it exists. Return a function that inserts rows. Raises: StateError for a misfit."""
+        with self._reporting_misfit():
             create_table(db, self.sink.table, types, self.sink.key)
-            start, end = insert_statement(db, self.sink.table, types, self.sink.key)
-        most = min(_ROWS_IN_A_STATEMENT, db.getlimit(sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER) // len(types))
-        one = f"({','.join('?' * len(types))})"
-        return partial(_insert, db, cache(lambda count: start + ",".join([one] * count) + end), max(1, most))
+            before_rows, after_rows = insert_statement(db, self.sink.table, types, self.sink.key)
+        allowed_rows = db.getlimit(sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER) // len(types)
+        max_rows = max(1, min(_ROWS_IN_A_STATEMENT, allowed_rows))
+        placeholders = f"({','.join('?' * len(types))})"
+
+        @cache
+        def statement_for(row_count: int) -> str:
+            return before_rows + ",".join([placeholders] * row_count) + after_rows
+
+        return partial(_insert, db, statement_for, max_rows)
 
     def close(self) -> None:
         """Do nothing: no connection stays open."""
 
     @contextmanager
-    def _fitting(self) -> Iterator[None]:
+    def _reporting_misfit(self) -> Iterator[None]:
+        """Turn SQLite's error about a statement that does not suit the table into a StateError."""
         try:
             yield
         except sqlite3.OperationalError as error:
@@ -78,17 +98,19 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
                 raise
             raise StateError(f"{self.sink!r}: {misfit_message(self.path, self.sink.table, error)}") from None
 
-    def _insert_noted(
+    def _insert_journaled(
         self, db: sqlite3.Connection, insert: Insert, pending: Pending, since: int
     ) -> dict[int, Exception]:
-        if not takes_triggers(db, self.sink.table):
+        """Insert the rows from the number `since` on, and journal their ids. Return the errors of refused rows."""
+        if not takes_triggers(db, self.sink.table):  # the journal needs a trigger
             return self.insert(db, insert, pending, since)
         journal = Journal(db, self.sink.table)
         journal.keeps_all = self.sink._has_savepoints
-        with journal.noting(pending.writer, max(since, pending.first), pending.end):
+        with journal.recording(pending.writer, max(since, pending.first), pending.end):
             return self.insert(db, insert, pending, since)
 
     def _lock_journal(self, db: sqlite3.Connection) -> list[str]:
+        """Return the writers in the journal. The transaction has SQLite's only write lock already."""
         return Journal(db, self.sink.table).writers()
 
     def _remove_rows(self, db: sqlite3.Connection, writer: str, since: int) -> TakenBack:
@@ -104,7 +126,8 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
     def _is_refusal(self, error: Exception) -> bool:
         return isinstance(error, _ROW_ERRORS)
 
-    def _give_up_part(self, db: sqlite3.Connection) -> None:
+    def _undo_part(self, db: sqlite3.Connection) -> None:
+        """Undo the SQL savepoint that the base has made for some rows, unless SQLite has ended the transaction."""
         if db.in_transaction:
             db.execute("ROLLBACK TO part")
             db.execute("RELEASE part")
@@ -117,9 +140,11 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
             db.execute("COMMIT")
 
     def _commits_of(self, db: sqlite3.Connection, writer: str) -> str:
+        """Return the name of the table that counts the rows of all writers, and create it if need be."""
         return self._bookkeeping(db, COMMITS, make=True)
 
     def _bookkeeping(self, db: sqlite3.Connection, table: str, *, make: bool = False, rights: str = "") -> str:
+        """Return the name of a bookkeeping table, or "" if it is missing. SQLite has no `rights`."""
         if make:
             db.execute(f"CREATE TABLE IF NOT EXISTS {table} ({BOOKKEEPING[table]})")
         return table if exists(db, table) else ""
@@ -133,13 +158,16 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
         return had_rows
 
 
-def _insert(db: sqlite3.Connection, statement: Callable[[int], str], most: int, _first: int, rows: list[Row]) -> None:
+def _insert(
+    db: sqlite3.Connection, statement_for: Callable[[int], str], max_rows: int, _first_number: int, rows: list[Row]
+) -> None:
     """Write many rows with each statement, because each hands the GIL to a busy event loop for milliseconds."""
     if len(rows) == 1:
-        db.execute(statement(1), rows[0])
+        db.execute(statement_for(1), rows[0])
         return
     done = 0
     while done < len(rows):
-        count = 1 << (min(most, len(rows) - done).bit_length() - 1)  # few sizes, so that the statements stay compiled
-        db.execute(statement(count), [*chain.from_iterable(rows[done : done + count])])
+        # Round down to a power of two. With so few sizes, the statements stay in SQLite's cache.
+        count = 1 << (min(max_rows, len(rows) - done).bit_length() - 1)
+        db.execute(statement_for(count), [*chain.from_iterable(rows[done : done + count])])
         done += count

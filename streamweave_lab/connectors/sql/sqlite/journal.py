@@ -1,4 +1,18 @@
-"""Record which rows a run wrote after which checkpoint, so that a resumed run can delete the later ones."""
+"""Journal: record which rows a SQLiteTable wrote after which checkpoint, so that a resumed run can delete later ones.
+
+A *writer* is the name of the sink in one run; a resumed run keeps it, so runs never delete each other's rows. A
+*snapshot* is the sink's state for one checkpoint. Those with new rows get the numbers 1, 2, ..., called `sequence`.
+The journal is two tables in the same database as the rows:
+
+    _streamweave_rows       writer, sequence, and the `first` and `last` row id of a range written for that snapshot
+    _streamweave_writers    writer, the `name` of its table, and `since`: its last snapshot before it used this file
+
+Both change in the same transactions as the rows. A crash may thus leave rows from after the last checkpoint, but none
+that the journal lacks, and `go_back` deletes them.
+
+Outside a cluster, the calls are `before_rows` and `before_commit` in each transaction, and `snapshot` at a checkpoint.
+A shard, which is one copy of the graph in a cluster, uses `recording`. Its `sequence` is its count of rows.
+"""
 # ruff: noqa: S608 - every name in a statement is a constant or quoted
 
 from __future__ import annotations
@@ -24,16 +38,17 @@ _SNAPSHOTS_KEPT = 1_000
 _CLEANUP_EVERY = 100
 """After how many such snapshots to stop recording deletions that no longer matter."""
 _ROWS_BETWEEN_CLEANUPS = 1_000
-"""The same for a shard, which counts rows."""
+"""After how many rows a shard forgets its oldest writes."""
 _WRITERS_KEPT = 10
 """How many runs of a table are remembered. A resumed run does not count as another one."""
 _SHARDS_KEPT = 640
 """How many writers on shards are remembered."""
 _ON_A_SHARD = -1
-"""The `since` of such a writer. Its snapshots are numbered by how many rows it had written."""
+"""The `since` of a writer on a shard."""
 _NO_ROWS = (0, -1)
 """The range of a snapshot whose rows were all deleted. It shows that the database knows the snapshot."""
 _LATER = f"FROM {JOURNAL} WHERE writer = ? AND sequence > ?"
+"""The part of a statement that selects a writer's ranges after a snapshot."""
 
 Mismatch = Literal["", "different", "older", "newer", "rebuilt"]
 """How a database differs from that of the checkpoint: it does not know the run, is an older copy, was begun after the
@@ -41,17 +56,16 @@ checkpoint, or its table was recreated, so that the run's rows cannot be recogni
 
 
 class Journal:
-    """Ranges of row ids, each with the number of the snapshot that the rows belong to.
+    """The journal of one table, for one writer at a time. All methods work in the open transaction of `db`.
 
-    The journal is in the same database and changes in the same transactions as the rows, so no crash can separate them.
-    A transaction holds the only write lock, so the ids of its rows are consecutive and higher than all others. The ids
-    of deleted rows leave the journal before SQLite can give them to other rows.
-
-    Each run that is not resumed is a new `writer`, so runs never delete each other's rows.
+    A transaction holds the only write lock, so the ids of its rows are consecutive and higher than all others. SQLite
+    reuses the ids of deleted rows. `Deletions` records those, and they leave the journal before it deletes any row.
     """
 
     def __init__(self, db: sqlite3.Connection, table: str) -> None:
-        self._db, self._name, self._table = db, table, quote(table)
+        self._db = db
+        self._name = table
+        self._quoted_name = quote(table)
         self._deletions = Deletions(db, table)
         self.writer = uuid4().hex
         self.sequence = 0
@@ -63,22 +77,24 @@ class Journal:
         self._last_written: float = inf
         """The id of the last row written. It starts high, so that the first rows count as reusing ids."""
         self._cleanup_due = False
-        self.keeps_all: Callable[[], bool] = bool
-        """Whether to forget no snapshot, because a savepoint may need it."""
+        self.keeps_all: Callable[[], bool] = lambda: False
+        """Returns whether to forget no snapshot, because a savepoint may need it."""
 
     def create(self, since: int = 0) -> None:
-        """Create the journal's tables and register this writer, in the open transaction.
+        """Create the journal's tables, register this writer, and forget the table's oldest writers.
 
         `since` is the last snapshot before the writer began to use this database.
         """
         self._create_tables()
         self._db.execute(f"INSERT OR IGNORE INTO {WRITERS} VALUES (?, ?, ?)", (self.writer, self._name, since))
-        alike = f"SELECT writer FROM {WRITERS} WHERE name = ? AND (since < 0) = ? ORDER BY rowid DESC LIMIT -1 OFFSET ?"
-        kept = _SHARDS_KEPT if since == _ON_A_SHARD else _WRITERS_KEPT
-        old = self._db.execute(alike, (self._name, since == _ON_A_SHARD, kept)).fetchall()
-        if old and not self.keeps_all():
+        # Writers on shards and other writers each have their own limit.
+        is_shard = since == _ON_A_SHARD
+        limit = _SHARDS_KEPT if is_shard else _WRITERS_KEPT
+        query = f"SELECT writer FROM {WRITERS} WHERE name = ? AND (since < 0) = ? ORDER BY rowid DESC LIMIT -1 OFFSET ?"
+        old_writers = self._db.execute(query, (self._name, is_shard, limit)).fetchall()
+        if old_writers and not self.keeps_all():
             for table in (JOURNAL, WRITERS):
-                self._db.executemany(f"DELETE FROM {table} WHERE writer = ?", old)
+                self._db.executemany(f"DELETE FROM {table} WHERE writer = ?", old_writers)
         self._ignore_old_deletions()
 
     def _create_tables(self) -> None:
@@ -96,7 +112,7 @@ class Journal:
         self._deletions.start()
 
     def delete_all_rows(self) -> None:
-        """Delete all rows of the table, also from the journals of other runs, in the open transaction."""
+        """Delete all rows of the table, and turn the ranges of all its writers into `_NO_ROWS`."""
         self._deletions.delete_all_rows()
         if not exists(self._db, WRITERS):
             return
@@ -113,21 +129,29 @@ class Journal:
 
     def before_commit(self) -> None:
         """Record the rows of the transaction that is about to be committed."""
-        if self._last_before is not None and (last := self._last_row()) > self._last_before:
-            snapshot = (self.writer, self.sequence + 1)
-            extend = f"UPDATE {JOURNAL} SET last = ? WHERE writer = ? AND sequence = ? AND last = ?"
-            if not self.has_new_rows or not self._db.execute(extend, (last, *snapshot, self._last_before)).rowcount:
-                self._add(*snapshot, self._last_before + 1, last)
-            if not self.has_new_rows and not self.keeps_all():
-                self._db.execute(
-                    f"DELETE FROM {JOURNAL} WHERE writer = ? AND sequence <= ?",
-                    (self.writer, self.sequence + 1 - _SNAPSHOTS_KEPT),
-                )
-            if self._last_before < self._last_written:  # SQLite reuses ids
-                self._deletions.include_from(self._last_before + 1)
-            self._last_written = last
-            self.has_new_rows = True
+        if self._last_before is not None:
+            last = self._last_row()
+            if last > self._last_before:
+                self._record_range(self._last_before, last)
         self._last_before = None
+
+    def _record_range(self, last_before: int, last: int) -> None:
+        """Record the ids after `last_before` and up to `last` as rows of the next snapshot."""
+        sequence = self.sequence + 1
+        is_extended = False
+        if self.has_new_rows:  # if no other program has written in between, the snapshot's last range can grow
+            extend = f"UPDATE {JOURNAL} SET last = ? WHERE writer = ? AND sequence = ? AND last = ?"
+            is_extended = self._db.execute(extend, (last, self.writer, sequence, last_before)).rowcount > 0
+        if not is_extended:
+            self._add(self.writer, sequence, last_before + 1, last)
+        if not self.has_new_rows and not self.keeps_all():  # once for each snapshot, forget the oldest
+            self._db.execute(
+                f"DELETE FROM {JOURNAL} WHERE writer = ? AND sequence <= ?", (self.writer, sequence - _SNAPSHOTS_KEPT)
+            )
+        if last_before < self._last_written:  # SQLite has reused ids, whose deletions may be ignored by now
+            self._deletions.include_from(last_before + 1)
+        self._last_written = last
+        self.has_new_rows = True
 
     def snapshot(self) -> None:
         """Give the rows written since the last snapshot the next number. Call `before_commit` first."""
@@ -138,7 +162,8 @@ class Journal:
 
     def continue_from(self, other: Journal) -> None:
         """Continue as the writer of `other`, whose database was moved, in the open transaction."""
-        self.writer, self.sequence = other.writer, other.sequence + other.has_new_rows
+        self.writer = other.writer
+        self.sequence = other.sequence + 1 if other.has_new_rows else other.sequence
         self.create(since=self.sequence)
         if self.sequence:
             self._add(self.writer, self.sequence, *_NO_ROWS)
@@ -149,10 +174,11 @@ class Journal:
             self._compare(writer, sequence, self._since(writer) if exists(self._db, WRITERS) else None)
 
     def go_back(self, writer: str, sequence: int, *, registered: bool, keep: bool) -> tuple[Mismatch, int]:
-        """Delete or `keep` what `writer` wrote after snapshot `sequence`, and continue as `writer`. Count those rows.
+        """Delete or `keep` what `writer` wrote after snapshot `sequence`, and continue as `writer`.
 
-        Rows of others stay, and so do rows that may be theirs. `registered` means that the writer registered itself
-        before it wrote anything, so a database that does not know it is a different one.
+        Return how the database differs from the checkpoint's, and the number of those rows. Rows of others stay, and
+        so do rows that may be theirs. `registered` means that the writer registered itself before it wrote anything,
+        which earlier releases did not do. Then a database that does not know it is a different one.
 
         Raises: StateError if the snapshot is too old.
         """
@@ -160,15 +186,18 @@ class Journal:
         self._remove_deleted()
         since = self._since(writer)
         mismatch: Mismatch = "different" if registered and since is None else self._compare(writer, sequence, since)
-        self.writer, self.sequence = writer, sequence
-        later, arguments, ranges = _LATER, (writer, sequence), self._ranges_after(writer, sequence)
+        self.writer = writer
+        self.sequence = sequence
+        ranges = self._ranges_after(writer, sequence)
         if keep:  # they stay in the journal, as rows from before the next snapshot
-            self.sequence = self._db.execute(f"SELECT max(sequence) {later}", arguments).fetchone()[0] or sequence
+            (newest,) = self._db.execute(f"SELECT max(sequence) {_LATER}", (writer, sequence)).fetchone()
+            self.sequence = newest or sequence
             rows = sum(last - first + 1 for first, last in ranges)
         else:
-            self._db.execute(f"DELETE {later}", arguments)
-            rows, are_all = self._delete(ranges, deletions_recorded=since is not None)
-            mismatch = mismatch if are_all else "rebuilt"
+            self._db.execute(f"DELETE {_LATER}", (writer, sequence))
+            rows, all_deleted = self._delete(ranges, deletions_recorded=since is not None)
+            if not all_deleted:
+                mismatch = "rebuilt"
         self.create(since=sequence if mismatch == "different" else 0)
         if sequence and mismatch:
             self._add(writer, sequence, *_NO_ROWS)  # so that the next resume finds the snapshot here
@@ -177,19 +206,19 @@ class Journal:
     # --- Shards ---
 
     @contextmanager
-    def noting(self, writer: str, first: int, end: int) -> Iterator[None]:
+    def recording(self, writer: str, first: int, end: int) -> Iterator[None]:
         """Record the rows from the number `first` to before `end`, which a shard writes in this block."""
         self.writer = writer
         if not exists(self._db, WRITERS) or self._since(writer) is None:
             self.create(since=_ON_A_SHARD)
-            self._add(writer, first, *_NO_ROWS)
+            self._add(writer, first, *_NO_ROWS)  # marks from where the journal knows this writer's rows
         self._deletions.start()
         self._remove_deleted()
         before = self._last_row()
         yield
         self._add(writer, end, before + 1, self._last_row())
         self._deletions.include_from(before + 1)
-        if first // _ROWS_BETWEEN_CLEANUPS < end // _ROWS_BETWEEN_CLEANUPS:
+        if first // _ROWS_BETWEEN_CLEANUPS < end // _ROWS_BETWEEN_CLEANUPS:  # the count has passed a multiple
             self._forget_old_writes()
 
     def _forget_old_writes(self) -> None:
@@ -208,21 +237,28 @@ class Journal:
         """Delete what `writer` wrote after snapshot `sequence`. Return the number, and False if rows may be left."""
         self._remove_deleted()
         (oldest,) = self._db.execute(f"SELECT min(sequence) FROM {JOURNAL} WHERE writer = ?", (writer,)).fetchone()
-        is_known = oldest <= sequence + (self._since(writer) != _ON_A_SHARD) if oldest is not None else not sequence
+        if oldest is None:
+            reaches_back = sequence == 0
+        elif self._since(writer) == _ON_A_SHARD:
+            reaches_back = oldest <= sequence
+        else:  # snapshots are numbered without gaps, so it is enough to have the next one
+            reaches_back = oldest <= sequence + 1
         ranges = self._ranges_after(writer, sequence)
         self._db.execute(f"DELETE {_LATER}", (writer, sequence))
-        rows, are_all = self._delete(ranges, deletions_recorded=True)
-        return rows, are_all and is_known
+        rows, all_deleted = self._delete(ranges, deletions_recorded=True)
+        return rows, all_deleted and reaches_back
 
     def _ranges_after(self, writer: str, sequence: int) -> list[IdRange]:
         query = f"SELECT first, last {_LATER} AND last >= first ORDER BY 1, 2"
         return merge_ranges(self._db.execute(query, (writer, sequence)).fetchall())
 
     def _since(self, writer: str) -> int | None:
+        """Return the `since` with which a writer is registered, or None if it is not."""
         row = self._db.execute(f"SELECT since FROM {WRITERS} WHERE writer = ?", (writer,)).fetchone()
         return row[0] if row else None
 
     def _compare(self, writer: str, sequence: int, since: int | None) -> Mismatch:
+        """Return how the journal differs from one that has this snapshot. Raises: StateError if it has forgotten it."""
         known, newest = self._db.execute(
             f"SELECT coalesce(max(sequence = ?), 0), max(sequence) FROM {JOURNAL} WHERE writer = ?", (sequence, writer)
         ).fetchone()
@@ -243,18 +279,19 @@ class Journal:
         """Delete rows. Return their number, and False if some may be left, because others may have their ids."""
         if not ranges or not exists(self._db, self._name):
             return 0, True
-        if deletions_recorded and not self._deletions.complete:
+        if deletions_recorded and not self._deletions.is_complete:
             return 0, False
-        rows, all_deleted = 0, True
+        rows = 0
+        all_deleted = True
         for first, last in ranges:
             # Earlier versions did not record deletions. SQLite reuses the lowest free ids first, so if the last row
             # still exists, no id of the range was given to another row.
             if deletions_recorded or self._has_row(last, last):
-                delete = f"DELETE FROM {self._table} WHERE rowid BETWEEN ? AND ?"
+                delete = f"DELETE FROM {self._quoted_name} WHERE rowid BETWEEN ? AND ?"
                 rows += self._db.execute(delete, (first, last)).rowcount
             elif self._has_row(first, last):
                 all_deleted = False
-        self._deletions.take()
+        self._deletions.take()  # discard the trigger's record of these deletions
         return rows, all_deleted
 
     def _ignore_old_deletions(self) -> None:
@@ -272,6 +309,7 @@ class Journal:
         if not deleted:
             return
         ranges = self._db.execute(
+            # Only ranges that reach the lowest deleted id can be affected.
             f"SELECT writer, sequence, first, last FROM {JOURNAL} JOIN {WRITERS} USING (writer) "
             f"WHERE name = ? AND last >= ? AND last >= first",
             (self._name, deleted[0][0]),
@@ -288,11 +326,11 @@ class Journal:
         self._db.execute(f"INSERT OR REPLACE INTO {JOURNAL} VALUES (?, ?, ?, ?)", (writer, sequence, first, last))
 
     def _has_row(self, first: int, last: int) -> bool:
-        query = f"SELECT 1 FROM {self._table} WHERE rowid BETWEEN ? AND ? LIMIT 1"
+        query = f"SELECT 1 FROM {self._quoted_name} WHERE rowid BETWEEN ? AND ? LIMIT 1"
         return self._db.execute(query, (first, last)).fetchone() is not None
 
     def _last_row(self) -> int:
-        (last,) = self._db.execute(f"SELECT coalesce(max(rowid), 0) FROM {self._table}").fetchone()
+        (last,) = self._db.execute(f"SELECT coalesce(max(rowid), 0) FROM {self._quoted_name}").fetchone()
         return int(last)
 
 

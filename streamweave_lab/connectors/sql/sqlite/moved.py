@@ -1,4 +1,12 @@
-"""Handle a database that is not the one of the checkpoint: find that one again, and report the difference."""
+"""Resume a SQLiteTable whose database is no longer the one of its checkpoint, such as after a rename.
+
+A resumed run must delete the rows that it wrote after its checkpoint. If the file at the sink's path does not know the
+run, `go_back_in_moved` looks for the old file by its inode, and deletes them there. `mismatch_message` tells the user.
+
+`state` is the sink's part of the checkpoint: "file" is the inode, "writer" is the run's name in the database's
+`Journal`, and "sequence" is the checkpoint's number there. Each database changes in one transaction, so after a crash
+the call can be repeated.
+"""
 
 from __future__ import annotations
 
@@ -16,17 +24,21 @@ from streamweave_lab.state.file_errors import is_outage
 def go_back_in_moved(path: Path, table: str, state: dict[str, Any], *, keep: bool) -> tuple[Path | None, int]:
     """Find the renamed database of a checkpoint in the same folder, and delete or `keep` the later rows there.
 
-    Return where the database is, or None if it is not found, and the number of rows. `state` is the sink's snapshot.
+    Return where the database is, or None if it is not found, and the number of rows.
     """
     with os.scandir(path.parent) as entries:
-        found = [Path(entry) for entry in entries if entry.inode() == state.get("file") and entry.is_file()]
-    for moved in found:
-        if moved.name != path.name and (rows := _go_back(moved, table, state, keep=keep)) is not None:
-            return moved, rows
+        candidates = [Path(entry) for entry in entries if entry.inode() == state.get("file") and entry.is_file()]
+    for candidate in candidates:
+        if candidate.name == path.name:  # the caller has tried that one
+            continue
+        rows = _go_back(candidate, table, state, keep=keep)
+        if rows is not None:
+            return candidate, rows
     return None, 0
 
 
 def _go_back(path: Path, table: str, state: dict[str, Any], *, keep: bool) -> int | None:
+    """Return the number of rows that were deleted or kept, or None if this is not the checkpoint's database."""
     try:
         with closing(sqlite3.connect(path, timeout=0, isolation_level=None)) as db:
             db.execute("BEGIN IMMEDIATE")
@@ -34,7 +46,7 @@ def _go_back(path: Path, table: str, state: dict[str, Any], *, keep: bool) -> in
             db.execute("ROLLBACK" if mismatch else "COMMIT")
             return None if mismatch else rows
     except (sqlite3.Error, StateError) as error:
-        if is_outage(error):
+        if is_outage(error):  # such as a lock; the caller tries again later
             raise
         return None  # another file has the inode of the old one
 

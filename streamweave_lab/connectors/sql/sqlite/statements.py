@@ -1,4 +1,8 @@
-"""The SQL that creates a sink's table and writes its rows."""
+"""The SQL with which a SQLiteTable inspects and creates its table, and inserts rows.
+
+Without a `key`, the sink remembers its rows by their row ids, to delete the newest when a run resumes. That works only
+if SQLite chooses those ids, so `insert_statement` refuses a table in which the items would set them.
+"""
 # ruff: noqa: S608 - every name in a statement is quoted
 
 from __future__ import annotations
@@ -34,7 +38,10 @@ def schema_version(db: sqlite3.Connection) -> int:
 
 def create_table(db: sqlite3.Connection, table: str, columns: Mapping[str, str], key: tuple[str, ...]) -> None:
     """Create the table unless it exists. `columns` maps names to SQL types."""
-    parts = [f"{quote(name)} {kind}{' NOT NULL' * (name in key)}".rstrip() for name, kind in columns.items()]
+    parts = []
+    for name, sql_type in columns.items():
+        constraint = " NOT NULL" if name in key else ""
+        parts.append(f"{quote(name)} {sql_type}{constraint}".rstrip())
     if key:
         parts.append(f"PRIMARY KEY ({listed(key)})")
     db.execute(f"CREATE TABLE IF NOT EXISTS {quote(table)} ({', '.join(parts)})")
@@ -47,19 +54,23 @@ def insert_statement(
 
     Raises: sqlite3.OperationalError if the table does not fit. This changes nothing in the database.
     """
-    start, end = f"INSERT INTO {quote(table)} ({listed(columns)}) VALUES ", on_conflict(columns, key)
+    start = f"INSERT INTO {quote(table)} ({listed(columns)}) VALUES "
+    end = on_conflict(columns, key)
     if not key:
         _check_row_ids(db, table, columns)
+    # EXPLAIN compiles the statement without running it.
     db.execute(f"EXPLAIN {start}({', '.join('?' * len(columns))}){end}", [None] * len(columns))
     return start, end
 
 
 def _check_row_ids(db: sqlite3.Connection, table: str, columns: Mapping[str, str]) -> None:
-    """Check that SQLite itself chooses the row ids, by which a run recognises its rows if they have no key."""
-    db.execute(f"SELECT rowid FROM {quote(table)} LIMIT 1")
+    """Raise sqlite3.OperationalError unless the table has row ids that SQLite itself chooses."""
+    db.execute(f"SELECT rowid FROM {quote(table)} LIMIT 1")  # fails for a table WITHOUT ROWID
     info = db.execute(f"PRAGMA table_info({quote(table)})").fetchall()
-    primary = [(name, kind.upper()) for _, name, kind, _, _, place in info if place]
-    [(name, kind)] = primary if len(primary) == 1 else [("", "")]
-    if (kind == "INTEGER" and name in columns) or any(column[1].lower() == "rowid" for column in info):
-        name = name or "rowid"
+    primary_key = [(name, sql_type.upper()) for _, name, sql_type, _, _, place_in_key in info if place_in_key]
+    key_name, key_type = primary_key[0] if len(primary_key) == 1 else ("", "")
+    items_set_row_id = key_type == "INTEGER" and key_name in columns  # an INTEGER PRIMARY KEY is the row id
+    row_id_is_hidden = any(name.lower() == "rowid" for _, name, *_ in info)
+    if items_set_row_id or row_id_is_hidden:
+        name = key_name or "rowid"
         raise sqlite3.OperationalError(f"{name!r} is its row id; give the sink key={name!r}")

@@ -1,4 +1,9 @@
-"""SQLiteTable: a sink that writes each item as a row of a table, and each row once even after a crash."""
+"""SQLiteTable: a sink that writes each item as a row of a table, and each row once even after a crash.
+
+This file has only the settings and checks. On one event loop, `SQLiteUndoable` writes the rows at once, and a resume
+deletes those after its checkpoint. On the workers of a cluster, `SQLiteDestination` writes them after the checkpoint
+that contains them. The engine calls the private methods, which override those of `DestinationSink`.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +22,7 @@ from streamweave_lab.connectors.sql.sqlite.checks import check_empty, check_fits
 from streamweave_lab.connectors.sql.sqlite.destination import SQLiteDestination
 from streamweave_lab.connectors.sql.sqlite.transactions import has_uncommitted_rows
 from streamweave_lab.connectors.sql.sqlite.undoable import SQLiteUndoable
+from streamweave_lab.connectors.sql.statements import key_columns
 from streamweave_lab.errors import GraphError, StateError
 
 
@@ -26,7 +32,9 @@ class SQLiteTable(DestinationSink):
     **Items** are mappings, NamedTuples, dataclasses or pydantic models. `columns` names the fields to write, or maps
     them to SQL types such as {"delay": "REAL NOT NULL"}. Without it, the fields of the first item are the columns. The
     table is created if it does not exist. Times become ISO 8601 text, lists and objects become JSON, and NaN becomes
-    NULL. An item that lacks a column, or that the database refuses, leaves by the port `error`.
+    NULL. Decimals become text, which keeps their digits; to order them as numbers, give the column the type NUMERIC.
+    An item that lacks a column or, without `columns`, has a further field leaves by the port `error`. So does one that
+    the database refuses.
 
     **Keys.** Without `key`, each item is a new row, and a resumed run deletes the rows that it wrote after its
     checkpoint, if their sources send them again. With `key`, one column or several, an item replaces the row with the
@@ -53,7 +61,7 @@ class SQLiteTable(DestinationSink):
     checkpoint is older than the last 1,000 with new rows.
     """
 
-    _can_undo = True
+    _can_undo = True  # it defines `_undoable`
 
     def __init__(
         self,
@@ -67,11 +75,14 @@ class SQLiteTable(DestinationSink):
         mode: Literal["new", "append", "replace"] | None = None,
     ) -> None:
         super().__init__(name)
-        self.path, self.table = local_path(self, path), table
+        self.path = local_path(self, path)
+        self.table = table
         self.columns = None if columns is None else with_types(columns)
-        self.key = () if key is None else (key,) if isinstance(key, str) else tuple(key)
-        self.commit, self.mode = commit, mode or ("append" if self.key else "new")
+        self.key = key_columns(key)
+        self.commit = commit
+        self.mode = mode or ("append" if self.key else "new")
         self._drawn_in = folder_for(self.path)
+        """The folder to which `path` is relative: the working directory when the sink was made."""
         self._check_arguments()
 
     def _check_arguments(self) -> None:
@@ -88,28 +99,33 @@ class SQLiteTable(DestinationSink):
         """Yield why no run can write here, such as a damaged database or a table that does not fit."""
         if self.path.is_file() and os.access(self.path, os.R_OK | os.W_OK):
             problem = check_fits(self.path, self.table, self.columns, self.key)
-            yield from [problem] if problem else []
+            if problem:
+                yield problem
 
     def reopen(self) -> None:
         """Continue in a new database now if this one was moved. Otherwise the next commit notices the move."""
-        self._driver.look_soon()
+        self._driver.look_soon()  # the driver then calls `SQLiteUndoable.look`
 
     def destination(self) -> Destination:
         """Return the table, without opening its database."""
-        # A worker may have another working directory.
+        # Only a copy in a cluster has a `_placement`. Its worker may have another working directory.
         path = self._drawn_in / self.path if self._placement else self.path
         return SQLiteDestination(self, path, may_go_back=may_go_back(self))
 
     def _check_before_replacing(self) -> None:
+        """Raise StateError before a running graph is ended for this one, if `mode` would refuse that graph's rows."""
         if self.in_the_way() or (self.mode == "new" and has_uncommitted_rows(self.path, self.table)):
             raise StateError(f"{self!r}: {rows_message(self.path, self.table)}")
 
     def _replaces_by(self) -> tuple[str, ...]:
+        """Return the columns by which a row replaces an earlier one."""
         return self.key
 
     def _adds_rows(self) -> bool:
+        """Return whether a run that is not resumed adds its rows to those of an earlier one."""
         return self.mode == "append" and not self.key
 
     def _undoable(self, destination: SQLiteDestination) -> SQLiteUndoable:
-        can_resume = self._link is None or self._link.has_store
+        """Return the writer that is used outside a cluster."""
+        can_resume = self._link is None or self._link.has_store  # `_link` describes the sink's run, if it has one
         return SQLiteUndoable(destination, new_writer(self), every_batch=self.commit == "batch", can_resume=can_resume)

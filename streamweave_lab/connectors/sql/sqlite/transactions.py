@@ -1,4 +1,15 @@
-"""The transactions in which a sink writes rows on the event loop. Another thread can commit them."""
+"""Transactions: the connection through which a SQLiteTable writes on the event loop, and when it commits.
+
+The event loop must not wait for the disk. So a checkpoint takes two steps: `snapshot`, on the loop, closes the set of
+rows that belong to it, and `make_durable`, in another thread, gets them onto the disk. There are two modes:
+
+- By default, a transaction lasts from one snapshot to the next, and `make_durable` commits it.
+- With `every_batch`, each batch of rows is committed at once without an fsync, and `make_durable` syncs SQLite's
+  write-ahead log (WAL).
+
+A crash loses the open transaction, and may leave committed rows from after the last checkpoint. The `Journal` records
+those in the same transactions, so that a resumed run can delete them.
+"""
 
 from __future__ import annotations
 
@@ -12,36 +23,44 @@ from streamweave_lab.connectors.sql.sqlite.journal import Journal
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.file_errors import explain_errors
 
-_holders: WeakValueDictionary[tuple[int, int, int], Transactions] = WeakValueDictionary()
-"""Who has last begun a transaction, by thread, disk and file."""
+_last_to_begin: WeakValueDictionary[tuple[int, int, int], Transactions] = WeakValueDictionary()
+"""The connection that has last begun a transaction, by (thread, device, inode)."""
 
 
 class Transactions:
     """An open database, with the journal of one of its tables. Nothing waits for a lock: it raises SQLite's error.
 
-    With `every_batch`, each batch is a transaction of its own, and its commit does not wait for the disk. Otherwise a
-    transaction lasts until the next snapshot. `sink` names the sink in errors.
+    `sink` names the sink in errors.
     """
 
     def __init__(self, path: Path, table: str, *, every_batch: bool, sink: str) -> None:
-        self._path, self._table, self._sink = path, table, sink
-        self.db = connect(path, 0.0, waits_for_disk=not every_batch)
-        found = path.stat()
-        self._disk, self.inode = found.st_dev, found.st_ino
+        self._path = path
+        self._table = table
+        self._sink = sink
+        self.db = connect(path, seconds=0.0, waits_for_disk=not every_batch)
+        stat = path.stat()
+        self._device = stat.st_dev
+        self.inode = stat.st_ino
         self.journal = Journal(self.db, table)
         self.every_batch = every_batch
         """May be set to True at any time, to let others write to the file between two snapshots."""
         self.commit_pending = False
         """Whether the open transaction belongs to a snapshot, and must be committed before more rows are written."""
-        self._waits_for_disk, self._log_pending = not every_batch, False
-        self._committing, self._syncing = Lock(), Lock()
-        """These are held while the disk is waited for, and never while another program is."""
-        self._is_open = self._is_closed = False
+        self._waits_for_disk = not every_batch
+        """Whether SQLite syncs each commit by itself."""
+        self._wal_sync_pending = False
+        """Whether a snapshot has committed rows that may not be on the disk yet."""
+        # These locks are held while waiting for the disk, and never while waiting for another program.
+        self._commit_lock = Lock()
+        self._sync_lock = Lock()
+        self._has_begun = False
+        """Whether we have begun a transaction and not ended it. SQLite may have rolled it back by itself."""
+        self._is_closed = False
 
     @property
     def file_moved(self) -> bool:
         """Whether the path leads to another file or to none, and this file has nothing left to commit."""
-        if self._is_open:
+        if self._has_begun:
             return False
         try:
             return self._path.stat().st_ino != self.inode
@@ -50,18 +69,20 @@ class Transactions:
 
     @property
     def _holds_lock(self) -> bool:
-        return self._is_open and not self._is_closed and self.db.in_transaction
+        return self._has_begun and not self._is_closed and self.db.in_transaction
 
     def begin(self) -> bool:
-        """Begin a transaction, or return False if one is open."""
+        """Begin a transaction and return True, or return False if one is open already."""
         if self.commit_pending:
             self.make_durable()
-        if self._is_open:
-            self._check_not_undone()
+        if self._has_begun:
+            self._check_not_rolled_back()
             return False
         # SQLite allows one writer at a time. Two sinks that waited for each other's checkpoint would wait for ever.
-        place = get_ident(), self._disk, self.inode
-        if (holder := _holders.get(place)) is not None and holder is not self and holder._holds_lock:
+        # So if another sink of this thread holds the lock, make it commit, and let both commit each batch from now on.
+        thread_and_file = get_ident(), self._device, self.inode
+        holder = _last_to_begin.get(thread_and_file)
+        if holder is not None and holder is not self and holder._holds_lock:
             holder.every_batch = self.every_batch = True
             holder.make_durable()
             holder.end_batch()
@@ -69,25 +90,26 @@ class Transactions:
             self.db.execute("PRAGMA synchronous = NORMAL")
             self._waits_for_disk = False
         self.db.execute("BEGIN IMMEDIATE")
-        _holders[place], self._is_open = self, True
+        _last_to_begin[thread_and_file] = self
+        self._has_begun = True
         return True
 
     def commit(self) -> None:
-        """Commit the open transaction, with what the journal has to say about its rows."""
-        self._check_not_undone()
+        """Record the open transaction's rows in the journal, and commit it."""
+        self._check_not_rolled_back()
         with explain_errors(self._path, "written"):
             self.journal.before_commit()
             self.db.commit()
-        self._is_open = False
+        self._has_begun = False
 
     def roll_back(self) -> None:
         """Undo a transaction that has no rows."""
         self.db.rollback()
-        self._is_open = False
+        self._has_begun = False
 
     def end_batch(self) -> None:
         """Commit the rows of a batch, if each batch is a transaction."""
-        if self.every_batch and self._is_open:
+        if self.every_batch and self._has_begun:
             self.commit()
 
     def snapshot(self) -> None:
@@ -95,25 +117,26 @@ class Transactions:
         if self.commit_pending:  # no rows have come since the last one
             return
         self.end_batch()
-        if self._is_open:
-            self._check_not_undone()
+        if self._has_begun:
+            self._check_not_rolled_back()
             self.journal.before_commit()
         self.journal.snapshot()
-        self._log_pending, self.commit_pending = not (self._waits_for_disk or self._is_closed), self._is_open
+        self._wal_sync_pending = not (self._waits_for_disk or self._is_closed)
+        self.commit_pending = self._has_begun
 
     def make_durable(self) -> None:
         """Return when the rows of the last snapshot are on the disk. Works from any thread."""
-        with self._committing:
+        with self._commit_lock:
             if self.commit_pending:
                 self.commit()
                 self.commit_pending = False
-        with self._syncing:
-            if self._log_pending:
-                self._log_pending = False  # first, because the next snapshot may come meanwhile
+        with self._sync_lock:
+            if self._wal_sync_pending:
+                self._wal_sync_pending = False  # first, because the next snapshot may come meanwhile
                 try:
-                    self._sync_log()
+                    self._sync_wal()
                 except BaseException:
-                    self._log_pending = True
+                    self._wal_sync_pending = True
                     raise
 
     def finish(self) -> None:
@@ -124,10 +147,11 @@ class Transactions:
     def close(self) -> None:
         """Write everything to the disk and close the database."""
         try:
-            if self.db.in_transaction or not self._is_open:  # else the run has failed, and said why
+            was_rolled_back = self._has_begun and not self.db.in_transaction  # then the run has failed, and said why
+            if not was_rolled_back:
                 self.finish()
         finally:
-            with self._committing:
+            with self._commit_lock:
                 self.db.close()
                 self._is_closed = True
 
@@ -139,11 +163,11 @@ class Transactions:
         is_busy, _, _ = self.db.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()
         if is_busy:
             raise TimeoutError(f"{self._path} was moved, and another program still has a transaction in it")
-        with self._syncing:
-            self._log_pending = False
+        with self._sync_lock:
+            self._wal_sync_pending = False
             self.db.close()
 
-    def _check_not_undone(self) -> None:
+    def _check_not_rolled_back(self) -> None:
         """Raise StateError if SQLite has rolled back the open transaction by itself, as it may when the disk fails."""
         if self._is_closed or not self.db.in_transaction:
             raise StateError(
@@ -151,14 +175,15 @@ class Transactions:
                 f"commit, so the sink cannot go on alone; start the run with resume=True"
             )
 
-    def _sync_log(self) -> None:
-        """Write SQLite's log to the disk, and with it the commits that did not wait. SQLite syncs the database file.
+    def _sync_wal(self) -> None:
+        """Write the WAL to the disk, and with it the commits that did not wait.
 
-        Closing the database file here would release SQLite's locks on it, because they belong to the process.
+        The database file is left to SQLite. Opening and closing it here would release SQLite's locks on it, because
+        they belong to the process.
         """
-        log = self._path.with_name(self._path.name + "-wal")
-        if log.exists():
-            with explain_errors(log, "written"), log.open("r+b") as file:
+        wal = self._path.with_name(self._path.name + "-wal")
+        if wal.exists():
+            with explain_errors(wal, "written"), wal.open("r+b") as file:
                 os.fsync(file.fileno())
 
 
@@ -166,10 +191,10 @@ def has_uncommitted_rows(path: Path, table: str) -> bool:
     """Return whether a sink of this process has written rows to a table that nobody else can see yet."""
     if not path.exists():
         return False
-    found = path.stat()
+    stat = path.stat()
     return any(
-        (each._disk, each.inode, each._table) == (found.st_dev, found.st_ino, table) and each._is_open
-        for each in [*_holders.values()]
+        (each._device, each.inode, each._table) == (stat.st_dev, stat.st_ino, table) and each._has_begun
+        for each in [*_last_to_begin.values()]
     )
 
 

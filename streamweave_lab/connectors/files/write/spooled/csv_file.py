@@ -206,7 +206,9 @@ class _CSVFormat:
         self._sink.tell("sink.formula", text, "warning")
 
     def _schema_for(self, names: tuple[str, ...]) -> tuple[Any, ...]:
-        header = self._to_line(escaped(names) if self._escapes else names) if self._sink.header else ""
+        header = ""
+        if self._sink.header:
+            header = self._to_line(escaped(names) if self._escapes else names)
         header.encode(self._sink.encoding)  # refuses the item now, instead of the whole file later
         return names, self._sink.delimiter, header, self._sink.encoding
 
