@@ -204,7 +204,7 @@ def test_a_write_is_repeated_after_a_broken_connection_or_a_deadlock(
 def test_rows_whose_commit_got_no_answer_are_there_once_or_reported(
     table: Table, postgres_server: Server, has_journal: bool, is_committed: bool, crashes: bool
 ) -> None:
-    def commit(_session: Session, connection: Any, _number: int) -> None:
+    def commit(_session: Session, connection: Any, **_arguments: int) -> None:
         connection.execute("COMMIT" if is_committed else "ROLLBACK")
         if crashes:
             postgres_server.stop(signal.SIGQUIT)
