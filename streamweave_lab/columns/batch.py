@@ -1,4 +1,9 @@
-"""Columns: some rows of a table, which become Python objects only if somebody asks for them."""
+"""A batch of items that is held as table columns. Its rows become Python objects only if somebody asks for them.
+
+A source reads some thousand rows into a `Block`, and sends a `Columns` (a selection of the block's rows) in place of a
+list. A node that can work on columns asks it for a `Vector`, the NumPy form of one field. Any other node iterates over
+it, and gets ordinary rows. `NeedsRows` tells the engine to give the node this batch as rows instead.
+"""
 
 from __future__ import annotations
 
@@ -30,24 +35,27 @@ class Block:
         rows: Callable[[Sequence[int]], list[Any]],
         names: Collection[str] | None = None,
     ) -> None:
-        self.length, self.rows, self._column, self.names = length, rows, column, names
-        self._vectors: dict[str, Vector | str] = {}
-        """The columns that were asked for, or why they cannot be given."""
+        self.length = length
+        self.rows = rows
+        self.names = names
+        self._column = column
+        self._vector_or_reason: dict[str, Vector | str] = {}
+        """A cache by field name: the converted column, or the message of the NeedsRows that it raised."""
         self.seconds: Array | None = None
         """The event times of all rows, once they are known. A source that merges files needs them before the engine."""
         self.known_labels: KnownLabels = {}
-        """The blocks of a source share this, so that a label becomes a Python value only once."""
+        """A cache of the texts and dates in each column. A source shares it among its blocks, to convert each once."""
 
     def vector(self, name: str) -> Vector:
         """Return a whole column. Raises: NeedsRows."""
-        if name not in self._vectors:
+        if name not in self._vector_or_reason:
             try:
                 if (column := self._column(name)) is None:
                     raise NeedsRows(f"the table has no column {name!r}")
-                self._vectors[name] = vector_of(name, column, self.known_labels)
+                self._vector_or_reason[name] = vector_of(name, column, self.known_labels)
             except NeedsRows as reason:
-                self._vectors[name] = str(reason)
-        if isinstance(vector := self._vectors[name], str):
+                self._vector_or_reason[name] = str(reason)
+        if isinstance(vector := self._vector_or_reason[name], str):
             raise NeedsRows(vector)
         return vector
 
@@ -55,15 +63,17 @@ class Block:
 class Columns(InColumns, Sequence[Any]):
     """Rows of a Block in the place of a list of items. Slices cost nothing; indexing and iterating make rows."""
 
-    __slots__ = ("_at", "_rows", "block")
+    __slots__ = ("_indexes", "_rows", "block")
 
     def __init__(self, block: Block, at: range | Array | None = None) -> None:
         self.block = block
-        self._at = range(block.length) if at is None else at
+        self._indexes = range(block.length) if at is None else at
+        """The rows of the block that are selected. An array may have them in any order, and more than once."""
         self._rows: list[Any] | None = None
+        """The result of `tolist`, once it has been called."""
 
     def __len__(self) -> int:
-        return len(self._at)
+        return len(self._indexes)
 
     @overload
     def __getitem__(self, index: int) -> Any: ...
@@ -71,8 +81,8 @@ class Columns(InColumns, Sequence[Any]):
     def __getitem__(self, index: slice) -> Columns: ...
     def __getitem__(self, index: int | slice) -> Any:
         if isinstance(index, slice):
-            return Columns(self.block, self._at[index])
-        return self.block.rows([int(self._at[index])])[0]
+            return Columns(self.block, self._indexes[index])
+        return self.block.rows([int(self._indexes[index])])[0]
 
     def __iter__(self) -> Iterator[Any]:
         return iter(self.tolist())
@@ -83,21 +93,24 @@ class Columns(InColumns, Sequence[Any]):
     def tolist(self) -> list[Any]:
         """Return the rows. Each call returns the same list, so that branches of a graph share their items."""
         if self._rows is None:
-            at, rows = self._at, self.block.rows
-            if not len(at) or (isinstance(at, range) and at.step == 1):
-                self._rows = rows(at) if isinstance(at, range) and at else []
-            else:
-                distinct, places = np.unique(np.asarray(at), return_inverse=True)
-                self._rows = list(map(rows(distinct.tolist()).__getitem__, places.tolist()))
+            indexes = self._indexes
+            if not len(indexes):
+                self._rows = []
+            elif isinstance(indexes, range) and indexes.step == 1:
+                self._rows = self.block.rows(indexes)
+            else:  # the block wants ascending indexes without repeats
+                distinct, positions = np.unique(np.asarray(indexes), return_inverse=True)
+                distinct_rows = self.block.rows(distinct.tolist())
+                self._rows = list(map(distinct_rows.__getitem__, positions.tolist()))
         return self._rows
 
     def at(self, indexes: Array) -> Columns:
-        """Return the rows with these indexes."""
-        at = self._at
-        if not isinstance(at, range):
-            return Columns(self.block, at[indexes])
-        is_from_first = at.start == 0 and at.step == 1
-        return Columns(self.block, indexes if is_from_first else indexes * at.step + at.start)
+        """Return the rows with these indexes, which count from the first row of this batch."""
+        selected = self._indexes
+        if not isinstance(selected, range):
+            return Columns(self.block, selected[indexes])
+        is_from_first = selected.start == 0 and selected.step == 1
+        return Columns(self.block, indexes if is_from_first else indexes * selected.step + selected.start)
 
     def vector(self, name: str) -> Vector:
         """Return a field of these rows. Raises: NeedsRows."""
@@ -105,7 +118,9 @@ class Columns(InColumns, Sequence[Any]):
 
     @property
     def places(self) -> slice | Array:
-        """Where these rows are in their Block."""
-        at = self._at
-        is_slice = isinstance(at, range) and at.step == 1
-        return slice(at[0], at[0] + len(at)) if is_slice and len(at) else np.asarray(at, int)
+        """The indexes of these rows in their Block, for indexing NumPy arrays: a slice if they are consecutive."""
+        selected = self._indexes
+        is_slice = isinstance(selected, range) and selected.step == 1
+        return (
+            slice(selected[0], selected[0] + len(selected)) if is_slice and len(selected) else np.asarray(selected, int)
+        )

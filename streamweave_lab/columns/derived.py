@@ -1,4 +1,13 @@
-"""DerivedBlock: the rows of a batch with other columns, as Assign, Select and Lookup make them."""
+"""The output of the nodes Assign, Select and Lookup for a batch that is held as columns.
+
+These nodes add, drop or rename fields. Their output is a `DerivedBlock`, which copies nothing. It refers to the input
+batch, and can give its contents in two forms, each made only on demand:
+
+- one column, as a `Vector` (a NumPy array with a mask of missing values), for a later node that works on columns;
+- ordinary rows, for any other node. For these it makes the input rows, and applies the node's own function for rows.
+
+`NeedsRows` tells the engine that columns cannot give the exact result, so that it hands the batch over as rows.
+"""
 
 from __future__ import annotations
 
@@ -16,106 +25,138 @@ from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.values.missing import is_missing
 
 NewRow = Callable[[Any], Any]
+"""Turns one input row into a new output row."""
+ConvertRows = Callable[[list[Any], Sequence[int]], list[Any]]
+"""Turns input rows into output rows. It also gets their indexes in the batch, by which Lookup finds their matches."""
+ColumnFactory = Callable[[], Vector]
 
 
 class DerivedBlock(Block):
-    """The rows of `parent` with the fields `names`. A column is made only when somebody asks for it.
+    """A table with the fields `names`, and one row for each row of the input batch `parent`.
 
-    `made` has a function for each column that is not the parent's own. `new_rows(rows, indexes)` turns these rows of
-    the parent into rows of this block.
+    `column_factories` makes the new columns. Any other column is the parent's.
     """
 
     def __init__(
         self,
         parent: Columns,
         names: Collection[str],
-        made: Mapping[str, Callable[[], Vector]],
-        new_rows: Callable[[list[Any], Sequence[int]], list[Any]],
+        column_factories: Mapping[str, ColumnFactory],
+        convert_rows: ConvertRows,
     ) -> None:
-        super().__init__(len(parent), _no_array, partial(_rows, parent, new_rows), tuple(names))
-        self._parent, self._made = parent, made
-        self._known: dict[str, Vector] = {}
+        super().__init__(
+            length=len(parent),
+            column=_refuse_arrow_array,
+            rows=partial(_output_rows, parent, convert_rows),
+            names=tuple(names),
+        )
+        self._parent = parent
+        self._column_factories = column_factories
+        self._vector_cache: dict[str, Vector] = {}
 
     def vector(self, name: str) -> Vector:
         """Return a whole column. Raises: NeedsRows."""
-        if name not in self._known:
+        if name not in self._vector_cache:
             if name not in (self.names or ()):
                 raise NeedsRows(f"the table has no column {name!r}")
-            self._known[name] = self._made[name]() if name in self._made else self._parent.vector(name)
-        return self._known[name]
+            if name in self._column_factories:
+                self._vector_cache[name] = self._column_factories[name]()
+            else:
+                self._vector_cache[name] = self._parent.vector(name)
+        return self._vector_cache[name]
 
 
 def names_in(columns: Columns) -> Collection[str]:
     """Return the names of all fields that the rows have. Raises: NeedsRows."""
-    if columns.block.names is None:
+    if columns.block.names is None:  # the batch was merged from files with different fields
         raise NeedsRows("files that overlap in time have different columns")
     return columns.block.names
 
 
 def assigned(columns: Columns, expressions: Mapping[str, Expression], new_row: NewRow) -> Columns:
-    """Return the rows with the values of expressions, each of which sees those before it. Raises: NeedsRows."""
-    parent, made = columns, dict[str, Callable[[], Vector]]()
-    names, new_rows = dict.fromkeys(names_in(parent)), partial(_each, new_row)
-    last = list(expressions)[-1]
+    """Return the output of Assign: the batch with one more field for each expression. Raises: NeedsRows.
+
+    An expression may use the fields assigned before it, as in `{"net": col("gross") / 1.2, "half": col("net") / 2}`.
+    So each is calculated on an intermediate batch that has those. `new_row` assigns all fields of a row at once.
+    """
+    names = dict.fromkeys(names_in(columns))  # an ordered set
+    factories: dict[str, ColumnFactory] = {}
+    convert_rows: ConvertRows = partial(_convert_each, new_row)
+    last_name = list(expressions)[-1]
+    batch_so_far = columns
     for name, expression in expressions.items():
-        made = made | {name: _calculated(expression, columns)}
+        # New dicts, because the intermediate batches must keep the old ones.
+        factories = factories | {name: _expression_factory(expression, batch_so_far)}
         names = names | {name: None}
-        if expression.symbol == "fill_null" and made[name]().kind == "float":
-            new_rows = partial(_with_floats, new_rows, name)
-        columns = Columns(DerivedBlock(parent, names, made, new_rows if name == last else _not_yet))
-    return columns
+        if expression.symbol == "fill_null" and factories[name]().kind == "float":
+            convert_rows = partial(_convert_with_float_field, convert_rows, name)
+        block = DerivedBlock(columns, names, factories, convert_rows if name == last_name else _refuse_rows)
+        batch_so_far = Columns(block)
+    return batch_so_far
 
 
 def selected(columns: Columns, sources: Mapping[str, str], new_row: NewRow) -> Columns:
-    """Return the rows with only these columns, each from a field of the old rows. Raises: NeedsRows."""
-    made = {name: _copied(field, columns) for name, field in sources.items()}
-    return Columns(DerivedBlock(columns, sources.keys(), made, partial(_each, new_row)))
+    """Return the output of Select. `sources` maps each output field to an input field. Raises: NeedsRows."""
+    factories = {name: _field_factory(field, columns) for name, field in sources.items()}
+    return Columns(DerivedBlock(columns, sources.keys(), factories, partial(_convert_each, new_row)))
 
 
 def all_missing(length: int) -> Vector:
-    """Return a column without a value."""
-    return Vector("float", np.zeros(length), np.ones(length, bool))
+    """Return a column in which every value is missing."""
+    return Vector("float", values=np.zeros(length), missing=np.ones(length, bool))
 
 
-def _calculated(expression: Expression, columns: Columns) -> Callable[[], Vector]:
-    if expression.symbol == "field":
-        return _copied(expression.operands[0], columns)
-    if expression.symbol == "value":
-        is_empty = is_missing(expression.operands[0])
-        return partial(all_missing, len(columns)) if is_empty else partial(values_of, expression, columns)
-    vector = values_of(expression, columns)  # now, because a row for which it fails must leave by this node's `error`
+def _expression_factory(expression: Expression, columns: Columns) -> ColumnFactory:
+    """Return the factory of an expression's column. Only fields and constants, which cannot fail, are deferred."""
+    if expression.symbol == "field":  # such as col("temp")
+        return _field_factory(expression.operands[0], columns)
+    if expression.symbol == "value":  # a constant
+        if is_missing(expression.operands[0]):
+            return partial(all_missing, len(columns))
+        return partial(values_of, expression, columns)
+    # Calculate now: a row for which it fails must leave by the port `error` of this node, not by that of a later one.
+    vector = values_of(expression, columns)
     return lambda: vector
 
 
-def _copied(field: str, columns: Columns) -> Callable[[], Vector]:
+def _field_factory(field: str, columns: Columns) -> ColumnFactory:
     if field not in names_in(columns):
         raise NeedsRows(f"the table has no column {field!r}")
     return partial(columns.vector, field)
 
 
-def _rows(parent: Columns, new_rows: Callable[..., list[Any]], indexes: Sequence[int]) -> list[Any]:
+def _output_rows(parent: Columns, convert_rows: ConvertRows, indexes: Sequence[int]) -> list[Any]:
+    """Return the rows of a DerivedBlock at these indexes, which are ascending and have no repeats."""
     if len(indexes) == len(parent):
-        return new_rows(parent.tolist(), indexes)  # another branch may have made them already
-    some = parent[indexes.start : indexes.stop] if isinstance(indexes, range) else parent.at(np.asarray(indexes, int))
-    return new_rows(some.tolist(), indexes)
+        inputs = parent  # it caches its rows, which another branch of the graph may have made already
+    elif isinstance(indexes, range):
+        inputs = parent[indexes.start : indexes.stop]
+    else:
+        inputs = parent.at(np.asarray(indexes, int))
+    return convert_rows(inputs.tolist(), indexes)
 
 
-def _each(new_row: NewRow, rows: list[Any], _indexes: Sequence[int]) -> list[Any]:
+def _convert_each(new_row: NewRow, rows: list[Any], _indexes: Sequence[int]) -> list[Any]:
     return list(map(new_row, rows))
 
 
-def _with_floats(new_rows: Callable[..., list[Any]], name: str, rows: list[Any], indexes: Sequence[int]) -> list[Any]:
-    """Give a whole number that fills a gap the type of its column, because sinks take types from the first row."""
-    made = new_rows(rows, indexes)
-    for row in made:
+def _convert_with_float_field(convert: ConvertRows, name: str, rows: list[Any], indexes: Sequence[int]) -> list[Any]:
+    """Convert rows, and turn an int in the field `name` into a float.
+
+    `fill_null(0)` puts an int into a column of floats, and a sink would take the column's type from such a first row.
+    """
+    output_rows = convert(rows, indexes)
+    for row in output_rows:
         if type(row[name]) is int:
             row[name] = float(row[name])
-    return made
+    return output_rows
 
 
-def _not_yet(_rows: list[Any], _indexes: Sequence[int]) -> NoReturn:
+def _refuse_rows(_rows: list[Any], _indexes: Sequence[int]) -> NoReturn:
+    """Stand in for the rows of an intermediate batch of Assign: there is no function that assigns only some fields."""
     raise NeedsRows("an expression needs the rows of the columns that are assigned before it")
 
 
-def _no_array(name: str) -> NoReturn:
+def _refuse_arrow_array(name: str) -> NoReturn:
+    """Stand in for the function that gives a Block's raw Arrow arrays. A DerivedBlock has only Vectors."""
     raise NeedsRows(f"{name!r} is needed as an Arrow array after its table has got other columns")

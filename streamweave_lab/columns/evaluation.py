@@ -1,4 +1,13 @@
-"""Calculate an expression of `sw.col` for all rows at once, with the results that its function gives for each."""
+"""Calculate an expression such as `sw.col("temp") * 2 > 50` for all rows of a batch at once, with NumPy.
+
+An Expression is a tree: its `symbol` is an operator, "field" or "value" (a constant), and `operands` are its arguments.
+Each subtree gives a `Vector`: an array of one `kind`, with a mask of missing values. Texts and dates have the kind
+"label": the array then holds indexes ("codes") into the list `labels`.
+
+The result must be exactly what Python gives row by row. Where NumPy would differ, or a row would fail, the helpers
+raise a bare TypeError or ArithmeticError. `values_of` turns that into `NeedsRows`, and the engine uses rows instead.
+`of_one_value` and `of_two_values` give the Python function that an operator has on rows.
+"""
 
 from __future__ import annotations
 
@@ -27,8 +36,8 @@ from streamweave_lab.graph.values.calculating import rounded
 from streamweave_lab.graph.values.comparing import truth_of
 from streamweave_lab.graph.values.equality import float32_of
 
-_NUMBERS = ("bool", "int", "float")
-_INT64 = 2**63
+_NUMBER_KINDS = ("bool", "int", "float")
+_INT64_LIMIT = 2**63
 
 
 def values_of(expression: Expression, columns: Columns) -> Vector:
@@ -43,10 +52,12 @@ def values_of(expression: Expression, columns: Columns) -> Vector:
         return Vector("bool", np.zeros(len(columns), bool) if first.missing is None else first.missing)
     try:
         with np.errstate(all="ignore"):
-            return _applied(expression, first, *others)
+            return _apply_operator(expression, first, *others)
     except (ArithmeticError, TypeError, ValueError):
-        missing = _either_missing(first, *others)
-        if missing is not None and missing.all() and symbol not in ("fill_null", *BITS):  # an empty column has no type
+        missing = _missing_in_any(first, *others)
+        # A column without any value has an arbitrary kind, so the error means nothing: the result is missing too.
+        # That does not hold for `fill_null`, `&` and `|`, which can give a value although an operand is missing.
+        if missing is not None and missing.all() and symbol not in ("fill_null", *BITS):
             return Vector("float", np.zeros(len(columns)), missing)
         raise NeedsRows(f"{expression} must be calculated row by row for these values") from None
 
@@ -58,30 +69,31 @@ def rows_where(expression: Expression, columns: Columns) -> Array:
     return np.flatnonzero(truth if vector.missing is None else truth & ~vector.missing)
 
 
-def _applied(expression: Expression, first: Vector, *others: Vector) -> Vector:
+def _apply_operator(expression: Expression, first: Vector, *others: Vector) -> Vector:
     symbol = expression.symbol
     if symbol in COMPARISONS:
-        return Vector("bool", _compared(expression, first, others[0]), _either_missing(first, others[0]))
+        return Vector("bool", _compare(expression, first, others[0]), _missing_in_any(first, others[0]))
     if symbol in BITS:
         return _bits_or_logic(expression, first, others[0])
     if symbol == "fill_null":
-        return _filled(first, others[0])
+        return _fill_null(first, others[0])
     if symbol == "round":
-        return _rounded(first, expression.operands[1])
-    if symbol == "cast" and first.kind in _NUMBERS and expression.operands[1] in _NUMBERS:
+        return _round(first, expression.operands[1])
+    if symbol == "cast" and first.kind in _NUMBER_KINDS and expression.operands[1] in _NUMBER_KINDS:
         return _cast_number(first, expression.operands[1])
     if symbol == "~" and first.kind == "bool":
         return Vector("bool", ~first.values, first.missing)
     if symbol in ("~", "is_in"):
-        return Vector("bool", _each_value(of_one_value(expression), first), first.missing)
+        return Vector("bool", _test_each_distinct(of_one_value(expression), first), first.missing)
     if symbol == "cast":
-        return _cast_each(of_one_value(expression), first)
-    return _calculated(symbol, first, *others)
+        return _cast_each_distinct(of_one_value(expression), first)
+    return _arithmetic(symbol, first, *others)
 
 
 def _constant(value: Any, length: int) -> Vector:
+    """Return a vector that has the same value in each row."""
     kind = type(value)
-    if kind is bool or kind is float or (kind is int and abs(value) < _INT64):
+    if kind is bool or kind is float or (kind is int and abs(value) < _INT64_LIMIT):
         name: Any = kind.__name__
         return Vector(name, np.full(length, value))
     if isinstance(value, datetime):
@@ -92,33 +104,38 @@ def _constant(value: Any, length: int) -> Vector:
 
 
 def _truth(expression: Expression, vector: Vector) -> Array:
+    """Return whether each value counts as true. The entries of missing values are arbitrary."""
     if vector.labels is not None:
-        return _each_value(partial(truth_of, expression), vector)
-    return vector.values.astype(bool, copy=False) if vector.kind in _NUMBERS else np.ones(len(vector.values), bool)
+        return _test_each_distinct(partial(truth_of, expression), vector)
+    if vector.kind in _NUMBER_KINDS:
+        return vector.values.astype(bool, copy=False)
+    return np.ones(len(vector.values), bool)  # every time is true
 
 
-def _bits_or_logic(expression: Expression, one: Vector, other: Vector) -> Vector:
-    if is_condition(expression) or one.kind == other.kind == "bool":
-        return _logic(expression, one, other)
-    missing = _either_missing(one, other)
+def _bits_or_logic(expression: Expression, left: Vector, right: Vector) -> Vector:
+    """Return `&` or `|`: logical for conditions and bools, and bitwise for whole numbers."""
+    if is_condition(expression) or left.kind == right.kind == "bool":
+        return _logic(expression, left, right)
+    missing = _missing_in_any(left, right)
     has_constant = any(each.symbol == "value" for each in expression.operands)
-    if one.kind == other.kind == "int" and (missing is None or has_constant):
-        return Vector("int", BITS[expression.symbol](one.values, other.values), missing)
+    # Between two fields, a row with a missing value does not show whether bits or truth values are meant.
+    if left.kind == right.kind == "int" and (missing is None or has_constant):
+        return Vector("int", BITS[expression.symbol](left.values, right.values), missing)
     raise TypeError
 
 
-def _logic(expression: Expression, one: Vector, other: Vector) -> Vector:
-    """Return `&` or `|`. If one side has the truth `decides`, that is the result, even if the other is missing."""
-    decides = expression.symbol == "|"
-    is_decided = np.zeros(len(one.values), bool)
-    for operand, vector in zip(expression.operands, (one, other), strict=True):
-        deciding = _truth(operand, vector) == decides
+def _logic(expression: Expression, left: Vector, right: Vector) -> Vector:
+    """Return `&` or `|` as in SQL: one true side decides `|`, and one false side `&`, even if the other is missing."""
+    deciding_truth = expression.symbol == "|"
+    is_decided = np.zeros(len(left.values), bool)
+    for operand, vector in zip(expression.operands, (left, right), strict=True):
+        deciding = _truth(operand, vector) == deciding_truth
         is_decided |= deciding if vector.missing is None else deciding & ~vector.missing
-    missing = _either_missing(one, other)
-    return Vector("bool", is_decided == decides, None if missing is None else missing & ~is_decided)
+    missing = _missing_in_any(left, right)
+    return Vector("bool", is_decided == deciding_truth, None if missing is None else missing & ~is_decided)
 
 
-def _filled(vector: Vector, filling: Vector) -> Vector:
+def _fill_null(vector: Vector, filling: Vector) -> Vector:
     """Return `fill_null`. A whole number among floats becomes one of them."""
     if vector.missing is None or not vector.missing.any():
         return vector
@@ -128,6 +145,7 @@ def _filled(vector: Vector, filling: Vector) -> Vector:
     if vector.labels is not None and filling.labels is not None:
         if len({type(label) for label in (*vector.labels[:1], *filling.labels[:1])}) > 1:
             raise TypeError
+        # Append the labels of the filling to those of the vector, and translate its codes.
         codes = {label: code for code, label in enumerate(dict.fromkeys([*vector.labels, *filling.labels]))}
         recoded = np.array([codes[label] for label in filling.labels])[filling.values]
         return Vector("label", np.where(vector.missing, recoded, vector.values), missing, list(codes))
@@ -139,35 +157,36 @@ def _filled(vector: Vector, filling: Vector) -> Vector:
     return Vector(vector.kind, values, missing, is_cut=vector.is_cut or filling.is_cut)
 
 
-def _rounded(vector: Vector, digits: int) -> Vector:
+def _round(vector: Vector, digits: int) -> Vector:
+    """Return what Python's `rounded` gives for each value."""
     if vector.kind == "int" and digits >= 0:
         return vector
     if vector.kind == "int":
-        return _cast_each(partial(rounded, digits=digits), vector)
+        return _cast_each_distinct(partial(rounded, digits=digits), vector)
     if vector.kind != "float":
         raise TypeError
     scale = float(10 ** abs(digits))
     scaled = vector.values * scale if digits >= 0 else vector.values / scale
     nearest = np.rint(scaled)
     values = nearest / scale if digits >= 0 else nearest * scale
-    # Scaling rounds too, so only the exact value shows on which side of a half it lies.
+    # Scaling has a rounding error too. For values within that error of a half, such as 2.675, Python must decide.
     is_clear = 0.5 - np.abs(scaled - nearest) > np.spacing(np.abs(scaled))
     unclear, codes = np.unique(vector.values[~is_clear], return_inverse=True)
     values[~is_clear] = np.array([rounded(value, digits) for value in unclear.tolist()], float)[codes]
     return Vector("float", values, vector.missing)
 
 
-def _cast_number(vector: Vector, to: Any) -> Vector:
+def _cast_number(vector: Vector, target_kind: Any) -> Vector:
     values = vector.values
-    if vector.kind == "float" and to == "int":
+    if vector.kind == "float" and target_kind == "int":
         values = np.rint(values)
-        if not (np.abs(values) < _INT64).all():
+        if not (np.abs(values) < _INT64_LIMIT).all():
             raise OverflowError
-    return Vector(to, values.astype(to, copy=False), vector.missing)
+    return Vector(target_kind, values.astype(target_kind, copy=False), vector.missing)
 
 
-def _cast_each(cast: Callable[[Any], Any], vector: Vector) -> Vector:
-    """Ask Python once for each distinct value. Floats are left to the rows, which tell 0.0 from -0.0."""
+def _cast_each_distinct(cast: Callable[[Any], Any], vector: Vector) -> Vector:
+    """Call `cast` once for each distinct value. Floats are refused, because `np.unique` takes 0.0 and -0.0 for one."""
     if vector.kind == "float":
         raise TypeError
     distinct, codes = _distinct(vector)
@@ -177,29 +196,29 @@ def _cast_each(cast: Callable[[Any], Any], vector: Vector) -> Vector:
     return vector_of("the result", pa.array(answers)).at(codes)
 
 
-def _either_missing(*vectors: Vector) -> Array | None:
+def _missing_in_any(*vectors: Vector) -> Array | None:
     masks = [each.missing for each in vectors if each.missing is not None]
     return reduce(np.logical_or, masks) if masks else None
 
 
 def _distinct(vector: Vector) -> tuple[list[Any], Array]:
-    """Return the values that the rows have, with None if some are missing, and the index of each row's value."""
-    if vector.labels is None and vector.kind not in _NUMBERS:
+    """Return a list of distinct values that ends in None, and each row's index in it. Missing rows point at the end."""
+    if vector.labels is None and vector.kind not in _NUMBER_KINDS:
         raise TypeError
     if vector.labels is not None and len(vector.labels) <= len(vector.values):
         distinct, codes = [*vector.labels, None], vector.values
     else:
-        found, codes = np.unique(vector.values, return_inverse=True)
-        distinct = [*Vector(vector.kind, found, None, vector.labels).tolist(), None]
+        present, codes = np.unique(vector.values, return_inverse=True)
+        distinct = [*Vector(vector.kind, present, None, vector.labels).tolist(), None]
     if vector.missing is not None:
         codes = np.where(vector.missing, len(distinct) - 1, codes)
-    # A value that no row has must not cause a warning or an error.
+    # Replace the values that no row has by None, so that they cause no warning or error.
     is_used = np.bincount(codes, minlength=len(distinct)).tolist()
     return [value if used else None for value, used in zip(distinct, is_used, strict=True)], codes
 
 
-def _each_value(test: Callable[[Any], Any], vector: Vector) -> Array:
-    """Ask Python once for each distinct value."""
+def _test_each_distinct(test: Callable[[Any], Any], vector: Vector) -> Array:
+    """Return the result of `test` for each row, calling it once for each distinct value. Missing values give False."""
     distinct, codes = _distinct(vector)
     answers = [value is not None and test(value) for value in distinct]
     if any(type(each) is not bool for each in answers):
@@ -208,53 +227,64 @@ def _each_value(test: Callable[[Any], Any], vector: Vector) -> Array:
     return answered
 
 
-def _compared(expression: Expression, one: Vector, other: Vector) -> Array:
-    compare, last = COMPARISONS[expression.symbol], expression.operands[1]
-    constant = last.operands[0] if last.symbol == "value" else None
-    if one.labels is not None and other.labels is not None and constant is None:
-        carefully, pairs = of_two_values(expression), zip(one.tolist(), other.tolist(), strict=True)
-        return np.array([a is not None and b is not None and carefully(a, b) for a, b in pairs], bool)
-    is_time = one.kind in ("instant", "local time")
-    if constant is not None and not is_time and (one.labels is not None or other.kind not in _NUMBERS):
-        carefully = of_two_values(expression)
-        return _each_value(lambda value: carefully(value, constant), one)
+def _compare(expression: Expression, left: Vector, right: Vector) -> Array:
+    """Return the result of a comparison for each row. The entries of rows with a missing value are arbitrary."""
+    compare = COMPARISONS[expression.symbol]
+    right_operand = expression.operands[1]
+    constant = right_operand.operands[0] if right_operand.symbol == "value" else None
+    # Python compares two columns of labels row by row.
+    if left.labels is not None and right.labels is not None and constant is None:
+        compare_as_rows = of_two_values(expression)
+        pairs = zip(left.tolist(), right.tolist(), strict=True)
+        return np.array([a is not None and b is not None and compare_as_rows(a, b) for a, b in pairs], bool)
+    is_time = left.kind in ("instant", "local time")
+    # Python also compares with a constant, unless both sides are numbers or the column has times.
+    if constant is not None and not is_time and (left.labels is not None or right.kind not in _NUMBER_KINDS):
+        compare_as_rows = of_two_values(expression)
+        return _test_each_distinct(lambda value: compare_as_rows(value, constant), left)
+    # NumPy does the rest. A time may be compared with "2024-03-01" or with a date.
     if isinstance(constant, str):
-        other = _constant(from_iso(constant), len(one.values))
+        right = _constant(from_iso(constant), len(left.values))
     elif type(constant) is date:
-        other = _constant(datetime.combine(constant, time()), len(one.values))
-    values = one.values
-    if one.kind in _NUMBERS and other.kind in _NUMBERS:
-        if "float" in (one.kind, other.kind):
-            _check_exact(one, other)
-        if one.kind == "float" and (float32 := float32_of(constant)) is not None:
-            values = np.where(values == float32, other.values, values)
-    elif one.kind != other.kind or one.is_cut or other.is_cut:
+        right = _constant(datetime.combine(constant, time()), len(left.values))
+    values = left.values
+    if left.kind in _NUMBER_KINDS and right.kind in _NUMBER_KINDS:
+        if "float" in (left.kind, right.kind):
+            _check_exact(left, right)
+        # A file with 32-bit floats has 0.1 as 0.10000000149…, which must still equal the constant 0.1.
+        if left.kind == "float" and (float32 := float32_of(constant)) is not None:
+            values = np.where(values == float32, right.values, values)
+    elif left.kind != right.kind or left.is_cut or right.is_cut:  # `is_cut`: the times have lost their nanoseconds
         raise TypeError
-    compared: Array = compare(values, other.values)
+    compared: Array = compare(values, right.values)
     return compared
 
 
-def _calculated(symbol: str, *vectors: Vector) -> Vector:
-    # NumPy's powers may differ from Python's in the last digit.
-    if symbol in ("**", "tuple", "part") or any(each.kind not in _NUMBERS for each in vectors):
+def _arithmetic(symbol: str, *vectors: Vector) -> Vector:
+    # NumPy's powers may differ from Python's in the last digit. "tuple" and "part" are no arithmetic.
+    if symbol in ("**", "tuple", "part") or any(each.kind not in _NUMBER_KINDS for each in vectors):
         raise TypeError
-    missing = _either_missing(*vectors)
+    missing = _missing_in_any(*vectors)
     arrays = [each.values.astype(int) if each.kind == "bool" else each.values for each in vectors]
     if symbol in ("/", "//", "%"):
-        arrays[1] = arrays[1] if missing is None else np.where(missing, 1, arrays[1])
+        if missing is not None:
+            arrays[1] = np.where(missing, 1, arrays[1])  # a missing row must not look like a division by zero
         if not arrays[1].all():
             raise ZeroDivisionError
     is_float = symbol == "/" or any(each.kind == "float" for each in vectors)
     if is_float:
         _check_exact(*vectors)
-    elif reduce(ARITHMETIC["*" if symbol == "*" else "+"], map(largest, arrays)) >= _INT64:
-        raise OverflowError
+    else:
+        # NumPy's whole numbers wrap around. No result exceeds the product, or else the sum, of the largest operands.
+        bound = reduce(ARITHMETIC["*" if symbol == "*" else "+"], map(largest, arrays))
+        if bound >= _INT64_LIMIT:
+            raise OverflowError
     unary: dict[str, Callable[..., Any]] = {"negative": np.negative, "abs": np.abs}
     values = (unary.get(symbol) or ARITHMETIC[symbol])(*arrays)
     return Vector.of_floats(values, missing) if is_float else Vector("int", values, missing)
 
 
 def _check_exact(*vectors: Vector) -> None:
-    """NumPy turns whole numbers into floats first, and Python does not."""
+    """Refuse whole numbers that a float cannot hold. NumPy would round them before it calculates or compares."""
     if any(each.kind == "int" and largest(each.values) > EXACT for each in vectors):
         raise OverflowError

@@ -1,4 +1,8 @@
-"""JoinedBlock: the rows of several blocks as one."""
+"""Concatenate batches that are held as columns, for a source that merges several files by event time.
+
+A `Block` is a table that makes its Arrow columns and its Python rows on demand, by two functions. A `Columns` is a
+selection of a block's rows: `places` has their indexes in its `block`. Nothing is copied until it is asked for.
+"""
 
 from __future__ import annotations
 
@@ -14,27 +18,36 @@ from streamweave_lab.graph.on_columns import NeedsRows
 
 
 class JoinedBlock(Block):
-    """Slices of blocks, one after the other. `on_rows` is told how many rows are made, which is slower here."""
+    """The rows of `parts`, one after the other.
+
+    Making Python rows is slower here than in the parts, so each time `on_rows` is called with their number.
+    """
 
     def __init__(self, parts: Sequence[Columns], on_rows: Callable[[int], None]) -> None:
-        joined = _Joined(parts, on_rows)  # an object of its own, so that no cycle keeps the columns alive
+        reader = _PartReader(parts, on_rows)  # an object of its own, so that no cycle keeps the columns alive
         names = parts[0].block.names
         have_same_names = all(part.block.names == names for part in parts)
-        super().__init__(sum(map(len, parts)), joined.column, joined.rows, names if have_same_names else None)
-        known = [part.block.seconds[part.places] for part in parts if part.block.seconds is not None]
-        if len(known) == len(parts):
-            self.seconds = np.concatenate(known)
+        super().__init__(sum(map(len, parts)), reader.column, reader.rows, names if have_same_names else None)
+        # Keep the event times if all parts have calculated theirs.
+        known_times = [part.block.seconds[part.places] for part in parts if part.block.seconds is not None]
+        if len(known_times) == len(parts):
+            self.seconds = np.concatenate(known_times)
 
 
-class _Joined:
+class _PartReader:
+    """Makes the columns and the rows of a JoinedBlock from its parts."""
+
     def __init__(self, parts: Sequence[Columns], on_rows: Callable[[int], None]) -> None:
-        self._parts, self._on_rows = parts, on_rows
+        self._parts = parts
+        self._on_rows = on_rows
         self._starts = np.cumsum([0, *map(len, parts)])
+        """The index of each part's first row in the joined block, and at last the number of all rows."""
 
     def column(self, name: str) -> Any | None:
+        """Return one Arrow array for a field; None if a part lacks it. Raises: NeedsRows if the types differ."""
         arrays = []
         for part in self._parts:
-            if (whole := part.block._column(name)) is None:
+            if (whole := part.block._column(name)) is None:  # the raw Arrow array of the part's whole block
                 return None
             array = whole[part.places]
             arrays.append(array.combine_chunks() if isinstance(array, pa.ChunkedArray) else array)
@@ -46,17 +59,21 @@ class _Joined:
             raise NeedsRows(f"{name!r} has different types in files that overlap in time") from None
 
     def rows(self, indexes: Sequence[int]) -> list[Any]:
+        """Return the rows with these indexes, which are ascending and have no repeats."""
         self._on_rows(len(indexes))
         ascending = np.asarray(indexes)
-        made: list[Any] = []
-        cuts = pairwise(ascending.searchsorted(self._starts).tolist())
-        for part, start, (first, end) in zip(self._parts, self._starts, cuts, strict=False):
+        result: list[Any] = []
+        # For each part, `ascending[first:end]` are the indexes that fall into it.
+        spans = pairwise(ascending.searchsorted(self._starts).tolist())
+        for part, start, (first, end) in zip(self._parts, self._starts, spans, strict=False):
             if first < end:
                 low, high = ascending[[first, end - 1]] - start
-                is_slice = high - low == end - 1 - first
-                made += (part[low : high + 1] if is_slice else part.at(ascending[first:end] - start)).tolist()
-        return made
+                are_consecutive = high - low == end - 1 - first
+                chosen = part[low : high + 1] if are_consecutive else part.at(ascending[first:end] - start)
+                result += chosen.tolist()
+        return result
 
 
 def _is_quick_to_join(array: Any) -> bool:
+    """Return False for an array whose dictionary is longer than itself: to decode it is quicker than to merge that."""
     return not pa.types.is_dictionary(array.type) or len(array.dictionary) <= len(array)

@@ -1,4 +1,9 @@
-"""Look the keys of a batch up in a table: once for each distinct key, and not for each row."""
+"""The node Lookup for a batch that is held as columns: it adds the columns of a fixed table to the rows, by key.
+
+Each distinct key of a batch is looked up once. NumPy then gives every row of the batch the index of its table row.
+The added columns (`Vector`s) and the Python rows are made from these indexes only if a later node asks for them.
+`NeedsRows` tells the engine to handle the batch row by row instead.
+"""
 
 from __future__ import annotations
 
@@ -20,10 +25,10 @@ from streamweave_lab.graph.on_columns import NeedsRows
 from streamweave_lab.graph.values.equality import join_key
 
 _SMALL = 4 * BLOCK_ROWS
-"""Rows of a table whose columns are converted whole. That would hold the loop up for a larger one."""
+"""Up to this many cells of a table, or distinct keys, are converted at once. More would block the event loop."""
 
 
-class Found(NamedTuple):
+class LookupResult(NamedTuple):
     """The result for one batch."""
 
     columns: Columns
@@ -34,86 +39,110 @@ class Found(NamedTuple):
 
 
 class ColumnLookup:
-    """`places` has the row of each `join_key`, and `added` the cells of the table. The row `nowhere` has only None."""
+    """Looks up the batches of one node.
+
+    `row_by_key` has the index of the table row for each key, as `join_key` normalises it. `table_columns` has the cells
+    of the columns to add. Each ends with an extra None, at the index `no_match_row`, for the keys without a match.
+    """
 
     def __init__(
-        self, key: Expression, places: Mapping[Any, int], added: Mapping[str, Sequence[Any]], nowhere: int
+        self,
+        key: Expression,
+        row_by_key: Mapping[Any, int],
+        table_columns: Mapping[str, Sequence[Any]],
+        no_match_row: int,
     ) -> None:
-        self._key, self._places, self._added, self._nowhere = key, places, added, nowhere
-        self._whole: dict[str, Vector | str] = {}
-        """The columns of a small table that were asked for, or why they cannot be given."""
+        self._key = key
+        self._row_by_key = row_by_key
+        self._table_columns = table_columns
+        self._no_match_row = no_match_row
+        self._vector_or_reason: dict[str, Vector | str] = {}
+        """A cache for a small table: each converted column, or the message of the NeedsRows that it raised."""
         self._last_keys: Sequence[Any] | None = None
-        self._last_places = np.empty(0, int)
+        """The distinct keys of the last batch. The next batch often has the same."""
+        self._last_table_rows = np.empty(0, int)
+        """The table row of each of `_last_keys`."""
 
-    def look_up(self, columns: Columns) -> Found:
+    def look_up(self, columns: Columns) -> LookupResult:
         """Return the rows with the table's columns. Raises: NeedsRows, also if they have one of these already."""
         names = names_in(columns)
-        if not self._added.keys().isdisjoint(names):
+        if not self._table_columns.keys().isdisjoint(names):
             raise NeedsRows("the items have a column of the table")
         keys, codes, missing = self._distinct_keys(columns)
-        places = self._places_of(keys).take(codes)
+        table_rows = self._table_rows_of(keys).take(codes)
         if missing is not None:
-            places[missing] = self._nowhere
-        is_unmatched = places == self._nowhere
-        unmatched, examples = int(np.count_nonzero(is_unmatched)), []
+            table_rows[missing] = self._no_match_row
+        is_unmatched = table_rows == self._no_match_row
+        unmatched = int(np.count_nonzero(is_unmatched))
+        sample_keys = []
         if unmatched:
             with_key = is_unmatched if missing is None else is_unmatched & ~missing
             first = with_key.argmax()
-            examples = [keys[codes[first]]] if with_key[first] else []
-        made = {name: partial(self._vector, name, places, is_unmatched if unmatched else None) for name in self._added}
-        block = DerivedBlock(columns, [*names, *made], made, partial(self._new_rows, places))
-        return Found(Columns(block), unmatched, examples)
+            sample_keys = [keys[codes[first]]] if with_key[first] else []
+        unmatched_mask = is_unmatched if unmatched else None
+        factories = {
+            name: partial(self._matched_column, name, table_rows, unmatched_mask) for name in self._table_columns
+        }
+        block = DerivedBlock(columns, [*names, *factories], factories, partial(self._new_rows, table_rows))
+        return LookupResult(Columns(block), unmatched, sample_keys)
 
     def _distinct_keys(self, columns: Columns) -> tuple[Sequence[Any], Array, Array | None]:
-        """Return some keys, the index of each row's key among them, and the rows whose key is missing."""
+        """Return keys that include those of the batch, each row's index among them, and the mask of missing keys."""
         vectors = [columns.vector(name) for name in self._key.fields]
         masks = [each.missing for each in vectors if each.missing is not None]
-        missing, first = np.logical_or.reduce(masks) if masks else None, vectors[0]
+        missing = np.logical_or.reduce(masks) if masks else None
+        first = vectors[0]
+        # A column of texts is held as indexes into a list of its distinct values, `labels`.
         if self._key.symbol == "field" and first.labels is not None and len(first.labels) <= _SMALL:
             return first.labels, first.values, missing
         if self._key.symbol == "field" and first.kind == "int":
-            # Rounded, so that the next batch probably has the same range.
-            low, high = int(first.values.min()) // 256 * 256, (int(first.values.max()) // 256 + 1) * 256
+            # Take all numbers of a narrow range. Its ends are rounded, so that the next batch probably has the same.
+            low = int(first.values.min()) // 256 * 256
+            high = (int(first.values.max()) // 256 + 1) * 256
             if high - low <= len(columns):
                 return range(low, high), first.values - low, missing
-        groups, keys = by_code_and_key(np.zeros(len(columns), int), 1, self._key, columns)
+        groups, keys = by_code_and_key(codes=np.zeros(len(columns), int), bound=1, key=self._key, columns=columns)
         return keys, groups.of_row, missing
 
-    def _places_of(self, keys: Sequence[Any]) -> Array:
+    def _table_rows_of(self, keys: Sequence[Any]) -> Array:
+        """Return the table row of each key. Only those that the last batch did not have are looked up."""
         is_known = keys is self._last_keys or (isinstance(keys, range) and keys == self._last_keys)
         if not is_known:
-            self._last_keys, self._last_places = keys, np.empty(0, int)
-        if new := keys[len(self._last_places) :]:  # a list of labels grows
-            joinable = new if {str, int}.issuperset(map(type, new)) else map(join_key, new)
-            places = np.fromiter(map(self._places.get, joinable, repeat(self._nowhere)), int, len(new))
-            self._last_places = np.concatenate((self._last_places, places))
-        return self._last_places
+            self._last_keys, self._last_table_rows = keys, np.empty(0, int)
+        if new := keys[len(self._last_table_rows) :]:  # batches share a list of labels, which grows at its end
+            joinable = new if {str, int}.issuperset(map(type, new)) else map(join_key, new)  # it leaves these unchanged
+            table_rows = np.fromiter(map(self._row_by_key.get, joinable, repeat(self._no_match_row)), int, len(new))
+            self._last_table_rows = np.concatenate((self._last_table_rows, table_rows))
+        return self._last_table_rows
 
-    def _vector(self, name: str, places: Array, is_unmatched: Array | None) -> Vector:
-        cells = self._added[name]
+    def _matched_column(self, name: str, table_rows: Array, is_unmatched: Array | None) -> Vector:
+        """Return a column of the table, with one value for each row of the batch."""
+        cells = self._table_columns[name]
         if len(cells) > _SMALL:
-            return _vector_of_cells(name, list(map(cells.__getitem__, places.tolist())))
-        if name not in self._whole:
+            return _vector_of_cells(name, list(map(cells.__getitem__, table_rows.tolist())))
+        if name not in self._vector_or_reason:
             try:
-                self._whole[name] = _whole_column(name, cells)
+                self._vector_or_reason[name] = _whole_column(name, cells)
             except NeedsRows as reason:
-                self._whole[name] = str(reason)
-        if isinstance(whole := self._whole[name], str):
+                self._vector_or_reason[name] = str(reason)
+        if isinstance(whole := self._vector_or_reason[name], str):
             raise NeedsRows(whole)
-        vector = whole.at(places)
+        vector = whole.at(table_rows)
+        # `_whole_column` leaves out the mask if only the rows without a match lack a value.
         return vector._replace(missing=is_unmatched) if whole.missing is None else vector
 
-    def _new_rows(self, places: Array, rows: list[Any], indexes: Sequence[int]) -> list[Any]:
-        made = [dict(row) for row in rows]
-        chosen = places[indexes].tolist()
-        for name, cells in self._added.items():
-            for row, place in zip(made, chosen, strict=True):
-                row[name] = cells[place]
-        return made
+    def _new_rows(self, table_rows: Array, rows: list[Any], indexes: Sequence[int]) -> list[Any]:
+        """Return copies of the batch's rows at `indexes`, with the cells of their table rows."""
+        new_rows = [dict(row) for row in rows]
+        chosen = table_rows[indexes].tolist()
+        for name, cells in self._table_columns.items():
+            for row, table_row in zip(new_rows, chosen, strict=True):
+                row[name] = cells[table_row]
+        return new_rows
 
 
 def _whole_column(name: str, cells: Sequence[Any]) -> Vector:
-    """Return a column of the table. If only its last cell is missing, leave that unmarked: it saves a pass a batch."""
+    """Return a column of the table. It has no mask if only its extra None is missing, which is faster to use."""
     vector = _vector_of_cells(name, cells)
     has_gaps = vector.missing is not None and vector.missing[:-1].any()
     return vector if has_gaps else vector._replace(missing=None)

@@ -1,4 +1,9 @@
-"""The event times of columns."""
+"""The event times of a batch that is held as columns: when each row happened, in seconds since 1970.
+
+`event_seconds` calculates them with NumPy from the field that a source's `time=` names. It raises `NeedsRows` if some
+row would be refused or could get another time; the engine then handles the batch row by row. `Times` carries the
+result through the graph. A watermark is a source's promise that no row with an earlier time will follow.
+"""
 
 from __future__ import annotations
 
@@ -18,17 +23,18 @@ from streamweave_lab.graph.on_columns import NeedsRows
 
 _EPOCH = datetime(1970, 1, 1)
 _MICROSECOND = timedelta(microseconds=1)
-_HOUR = 3_600_000_000
-_REFUSED = "an item has no valid event time"
+_MICROSECONDS_PER_HOUR = 3_600_000_000
+_NO_VALID_TIME = "an item has no valid event time"
 
 
 class Times(Sequence[float]):
-    """Event times in the place of a list. `watermarks` has the source's watermark before each item, if one needs it."""
+    """An array of event times that acts as a list. `watermarks`, if given, has the watermark before each item."""
 
     __slots__ = ("seconds", "watermarks")
 
     def __init__(self, seconds: Array, watermarks: Array | None = None) -> None:
-        self.seconds, self.watermarks = seconds, watermarks
+        self.seconds = seconds
+        self.watermarks = watermarks
 
     def __len__(self) -> int:
         return len(self.seconds)
@@ -51,7 +57,7 @@ class Times(Sequence[float]):
         return Times(taken(self.seconds, rows), None if self.watermarks is None else taken(self.watermarks, rows))
 
     def tolist(self) -> list[float]:
-        """Return the times as rows have them: a time that was behind the watermark is a BehindTime."""
+        """Return the times as floats. One that is before its watermark is a BehindTime, a float that records that."""
         times: list[float] = self.seconds.tolist()
         if self.watermarks is not None:
             for index in np.flatnonzero(self.seconds < self.watermarks).tolist():
@@ -61,25 +67,28 @@ class Times(Sequence[float]):
 
 
 def event_seconds(columns: Columns, time: Callable[[Any], Any], ahead: float | None) -> Array:
-    """Return what `event_times` returns for the rows. Raises: NeedsRows if it would refuse one of them."""
+    """Return the event time of each row. Raises: NeedsRows.
+
+    `time` is the source's function for one row. `ahead` is how many seconds a time may lie in the future, if limited.
+    """
     if (known := columns.block.seconds) is not None:
         return known[columns.places]
-    named = named_time_of(time)
+    named = named_time_of(time)  # the expression and the zone, if `time=` was given by a field's name
     if named is None:
         raise NeedsRows("time= is a function")
     vector = values_of(named.expression, columns)
     if vector.missing is not None and vector.missing.any():
-        raise NeedsRows(_REFUSED)
-    if vector.kind == "label":
-        seconds = _parsed(vector, time, named.expression.fields)
+        raise NeedsRows(_NO_VALID_TIME)
+    if vector.kind == "label":  # texts or dates
+        seconds = _parse_labels(vector, time, named.expression.fields)
     elif vector.kind in ("int", "float"):
-        seconds = _numbers(vector)
-    elif vector.kind == "instant":
-        seconds = _seconds(vector.values)
+        seconds = _checked_numbers(vector)
+    elif vector.kind == "instant":  # microseconds since 1970 in UTC; a "local time" has them without a zone
+        seconds = _to_seconds(vector.values)
     elif vector.kind == "local time" and named.zone is not None:
-        seconds = _seconds(vector.values - _offsets(vector.values, named.zone))
+        seconds = _to_seconds(vector.values - _utc_offsets(vector.values, named.zone))
     else:
-        raise NeedsRows(_REFUSED)
+        raise NeedsRows(_NO_VALID_TIME)
     if ahead is not None and len(seconds) and seconds.max() > SYSTEM_CLOCK.wall() + ahead:
         raise NeedsRows("an event time is too far in the future")
     return seconds
@@ -93,41 +102,44 @@ def keep_event_seconds(columns: Columns, time: Callable[[Any], Any], ahead: floa
     return seconds
 
 
-def _numbers(vector: Vector) -> Array:
+def _checked_numbers(vector: Vector) -> Array:
     is_valid = largest(vector.values) <= EXACT if vector.kind == "int" else np.isfinite(vector.values).all()
     if not is_valid:
         raise NeedsRows("an event time is infinite or too large")
     return vector.values
 
 
-def _seconds(microseconds: Array) -> Array:
-    if largest(microseconds) > EXACT:
+def _to_seconds(microseconds: Array) -> Array:
+    if largest(microseconds) > EXACT:  # a float would round them
         raise NeedsRows("an event time is outside the years 1685 to 2254")
     return microseconds / 1e6
 
 
-def _parsed(vector: Vector, time: Callable[[Any], Any], fields: tuple[str, ...]) -> Array:
-    """Give each distinct text or date to the source's own function."""
-    found, codes = distinct_of(vector.values)
-    labels = Vector("label", found, None, vector.labels).tolist()
+def _parse_labels(vector: Vector, time: Callable[[Any], Any], fields: tuple[str, ...]) -> Array:
+    """Return the seconds for a column of texts or dates, by calling `time` on a made-up row for each distinct one."""
+    distinct_codes, codes = distinct_of(vector.values)
+    labels = Vector("label", distinct_codes, None, vector.labels).tolist()
     try:
         seconds: Array = np.array([time(dict.fromkeys(fields, label)) for label in labels], float)[codes]
     except (ArithmeticError, TypeError, ValueError):
-        raise NeedsRows(_REFUSED) from None
+        raise NeedsRows(_NO_VALID_TIME) from None
     return seconds
 
 
-def _offsets(local: Array, zone: tzinfo) -> Array | int:
+def _utc_offsets(local: Array, zone: tzinfo) -> Array | int:
     """Return by how many microseconds the clocks of a zone are ahead of UTC at these local times."""
 
     def offset(microseconds: int) -> int:
         return (zone.utcoffset(_EPOCH + microseconds * _MICROSECOND) or timedelta()) // _MICROSECOND
 
-    if zone.utcoffset(None) is not None:
+    if zone.utcoffset(None) is not None:  # a fixed offset
         return offset(0)
-    hours, codes = distinct_of(local // _HOUR)
-    begins, ends = (np.array([offset(each) for each in (hours * _HOUR + into).tolist()]) for into in (0, _HOUR - 1))
-    offsets: Array = begins[codes]
-    for index in np.flatnonzero((begins != ends)[codes]).tolist():  # the clocks change within their hour
+    # Ask the zone only for the first and the last microsecond of each distinct hour.
+    hours, codes = distinct_of(local // _MICROSECONDS_PER_HOUR)
+    hour_starts = hours * _MICROSECONDS_PER_HOUR
+    at_start = np.array([offset(each) for each in hour_starts.tolist()])
+    at_end = np.array([offset(each + _MICROSECONDS_PER_HOUR - 1) for each in hour_starts.tolist()])
+    offsets: Array = at_start[codes]
+    for index in np.flatnonzero((at_start != at_end)[codes]).tolist():  # the clocks change within this row's hour
         offsets[index] = offset(local.item(index))
     return offsets

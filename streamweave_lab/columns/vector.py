@@ -1,4 +1,9 @@
-"""Vector: the values of one column, in a form that NumPy calculates with as Python would."""
+"""Vector: one column of a batch as a NumPy array, on which calculations give the same results as Python's.
+
+`vector_of` converts an Arrow array. For a type or a value that a Vector cannot hold exactly it raises `NeedsRows`,
+and the engine handles the batch row by row instead. Texts and dates are dictionary-encoded: the distinct values are
+called labels, and their indexes codes. So "b", "a", "b" becomes the codes 0, 1, 0 with the labels ["b", "a"].
+"""
 
 from __future__ import annotations
 
@@ -18,21 +23,27 @@ Kind = Literal["bool", "int", "float", "label", "instant", "local time"]
 EXACT = 2**53
 """Up to here, a float holds every whole number."""
 
-_MOST_KEPT = 8192
-"""Up to so many labels are kept for the next block. Arrow must hash them again for each."""
+_MAX_CACHED_LABELS = 8192
+"""Up to this many labels keep their codes in the source's next batch. Arrow must hash them again for each batch."""
 _EPOCH = datetime(1970, 1, 1)
 _MICROSECOND = timedelta(microseconds=1)
 _MICROSECONDS_IN = {"s": 1_000_000, "ms": 1_000, "us": 1}
-_YEARS = range((datetime(2, 1, 1) - _EPOCH) // _MICROSECOND, (datetime(9999, 1, 1) - _EPOCH) // _MICROSECOND)
+_VALID_MICROSECONDS = range(
+    (datetime(2, 1, 1) - _EPOCH) // _MICROSECOND, (datetime(9999, 1, 1) - _EPOCH) // _MICROSECOND
+)
 
 
 class _Labels(NamedTuple):
+    """The distinct values of a column, in two forms."""
+
     dictionary: Any
+    """As an Arrow array."""
     values: list[Any]
+    """As Python values."""
 
 
 KnownLabels = dict[str, _Labels]
-"""The labels that each column had last, as an Arrow array and as a list."""
+"""A cache by column name: the labels of a source's last batch, so that each becomes a Python value only once."""
 
 
 class Vector(NamedTuple):
@@ -63,8 +74,9 @@ class Vector(NamedTuple):
         values: list[Any] = self.values.tolist()
         if (labels := self.labels) is not None:
             values = [labels[code] for code in values]
-        for index in () if self.missing is None else np.flatnonzero(self.missing).tolist():
-            values[index] = None
+        if self.missing is not None:
+            for index in np.flatnonzero(self.missing).tolist():
+                values[index] = None
         return values
 
     def at(self, rows: slice | Array) -> Vector:
@@ -74,7 +86,7 @@ class Vector(NamedTuple):
 
 
 def taken(values: Array, rows: slice | Array) -> Array:
-    """Return `values[rows]` for a slice or for indexes, which `take` finds a third sooner."""
+    """Return `values[rows]`. For an array of indexes, `take` is faster than brackets."""
     return values[rows] if isinstance(rows, slice) else values.take(rows)
 
 
@@ -82,22 +94,22 @@ def vector_of(name: str, column: Any, known: KnownLabels | None = None) -> Vecto
     """Return an Arrow array as a Vector, in which NaN is missing. Raises: NeedsRows for a type that has no Vector."""
     if isinstance(column, pa.ChunkedArray):
         column = column.combine_chunks()
-    kind, types = column.type, pa.types
+    arrow_type, types = column.type, pa.types
     missing = _nulls(column) if column.null_count else None
-    if types.is_floating(kind) and not types.is_float16(kind):
+    if types.is_floating(arrow_type) and not types.is_float16(arrow_type):
         return Vector.of_floats(numbers_of(_cast(column, pa.float64()), np.float64), missing)
-    if types.is_integer(kind):
+    if types.is_integer(arrow_type):
         try:
             return Vector("int", _zero_where(missing, numbers_of(_cast(column, pa.int64()), np.int64)), missing)
         except pa.ArrowInvalid:
             raise NeedsRows(f"{name!r} has numbers of more than 63 bits") from None
-    if types.is_boolean(kind):
+    if types.is_boolean(arrow_type):
         return Vector("bool", numbers_of(column.cast(pa.uint8()), np.uint8) != 0, missing)
-    if types.is_null(kind):
+    if types.is_null(arrow_type):
         return Vector("float", np.zeros(len(column)), np.ones(len(column), bool))
-    if types.is_timestamp(kind):
-        return _times(name, column, missing)
-    return _labels(name, column, missing, {} if known is None else known)
+    if types.is_timestamp(arrow_type):
+        return _time_vector(name, column, missing)
+    return _label_vector(name, column, missing, {} if known is None else known)
 
 
 def largest(whole_numbers: Array) -> int:
@@ -110,71 +122,86 @@ def distinct_of(values: Array) -> tuple[Array, Array]:
     if values.dtype.kind == "i" and len(values):
         least = int(values.min())
         if int(values.max()) - least < len(values):  # counting is then ten times as fast as sorting
-            above = values - least
-            is_there = np.bincount(above) > 0
-            return np.flatnonzero(is_there) + least, (is_there.cumsum() - 1)[above]
+            above_least = values - least
+            is_present = np.bincount(above_least) > 0
+            rank = is_present.cumsum() - 1
+            return np.flatnonzero(is_present) + least, rank[above_least]
     distinct, codes = np.unique(values, return_inverse=True)
     return distinct, codes
 
 
 def microseconds_of(moment: datetime) -> int:
     """Return the value that a datetime has in a Vector."""
+    # Not `-`, which a subclass such as pandas' Timestamp overrides.
     since: Any = datetime.__sub__(moment, _EPOCH if moment.tzinfo is None else _EPOCH.replace(tzinfo=UTC))
     microseconds: int = since // _MICROSECOND
     return microseconds
 
 
-def _times(name: str, column: Any, missing: Array | None) -> Vector:
+def _time_vector(name: str, column: Any, missing: Array | None) -> Vector:
     ticks, unit = _zero_where(missing, numbers_of(column, np.int64)), column.type.unit
     kind: Kind = "local time" if column.type.tz is None else "instant"
     if unit == "ns":
         values = ticks // 1000
         return Vector(kind, values, missing, is_cut=bool((values * 1000 != ticks).any()))
     factor = _MICROSECONDS_IN[unit]
-    if len(ticks) and not (int(ticks.min()) * factor in _YEARS and int(ticks.max()) * factor in _YEARS):
+    if len(ticks) and not (
+        int(ticks.min()) * factor in _VALID_MICROSECONDS and int(ticks.max()) * factor in _VALID_MICROSECONDS
+    ):
         raise NeedsRows(f"{name!r} has times outside the years 2 to 9998")
     return Vector(kind, ticks if factor == 1 else ticks * factor, missing)
 
 
-def _labels(name: str, column: Any, missing: Array | None, known: KnownLabels) -> Vector:
+def _label_vector(name: str, column: Any, missing: Array | None, known: KnownLabels) -> Vector:
+    """Return a column of texts or dates as codes and labels, and update the cache `known`."""
     types = pa.types
-    inner = column.type.value_type if types.is_dictionary(column.type) else column.type
+    value_type = column.type.value_type if types.is_dictionary(column.type) else column.type
     if not (
-        types.is_string(inner) or types.is_large_string(inner) or types.is_string_view(inner) or types.is_date32(inner)
+        types.is_string(value_type)
+        or types.is_large_string(value_type)
+        or types.is_string_view(value_type)
+        or types.is_date32(value_type)
     ):
         if types.is_dictionary(column.type):
             return vector_of(name, column.dictionary_decode())
         raise NeedsRows(f"{name!r} has the type {column.type}")
+    # Decode a dictionary that is larger than the column, or that has nulls of its own.
     if types.is_dictionary(column.type) and (len(column.dictionary) > len(column) or column.dictionary.null_count):
         return vector_of(name, column.dictionary_decode())
     try:
-        coded, labels = (_given_codes if types.is_dictionary(column.type) else _new_codes)(column, known.get(name))
+        encode = _existing_codes if types.is_dictionary(column.type) else _new_codes
+        coded, labels = encode(column, known.get(name))
     except (ValueError, OverflowError):
         raise NeedsRows(f"{name!r} has a value that Python cannot hold") from None
-    if not labels:
+    if not labels:  # all values are missing
         return Vector("float", np.zeros(len(column)), np.ones(len(column), bool))
     known[name] = _Labels(coded.dictionary, labels)
     codes = numbers_of(coded.indices, str(coded.type.index_type)).astype(np.int64, copy=False)
     return Vector("label", _zero_where(missing, codes), missing, labels)
 
 
-def _given_codes(coded: Any, last: _Labels | None) -> tuple[Any, list[Any]]:
-    """Return an array with a dictionary that has each value once, and these values."""
-    if last is not None and last.dictionary.equals(coded.dictionary):
-        return coded, last.values
+def _existing_codes(coded: Any, cached: _Labels | None) -> tuple[Any, list[Any]]:
+    """Return a dictionary array and its labels. It is encoded anew if its dictionary has a value twice."""
+    if cached is not None and cached.dictionary.equals(coded.dictionary):
+        return coded, cached.values
     labels = coded.dictionary.to_pylist()
-    return (coded, labels) if len(set(labels)) == len(labels) else _new_codes(coded.dictionary_decode(), last)
+    return (coded, labels) if len(set(labels)) == len(labels) else _new_codes(coded.dictionary_decode(), cached)
 
 
-def _new_codes(column: Any, last: _Labels | None) -> tuple[Any, list[Any]]:
-    """Return the same for a plain array. While the last labels are not too many, they keep their codes."""
-    if last is None or last.dictionary.type != column.type or len(last.values) > min(_MOST_KEPT, 2 * len(column)):
+def _new_codes(column: Any, cached: _Labels | None) -> tuple[Any, list[Any]]:
+    """Return a plain array as a dictionary array, and its labels. Cached labels keep their codes, unless too many."""
+    if (
+        cached is None
+        or cached.dictionary.type != column.type
+        or len(cached.values) > min(_MAX_CACHED_LABELS, 2 * len(column))
+    ):
         coded = column.dictionary_encode()
         return coded, coded.dictionary.to_pylist()
-    count = len(last.values)
-    coded = pa.concat_arrays([last.dictionary, column]).dictionary_encode()[count:]
-    last.values.extend(coded.dictionary[count:].to_pylist())
-    return coded, last.values
+    # Arrow numbers values as they first come, so the cached labels go in front and are cut off afterwards.
+    count = len(cached.values)
+    coded = pa.concat_arrays([cached.dictionary, column]).dictionary_encode()[count:]
+    cached.values.extend(coded.dictionary[count:].to_pylist())
+    return coded, cached.values
 
 
 def _cast(column: Any, kind: Any) -> Any:

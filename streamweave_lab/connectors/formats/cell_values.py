@@ -1,4 +1,10 @@
-"""Reads numbers, dates and truth values as people write them in tables, and refuses those that have two meanings."""
+"""Read numbers, dates and truth values as people write them in CSV files and spreadsheets.
+
+These are pure functions on the text of a cell. A text with two meanings, such as "1,234" or "01/02/2026", raises
+AmbiguousError unless the caller gives the decimal mark or the order of day and month. The caller finds those with
+`decimal_marks` and `date_orders`, from other cells that can be read in only one way, such as "3,5" or "31/01/2026".
+The message of a ValueError lacks its subject ("is not a number"), because the caller puts the cell in front.
+"""
 
 from __future__ import annotations
 
@@ -17,13 +23,19 @@ MISSING = frozenset({"", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "\\
 EXCEL = "excel"
 """The `date_format` of serial dates such as 45352.5, which count the days since 1900."""
 
+
+def _number_pattern(decimal: str, thousands: str, other_groups: str = "") -> re.Pattern[str]:
+    """Return the pattern of a number with this decimal mark. Its group 1 is the separator of thousands, if any."""
+    sign = rf"[-+]?(?=[{decimal}]?\d)"  # and a digit must follow
+    grouped = rf"[1-9]\d{{0,2}}([{thousands} '’\xa0\u202f])(?:\d{{3}}\1{other_groups})*\d{{3}}"  # 1,234 or 1 234 567
+    fraction = rf"(?:[{decimal}]\d*)?"
+    exponent = r"(?:[eE][-+]?\d{1,3})?"
+    return re.compile(rf"{sign}(?:\d*|{grouped}){fraction}{exponent}", re.ASCII)
+
+
 _NUMBER = {
-    decimal: re.compile(
-        rf"[-+]?(?=[{decimal}]?\d)(?:\d*|[1-9]\d{{0,2}}([{group} '’\xa0\u202f])(?:\d{{3}}\1{lakh})*\d{{3}})"
-        rf"(?:[{decimal}]\d*)?(?:[eE][-+]?\d{{1,3}})?",
-        re.ASCII,
-    )
-    for decimal, group, lakh in ((".", ",", r"|(?<=,)\d\d,"), (",", ".", ""))
+    ".": _number_pattern(".", thousands=",", other_groups=r"|(?<=,)\d\d,"),  # also 12,34,567 as in India
+    ",": _number_pattern(",", thousands="."),
 }
 _LONGEST_NUMBER = 4300
 """How many digits Python's `int` reads, because more take quadratic time."""
@@ -31,30 +43,38 @@ _TO_ASCII = str.maketrans("０１２３４５６７８９．，－−", "0123456
 _TO_ONES = str.maketrans("23456789", "1" * 8)
 _NOT_FINITE = re.compile(r"[-+]?(?:nan|NaN|inf|Inf|Infinity)")
 _NEGATIVE = re.compile(r"\(([\d.,][^()]*)\)|([\d.,].*)-")
-"""How accountants write a negative number."""
-_CODE = re.compile(r"0\d+-?|\(0\d+\)|0\d\.\d\d|\+\d{7,}|\+\d+(?: \d{3}){2,}|\d{20,}|\d+[eE]\d+")
+"""How accountants write a negative number: (3.5) or 3.5-."""
+_CODE = re.compile(
+    r"0\d+-?|\(0\d+\)|0\d\.\d\d"  # leading zeros: 01067, (030), 01.10
+    r"|\+\d{7,}|\+\d+(?: \d{3}){2,}"  # telephone numbers: +4930123456, +34 600 123 456
+    r"|\d{20,}|\d+[eE]\d+"  # long identifiers, and those such as 12E45
+)
 _DOTTED_DATE = re.compile(r"\d\d?\.\d\d?\.\d{4}\b")
-_LAST_ROWS = 20
-"""How many rows of a sample are searched for signs of a country."""
+_ROWS_FOR_LOCALE = 20
+"""How many of the last rows of a sample `is_continental` looks at."""
 _DATE = re.compile(r"(\d{4}|\d\d?)([-./])(\d\d?)\2(\d{4}|\d\d?)(?:,?[ T](\d\d?:\d\d.*))?", re.ASCII)
+"""31.12.2026 or 2026/12/31 17:00. The groups are: first number, separator, second and third number, time of day."""
 TRUTH = TRUTH_WORDS
 _MONTHS = "january february march april may june july august september october november december".split()  # noqa: SIM905 - one line
 _MONTH_NUMBERS = {name[:length]: number for number, name in enumerate(_MONTHS, 1) for length in (3, 9)} | {"sept": 9}
-_MONTH, _DAY = rf"(?P<month>{'|'.join(_MONTH_NUMBERS)})\.?", r"(?P<day>\d\d?)(?:st|nd|rd|th|\.)?"
+_MONTH = rf"(?P<month>{'|'.join(_MONTH_NUMBERS)})\.?"
+_DAY = r"(?P<day>\d\d?)(?:st|nd|rd|th|\.)?"
+# Each may have a weekday before it, and a time of day after it.
 _DATES_IN_WORDS = [
     re.compile(
         rf"(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? )?{date}(?:(?:,? +| at |[T:])(?P<clock>\d\d?:\d\d.*))?",
         re.ASCII | re.IGNORECASE,
     )
     for date in (
-        rf"{_DAY}[-/ ]?{_MONTH},?[-/ ]?(?P<year>\d{{4}}|\d\d)",
-        rf"{_MONTH}[-/ ]+{_DAY}(?:, ?|[-/ ])(?P<year>\d{{4}})",
-        rf"(?P<year>\d{{4}})[-/ ]{_MONTH}[-/ ]{_DAY}",
+        rf"{_DAY}[-/ ]?{_MONTH},?[-/ ]?(?P<year>\d{{4}}|\d\d)",  # 1 Mar 2026, 01-Mar-26
+        rf"{_MONTH}[-/ ]+{_DAY}(?:, ?|[-/ ])(?P<year>\d{{4}})",  # March 1st, 2026
+        rf"(?P<year>\d{{4}})[-/ ]{_MONTH}[-/ ]{_DAY}",  # 2026-Mar-01
     )
 ]
 _SERIAL_DATE = re.compile(r"\d{1,7}(?:[.,](\d+))?", re.ASCII)
-# `fromisoformat` takes more than these two: it reads 10.30 as ten o'clock and 0.3 seconds, the zone of 2024-01-02+01:00
-# as a time of day, the week 2024-W01 as its Monday, the span 10:00-11:00 as a time with a zone, and some Unix times.
+# A text must match one of the next two patterns before `fromisoformat` gets it, which accepts too much: it reads 10.30
+# as ten o'clock and 0.3 seconds, the zone of 2024-01-02+01:00 as a time of day, the week 2024-W01 as its Monday, the
+# span 10:00-11:00 as a time with a zone, and some Unix times as dates.
 _ISO_TIME = re.compile(
     r"(?!\d\d:\d\d ?-\d\d:\d\d$)\d\d(?:(:?)\d\d(?:\1\d\d(?:[.,]\d+)?)?)?(?: ?(?:Z|[-+]\d\d(?::?[0-5]\d){0,2}))?",
     re.ASCII,
@@ -63,6 +83,7 @@ _ISO_MOMENT = re.compile(
     rf"\d{{4}}(?:-\d\d-\d\d|\d{{4}}|-?W\d\d-?\d)(?:[Tt_ ]{_ISO_TIME.pattern}|T\d\d:\d\d-\d\d:[0-5]\d)?", re.ASCII
 )
 _PLAIN_MOMENTS = re.compile(r"(?:\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:[0-5]\d)?;)+", re.ASCII)
+"""Any number of times such as 2026-03-01T17:05:30Z, each followed by a semicolon."""
 
 
 class AmbiguousError(ValueError):
@@ -70,61 +91,70 @@ class AmbiguousError(ValueError):
 
 
 class Exact(str):
-    """The text of a value that no locale has spelled, such as a number in a workbook: 1.5, or ISO 8601."""
+    """Marks a cell that is written in the standard way whatever the locale: 1.5, or ISO 8601. Workbooks have such."""
 
     __slots__ = ()
 
 
-def _plain(text: str, decimal: str) -> str | None:
+def _to_python_number(text: str, decimal: str) -> str | None:
     """Return a number as Python writes it, or None if the text is not a number with this decimal mark."""
     if len(text) > _LONGEST_NUMBER:
         return None
-    found = _NUMBER[decimal].fullmatch(text := text.translate(_TO_ASCII))
-    if found is None:
+    text = text.translate(_TO_ASCII)
+    match = _NUMBER[decimal].fullmatch(text)
+    if match is None:
         if text.endswith((")", "-")) and (negative := _NEGATIVE.fullmatch(text)):
             digits = negative[1] or negative[2]
-            return _plain(f"-{digits}", decimal)
+            return _to_python_number(f"-{digits}", decimal)
         return text if _NOT_FINITE.fullmatch(text) else None
-    return (text.replace(found[1], "") if found[1] else text).replace(decimal, ".")
+    if thousands := match[1]:
+        text = text.replace(thousands, "")
+    return text.replace(decimal, ".")
 
 
 def plain_number(text: str, decimal: str | None, *, prefer_point: bool) -> str:
-    """Return a number as Python writes it. Without `decimal`, 1.234 is read only with `prefer_point`.
+    """Return a number as Python writes it: "1.234,5" gives "1234.5".
+
+    If `decimal` is None, both marks are tried. Then "1.234" is ambiguous, unless `prefer_point` settles it.
 
     Raises: ValueError if the text is not a number, or may be two different ones.
     """
-    readings = {plain for mark in decimal or ".," if (plain := _plain(text, mark))}
+    readings = {plain for mark in decimal or ".," if (plain := _to_python_number(text, mark))}
     if len(readings) == 1:
         return readings.pop()
     if not readings:
         other = f" with decimal={decimal!r}, which was given or which other values prove" if is_number(text) else ""
         raise ValueError(f"is not a number{other}")
-    if prefer_point and "." in text and (plain := _plain(text, ".")):
+    if prefer_point and "." in text and (plain := _to_python_number(text, ".")):
         return plain
     raise AmbiguousError(f"may be {' or '.join(sorted(readings))}; give decimal='.' or decimal=','")
 
 
 def number_shapes(texts: Iterable[str]) -> set[str]:
-    """Return the texts with 1 for each digit but 0. Few different ones remain, and numbers stay numbers."""
+    """Return the texts with 1 for each digit but 0: "23.5" and "47.9" both give "11.1". That leaves few to check."""
     return set("\0".join(texts).translate(_TO_ONES).split("\0"))
 
 
 def decimal_marks(texts: Iterable[str]) -> set[str]:
     """Return the decimal marks that some of the numbers prove, and "" if one of them can have either."""
-    marked = (text for text in number_shapes(texts) if "." in text or "," in text)
-    fitting = {"".join(mark for mark in ".," if _plain(text, mark)) for text in marked} - {""}
-    return {marks if len(marks) == 1 else "" for marks in fitting}
+    proven = set()
+    for shape in number_shapes(texts):
+        if "." in shape or "," in shape:
+            fitting = [mark for mark in ".," if _to_python_number(shape, mark)]
+            if fitting:
+                proven.add(fitting[0] if len(fitting) == 1 else "")
+    return proven
 
 
 def is_continental(rows: Sequence[Sequence[str]]) -> bool:
-    """Return whether a column has dates with dots or decimal commas, as where 1.234 is more than a thousand."""
-    cells = {cell.strip() for row in rows[-_LAST_ROWS:] for cell in row}
+    """Return whether rows have dates such as 31.12.2026 or decimal commas. In such a table, 1.234 may be 1234."""
+    cells = {cell.strip() for row in rows[-_ROWS_FOR_LOCALE:] for cell in row}
     return any(map(_DOTTED_DATE.match, cells)) or "," in decimal_marks(cells)
 
 
 def is_number(text: str) -> bool:
     """Return whether the text is a number with either decimal mark."""
-    return (text.isascii() and text.isdecimal()) or bool(_plain(text, ".") or _plain(text, ","))
+    return (text.isascii() and text.isdecimal()) or bool(_to_python_number(text, ".") or _to_python_number(text, ","))
 
 
 def is_code(text: str) -> bool:
@@ -134,15 +164,15 @@ def is_code(text: str) -> bool:
 
 def is_date(text: str) -> bool:
     """Return whether the text has the form of a date with a year of four digits or a month's name, and any time."""
-    if (found := _DATE.fullmatch(text)) is None:
+    if (match := _DATE.fullmatch(text)) is None:
         return _date_in_words(text) is not None
-    return (len(found[1]) == 4) != (len(found[4]) == 4)
+    return (len(match[1]) == 4) != (len(match[4]) == 4)  # the year is either first or last
 
 
 def _date_in_words(text: str) -> re.Match[str] | None:
     for pattern in _DATES_IN_WORDS:
-        if found := pattern.fullmatch(text):
-            return found
+        if match := pattern.fullmatch(text):
+            return match
     return None
 
 
@@ -159,12 +189,13 @@ def fit_format(texts: Collection[str], date_format: str, *, is_time: bool) -> bo
 
 
 def _from_serial(text: str) -> datetime:
-    """Read a serial date of Excel. It is a whole second if its digits allow that. Raises: ValueError."""
-    found = _SERIAL_DATE.fullmatch(text)
-    if found is None:
+    """Read a serial date of Excel. Round it to a second if its digits are too few to rule that out."""
+    match = _SERIAL_DATE.fullmatch(text)
+    if match is None:
         raise ValueError("is not a serial date")
     days = float(text.replace(",", "."))
-    seconds, uncertainty = days * 86_400, 43_200 / 10 ** len(found[1] or "")
+    seconds = days * 86_400
+    uncertainty = 43_200 / 10 ** len(match[1] or "")  # half of the last digit, in seconds
     seconds = round(seconds) if abs(seconds - round(seconds)) <= uncertainty else round(seconds, 3)
     first = datetime(1899, 12, 31 if days < 60 else 30)  # Excel counts a 29 February 1900
     try:
@@ -179,12 +210,16 @@ def is_iso(text: str) -> bool:
 
 
 def date_orders(texts: Iterable[str]) -> dict[str, set[bool]]:
-    """Return, for each separator of dates with the year at the end, what they prove: whether the day comes first."""
+    """Return, for each separator in dates that end with the year, the orders that they prove. True is day first.
+
+    "31/01/2026" gives {"/": {True}}, and "01/02/2026" gives {"/": set()}.
+    """
     proven: dict[str, set[bool]] = {}
-    for found in map(_DATE.fullmatch, texts):
-        if found and len(found[1]) < len(found[4]) == 4:
-            first, second, orders = int(found[1]), int(found[3]), proven.setdefault(found[2], set())
-            if (first > 12) != (second > 12):
+    for match in map(_DATE.fullmatch, texts):
+        if match and len(match[1]) < len(match[4]) == 4:
+            first, second = int(match[1]), int(match[3])
+            orders = proven.setdefault(match[2], set())
+            if (first > 12) != (second > 12):  # only one of them can be a month
                 orders.add(first > 12)
     return proven
 
@@ -202,27 +237,34 @@ def read_moment(text: str, date_format: str | None, day_first: bool | None) -> d
     if date_format:
         raise ValueError(f"does not fit date_format={date_format!r}")
     readings = set()
-    if (found := _DATE.fullmatch(text)) and is_date(text):
-        first, second, last = int(found[1]), int(found[3]), int(found[4])
-        orders = [(last, second, first), (last, first, second)]
-        if len(found[1]) == 4:
-            orders = [(first, second, last)]
-        elif day_first is not None or found[2] == ".":
-            orders = [orders[day_first is False]]
-        for order in orders:
+    if (match := _DATE.fullmatch(text)) and is_date(text):
+        for order in _year_month_day(match, day_first):
             with suppress(ValueError):
-                readings.add(datetime.combine(datetime(*order), read_time(found[5] or "00:00")))
-    elif found := _date_in_words(text):
-        year, month = int(found["year"]), _MONTH_NUMBERS[found["month"].lower()]
-        if len(found["year"]) == 2:
+                readings.add(datetime.combine(datetime(*order), read_time(match[5] or "00:00")))
+    elif match := _date_in_words(text):
+        year, month = int(match["year"]), _MONTH_NUMBERS[match["month"].lower()]
+        if len(match["year"]) == 2:
             year += 2000 if year < 69 else 1900  # as strptime does
         with suppress(ValueError):
-            day = datetime(year, month, int(found["day"]))
-            readings.add(datetime.combine(day, read_time(found["clock"] or "00:00")))
+            day = datetime(year, month, int(match["day"]))
+            readings.add(datetime.combine(day, read_time(match["clock"] or "00:00")))
     if len(readings) == 1:
         return readings.pop()
-    problem = "may begin with the day or with the month" if readings else "is not a date in a known form"
-    raise (AmbiguousError if readings else ValueError)(f"{problem}; give date_format=, such as '%d/%m/%Y'")
+    if readings:
+        raise AmbiguousError("may begin with the day or with the month; give date_format=, such as '%d/%m/%Y'")
+    raise ValueError("is not a date in a known form; give date_format=, such as '%d/%m/%Y'")
+
+
+def _year_month_day(match: re.Match[str], day_first: bool | None) -> list[tuple[int, int, int]]:
+    """Return the one or two ways to read a match of `_DATE`."""
+    first, second, last = int(match[1]), int(match[3]), int(match[4])
+    if len(match[1]) == 4:
+        return [(first, second, last)]
+    if day_first is False:
+        return [(last, first, second)]
+    if day_first or match[2] == ".":  # dates with dots begin with the day
+        return [(last, second, first)]
+    return [(last, second, first), (last, first, second)]
 
 
 def read_plain_moments(texts: Sequence[str]) -> list[datetime] | None:
@@ -236,7 +278,9 @@ def read_plain_moments(texts: Sequence[str]) -> list[datetime] | None:
 
 def read_time(text: str) -> time:
     """Read a time of day such as 17:05:30 or 5:05 PM. Raises: ValueError."""
-    text = ("0" + text if text[1:2] == ":" else text).upper().replace(" UTC", "Z").replace(" GMT", "Z")
+    if text[1:2] == ":":
+        text = "0" + text
+    text = text.upper().replace(" UTC", "Z").replace(" GMT", "Z")
     digits = text[:-2].strip() if text.endswith(("AM", "PM")) else text
     if _ISO_TIME.fullmatch(digits):
         with suppress(ValueError):
@@ -244,7 +288,7 @@ def read_time(text: str) -> time:
             if digits == text:
                 return clock
             if clock.hour <= 12:
-                return clock.replace(hour=clock.hour % 12 + 12 * text.endswith("PM"))
+                return clock.replace(hour=clock.hour % 12 + (12 if text.endswith("PM") else 0))
     raise ValueError("is not a time of day")
 
 

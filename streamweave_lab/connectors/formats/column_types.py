@@ -1,4 +1,12 @@
-"""RowTypes: turns the text cells of a table into items with typed fields."""
+"""Turn the rows of a table, which are lists of text cells, into items with typed fields. CSV and XLSX use this.
+
+`RowTypes.learn` looks at the first rows and decides for each column its "kind" (the name of its type), its decimal mark
+and whether its dates begin with the day. From that it makes one `Column` for each field, which reads the cells. Then
+`convert` reads one row, and `convert_columns` many. `snapshot` saves the decisions, so that a resumed run keeps them.
+
+A guessed kind is "int", "float", "bool", "date", "datetime" or "str"; or BY_CELL if the first rows had no value, so
+that each cell is guessed alone; or UNREAD if the column was not examined.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +16,7 @@ from difflib import get_close_matches
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.connectors.formats import cell_values as values
+from streamweave_lab.connectors.formats import cell_values
 from streamweave_lab.connectors.formats.cell_values import Exact
 from streamweave_lab.connectors.formats.columns import (
     NUMBERS,
@@ -41,18 +49,23 @@ if TYPE_CHECKING:
 
 __all__ = ["RowTypes", "Spelling"]
 
-_GUESSED = {name: kind | None for name, kind in KINDS.items() if kind is not str}
+_ANNOTATION_BY_KIND = {name: kind | None for name, kind in KINDS.items() if kind is not str}
+"""The annotation of a guessed column. Any of its cells may be missing."""
 _NAMES_SHOWN = 50
-_UNDECIDED = ""
+_CONFLICTING_MARKS = ""
 """Stands for the decimal mark where some values prove the one and some the other."""
 
 
 class RowTypes:
     """Converts the rows of one table. Call `learn` or `restore` first, or else the first row decides.
 
-    Each row also gets those columns of `added` that the table lacks. `others` has what other files have shown.
+    `types` is the user's class, or "guess", or None. With None, only those columns are guessed in which the graph needs
+    values, as when it calculates with them; `uses` says what the graph does with each column.
+    `names` are the table's columns, and `spelling` has the user's options for numbers, dates and missing values.
+    `added` has columns from the file's path, which each row gets unless the table has them.
+    `others` has what the other files of the source have shown.
     `given` has the types of the columns that "guess" shall not guess. With it, an empty guessed text is None.
-    `uses` says what the graph does with the columns. Without `types`, those in which it needs values are guessed.
+
     Raises: ValueError if a required field or a given type has no column, or if several columns fit a field.
     """
 
@@ -67,63 +80,81 @@ class RowTypes:
         given: Mapping[str, Any] | None = None,
         uses: FieldUses = NO_USES,
     ) -> None:
-        self._types, self._spelling, self._others = types, spelling, others or TableFindings(Findings(), "")
-        own, self._width = set(names), len(names)
-        self._added = {name: value for name, value in (added or {}).items() if name not in own}
+        self._types = types
+        self._spelling = spelling
+        self._other_files = others or TableFindings(Findings(), path="")
+        self._width = len(names)
+        """How many columns the table itself has. The added ones follow them in `_names`."""
+        in_table = set(names)
+        self._added = {name: value for name, value in (added or {}).items() if name not in in_table}
         self._names = [*names, *self._added]
-        self._given, self._has_missing_texts = given or {}, given is not None
-        _check_given(self._given, self._names)
-        self._uses, self._is_by_use = uses, types is None
-        self._unread: set[str] = set()
+        self._given_types = given or {}
+        self._empty_text_is_none = given is not None
+        _check_given(self._given_types, self._names)
+        self._uses = uses
+        self._guesses_by_use = types is None
+        self._text_only: set[str] = set()
         """The columns that stay text because the graph needs no values in them."""
-        if self._is_by_use:
-            self._unread = {name for name in self._names if not uses.needs_values(name)}
-            self._unread |= {name for pair in uses.pairs if self._unread.intersection(pair) for name in pair}
-            self._types = None if self._unread.issuperset(self._names) else "guess"
+        if self._guesses_by_use:
+            self._text_only = {name for name in self._names if not uses.needs_values(name)}
+            # Of two columns that the graph compares or adds, both must be text if one is.
+            self._text_only |= {name for pair in uses.pairs if self._text_only.intersection(pair) for name in pair}
+            self._types = None if self._text_only.issuperset(self._names) else "guess"
+        self._fields: list[tuple[int, Field]]
+        """The fields of an item, each with the index of its column."""
         if isinstance(types, type):
-            self._fields = self._match(types)
+            self._fields = self._match_fields(types)
         else:
             self._fields = [(index, Field(name, name, str)) for index, name in enumerate(self._names)]
-        self._build = builder(types, [field.name for _, field in self._fields])
+        self._build_items = builder(types, [field.name for _, field in self._fields])
         self._learned: list[list[Any]] = []
-        """For each field: the guessed kind, the decimal mark, and whether the day comes first."""
+        """For each field [kind, decimal mark, whether the day comes first]; None is unknown. Empty before `learn`."""
         self._columns: list[Column] = []
-        self._are_cells_values = self._types is None and not (self._added or any(map(uses.needs_missing, names)))
+        has_only_own_texts = self._types is None and not self._added
+        self._passes_cells_unchanged = has_only_own_texts and not any(map(uses.needs_missing, names))
         """Whether each cell is sent as it is. Then a very wide table needs no Column for each."""
         self._assumes_point = False
+        """Whether 1.250 will be read with an unproven decimal point, and the other files have yet to learn that."""
 
     @property
     def has_values(self) -> bool:
         """Whether some column may be more than text."""
         return self._types is not None
 
-    def _match(self, types: type) -> list[tuple[int, Field]]:
-        """Return the fields of the class that have a column, each with its index."""
-        places: dict[str, list[int]] = {}
+    def _match_fields(self, types: type) -> list[tuple[int, Field]]:
+        """Return the fields of the class that have a column, each with its index. Case and punctuation are ignored."""
+        indexes_by_name: dict[str, list[int]] = {}
         for index, name in enumerate(self._names):
-            if index < self._width or simplified(name) not in places:
-                places.setdefault(simplified(name), []).append(index)
-        fields = [(self._column_of(field, name, places), field) for name, field in _named_fields(types).items()]
-        if not (found := [(index, field) for index, field in fields if index is not None]):
+            if index < self._width or simplified(name) not in indexes_by_name:  # an added column yields to an own one
+                indexes_by_name.setdefault(simplified(name), []).append(index)
+        fields = [
+            (self._column_of(field, name, indexes_by_name), field) for name, field in _named_fields(types).items()
+        ]
+        matched = [(index, field) for index, field in fields if index is not None]
+        if not matched:
             raise ValueError(
                 f"none of the columns {_listed(self._names)} is a field of types=; name them with columns="
             )
-        as_fields = {index: field.column for index, field in found}
-        self._others.note_defaults(types, [as_fields.get(index, name) for index, name in enumerate(self._names)])
-        return found
+        # Warn if a field gets its default because its column seems to be renamed.
+        field_by_index = {index: field.column for index, field in matched}
+        names = [field_by_index.get(index, name) for index, name in enumerate(self._names)]
+        self._other_files.note_defaults(types, names)
+        return matched
 
-    def _column_of(self, field: Field, attribute: str, places: dict[str, list[int]]) -> int | None:
+    def _column_of(self, field: Field, attribute: str, indexes_by_name: dict[str, list[int]]) -> int | None:
+        """Return the index of a field's column; None if it has none but a default. Raises: ValueError."""
         # Our sinks name a column after the attribute, also if the class gives it another name in files.
-        name = field.column if simplified(field.column) in places else attribute
-        alike = places.get(simplified(name), [])
-        alike = [index for index in alike if self._names[index] == name] or alike
-        if len(alike) > 1 or (field.required and not alike):
-            names = _listed([self._names[index] for index in alike] or self._names)
+        name = field.column if simplified(field.column) in indexes_by_name else attribute
+        candidates = indexes_by_name.get(simplified(name), [])
+        if exact := [index for index in candidates if self._names[index] == name]:
+            candidates = exact
+        if len(candidates) > 1 or (field.required and not candidates):
+            names = _listed([self._names[index] for index in candidates] or self._names)
             raise ValueError(
-                f"{'more than one' if alike else 'none'} of the columns {names} fits the field "
+                f"{'more than one' if candidates else 'none'} of the columns {names} fits the field "
                 f"{field.column!r}; name the columns with columns=[...], and add header=True if the file has a header"
             )
-        return alike[0] if alike else None
+        return candidates[0] if candidates else None
 
     def learn(self, rows: Sequence[Sequence[str]]) -> None:
         """Find decimal marks, the order of dates and, for "guess", the kinds of the columns in some rows.
@@ -135,40 +166,49 @@ class RowTypes:
         if self._types is None:
             self._learned = [[UNREAD, None, None]] * len(self._fields)
             return
-        cells = [[] if field.name in self._unread else self._cells(rows, index) for index, field in self._fields]
+        cells = [[] if field.name in self._text_only else self._cells(rows, index) for index, field in self._fields]
         absent = self._spelling.absent
-        spelled = [{cell.strip() for cell in set(each)} - absent for each in map(_spelled, cells)]
+        distinct_texts = [{cell.strip() for cell in set(each)} - absent for each in map(_without_exact, cells)]
         if isinstance(self._types, type):
-            kinds = [bare(field.kind)[0] for _, field in self._fields]
-            names = [getattr(kind, "__name__", "") for kind in kinds]
+            field_types = [bare(field.kind)[0] for _, field in self._fields]
+            kinds = [getattr(each, "__name__", "") for each in field_types]
         else:
-            names = self._guessed_kinds(cells)
-            kinds = [BY_CELL if name == BY_CELL else GIVEN_KINDS.get(name, str) for name in names]
-        pairs = list(zip(kinds, spelled, strict=True))
-        marks = self._decimal_marks([texts if kind in (*NUMBERS, BY_CELL) else None for kind, texts in pairs])
-        orders = self._date_orders([texts if kind in (date, datetime, BY_CELL) else None for kind, texts in pairs])
-        learned = zip(self._fields, names, marks, orders, strict=True)
-        self.restore({index: list(each) for (index, _), *each in learned})
+            kinds = self._guessed_kinds(cells)
+            field_types = [BY_CELL if kind == BY_CELL else GIVEN_KINDS.get(kind, str) for kind in kinds]
+        pairs = list(zip(field_types, distinct_texts, strict=True))
+        marks = self._decimal_marks([texts if each in (*NUMBERS, BY_CELL) else None for each, texts in pairs])
+        orders = self._date_orders([texts if each in (date, datetime, BY_CELL) else None for each, texts in pairs])
+        learned = zip(self._fields, kinds, marks, orders, strict=True)
+        self.restore({index: [kind, mark, day_first] for (index, _), kind, mark, day_first in learned})
 
     def _guessed_kinds(self, columns: list[list[str]]) -> list[str]:
-        """Return the name of the kind of each column."""
-        known = dict.fromkeys(self._unread, UNREAD) | {
-            name: bare(kind)[0].__name__ for name, kind in self._given.items()
-        }
+        """Return the kind of each column, given the cells of each."""
+        fixed = dict.fromkeys(self._text_only, UNREAD)
+        fixed |= {name: bare(annotation)[0].__name__ for name, annotation in self._given_types.items()}
         cells = dict(zip(self._names, columns, strict=True))
-        own = {name: self._guessed_kind(name, cells[name], self._uses.of(name)) for name in cells if name not in known}
+        guessed = {
+            name: self._guessed_kind(name, cells[name], self._uses.of(name)) for name in cells if name not in fixed
+        }
+        # If the graph adds or compares two columns and one has texts, the other is used as text too: "A" + "07".
         for pair in self._uses.pairs:
-            if any(own.get(name) in ("str", "") and any(cells[name]) for name in pair):  # such as "A" + "07"
-                for name in filter(own.__contains__, pair):
-                    own[name] = "str" if self._is_by_use else self._guessed_kind(name, cells[name], Use.TEXT)
-        found = (self._others.kinds(own) if own else {}) | known
-        return [found[name] or BY_CELL for name in self._names]
+            if any(guessed.get(name) in ("str", "") and any(cells[name]) for name in pair):
+                for name in pair:
+                    if name in guessed:
+                        guessed[name] = (
+                            "str" if self._guesses_by_use else self._guessed_kind(name, cells[name], Use.TEXT)
+                        )
+        in_all_files = self._other_files.kinds(guessed) if guessed else {}
+        kinds = in_all_files | fixed
+        return [kinds[name] or BY_CELL for name in self._names]
 
     def _guessed_kind(self, name: str, cells: list[str], use: Use) -> str:
+        """Return the kind of one column; "" if it has no values. It may ignore a few stray texts, such as "#DIV/0!"."""
         absent = self._spelling.absent
         texts = {cell.strip() for cell in set(cells)} - absent
         kind = guess_kind(texts, self._spelling, use)
-        if kind != "str" or not (use or self._uses.shows_all):  # a cell that nothing reads must not cost its row
+        # A stray text costs its row, which must not happen for a column that no node reads.
+        may_be_read = use or self._uses.shows_all
+        if kind != "str" or not may_be_read:
             return kind
         counts = Counter(map(str.strip, cells))
         for text in absent:
@@ -176,10 +216,12 @@ class RowTypes:
         kind = guess_among_strays(counts, self._spelling, use)
         if kind == "str" or use & NEEDS_VALUES:
             return kind
-        # The graph works with this column as text too, so a word in it may be data.
+        # The graph works with this column as text too, so a word in it, such as "several", may be data. It is a stray
+        # only if the code of the user's functions names the column, and none of the words.
         words = words_among(texts, self._spelling)
-        is_read, is_expected = name in self._uses.function_texts, bool(words & self._uses.function_texts)
-        return kind if not words or (is_read and not is_expected) else "str"
+        function_reads_column = name in self._uses.function_texts
+        function_expects_word = bool(words & self._uses.function_texts)
+        return kind if not words or (function_reads_column and not function_expects_word) else "str"
 
     def _cells(self, rows: Sequence[Sequence[str]], index: int) -> list[str]:
         if index < self._width:
@@ -188,29 +230,33 @@ class RowTypes:
         return [] if value is None else [Exact(value)]
 
     def _decimal_marks(self, columns: list[set[str] | None]) -> list[str | None]:
-        """Return the decimal mark for each column. Those that do not hold numbers are None."""
+        """Return each column's decimal mark, or None if unknown. `columns` has its texts, or None if not numbers."""
         if self._spelling.decimal or not any(each is not None for each in columns):
             return [self._spelling.decimal] * len(columns)
-        found = [values.decimal_marks(texts) if texts else set() for texts in columns]
-        in_file = set[str]().union(*found) - {""}
-        in_files = self._others.decimal_marks(in_file)
-        # A comma as the delimiter is itself a sign of the decimal point.
-        doubts = self._others.style != "," and self._others.has_decimal_comma
-        common = in_file or in_files or ({".", ","} if doubts else set())
-        self._assumes_point = not common and self._spelling.prefer_point and any(found)
-        proven = (marks - {""} or common for marks in found)
-        return [_UNDECIDED if len(marks) > 1 else min(marks, default=None) for marks in proven]
+        by_column = [cell_values.decimal_marks(texts) if texts else set() for texts in columns]  # "" fits both marks
+        in_file = set[str]().union(*by_column) - {""}
+        in_files = self._other_files.decimal_marks(in_file)
+        fallback = in_file or in_files
+        # A decimal comma in a file with another delimiter makes 1.250 ambiguous here, unless commas are our delimiter.
+        if not fallback and self._other_files.style != "," and self._other_files.has_decimal_comma:
+            fallback = {".", ","}
+        self._assumes_point = not fallback and self._spelling.prefer_point and any(by_column)
+        proven = (marks - {""} or fallback for marks in by_column)
+        return [_CONFLICTING_MARKS if len(marks) > 1 else min(marks, default=None) for marks in proven]
 
     def _date_orders(self, columns: list[set[str] | None]) -> list[bool | None]:
-        """Return for each column whether its dates begin with the day."""
-        found = [values.date_orders(texts) if texts else {} for texts in columns]
-        in_file = {mark: set[bool]().union(*(each.get(mark, ()) for each in found)) for mark in "/-."}
-        in_files = {mark: self._others.date_orders(mark, own) for mark, own in in_file.items()}
+        """Return for each column whether its dates begin with the day, or None if unknown.
+
+        `columns` has its texts, or None if not dates. Evidence counts only among dates with the same separator.
+        """
+        by_column = [cell_values.date_orders(texts) if texts else {} for texts in columns]
+        in_file = {mark: set[bool]().union(*(each.get(mark, ()) for each in by_column)) for mark in "/-."}
+        in_files = {mark: self._other_files.date_orders(mark, own) for mark, own in in_file.items()}
         orders: list[bool | None] = []
-        for texts, own in zip(columns, found, strict=True):
-            marks = "/-." if texts == set() else own  # an empty column may get any dates
-            common = {each for mark in marks for each in in_file[mark] or in_files[mark]}
-            proven = set[bool]().union(*own.values()) or common
+        for texts, in_column in zip(columns, by_column, strict=True):
+            separators = "/-." if texts == set() else in_column  # an empty column may get any dates
+            fallback = {order for mark in separators for order in in_file[mark] or in_files[mark]}
+            proven = set[bool]().union(*in_column.values()) or fallback
             orders.append(proven.pop() if len(proven) == 1 else None)
         return orders
 
@@ -223,34 +269,45 @@ class RowTypes:
         if not state:
             return
         known = {int(index): each for index, each in state.items()}
-        self._learned, self._columns = [known.get(index, ["str", None, None]) for index, _ in self._fields], []
+        self._learned = [known.get(index, ["str", None, None]) for index, _ in self._fields]
+        self._columns = []
 
     @property
     def columns(self) -> list[Column]:
         """The reader of each field; none before `learn` or `restore`."""
         if self._learned and not self._columns:
-            spelled = cache(self._spelling_with)
-            pairs = zip(self._fields, self._learned, strict=True)
-            self._columns = [self._new_column(*field, kind, spelled(*found)) for field, (kind, *found) in pairs]
+            spelling_with = cache(self._spelling_with)  # columns share equal spellings
+            self._columns = [
+                self._new_column(index, field, kind, spelling_with(decimal, day_first))
+                for (index, field), (kind, decimal, day_first) in zip(self._fields, self._learned, strict=True)
+            ]
         return self._columns
 
     def _spelling_with(self, decimal: str | None, day_first: bool | None) -> Spelling:
-        given = self._spelling
-        prefer_point = given.prefer_point and decimal != _UNDECIDED
-        return Spelling(given.decimal or decimal or None, *given[1:3], prefer_point, day_first)
+        """Return the user's options, completed by what was learned about one column."""
+        options = self._spelling
+        return options._replace(
+            decimal=options.decimal or decimal or None,
+            prefer_point=options.prefer_point and decimal != _CONFLICTING_MARKS,
+            day_first=day_first,
+        )
 
     def _new_column(self, index: int, field: Field, guessed: str, spelling: Spelling) -> Column:
-        types, make, use = self._types, Column, self._uses.of(field.name)
-        if (kind := self._given.get(field.name)) is not None:
-            types, field = None, field._replace(kind=kind if kind is str else kind | None)
-        elif field.name in self._unread:
-            types, field = None, field._replace(kind=self._kind_of_text(field.name))
+        types = self._types  # becomes None for a column that is not guessed although others are
+        column_class = Column
+        use = self._uses.of(field.name)
+        if (kind := self._given_types.get(field.name)) is not None:
+            types = None
+            field = field._replace(kind=kind if kind is str else kind | None)
+        elif field.name in self._text_only:
+            types = None
+            field = field._replace(kind=self._kind_of_text(field.name))
         elif types == "guess":
-            field = field._replace(kind=_GUESSED.get(guessed) or self._kind_of_text(field.name))
+            field = field._replace(kind=_ANNOTATION_BY_KIND.get(guessed) or self._kind_of_text(field.name))
             # A column was UNREAD if a run has resumed with a graph that uses it in a new way.
-            make = UndecidedColumn if guessed in (BY_CELL, UNREAD) else Column
+            column_class = UndecidedColumn if guessed in (BY_CELL, UNREAD) else Column
         if index < self._width:
-            return make(index, field, spelling, types, self._note_comma, use)
+            return column_class(index, field, spelling, types, self._note_comma, use)
         value = self._added[self._names[index]]
         if value is None and not isinstance(self._types, type):
             field = field._replace(kind=Any)
@@ -259,15 +316,17 @@ class RowTypes:
         return column
 
     def _kind_of_text(self, name: str) -> Any:
-        has_missing = self._uses.needs_missing(name) if self._is_by_use else self._has_missing_texts
+        """Return the annotation of a text column, which decides whether an empty cell is "" or None."""
+        has_missing = self._uses.needs_missing(name) if self._guesses_by_use else self._empty_text_is_none
         return str | None if has_missing else str
 
     def _note_comma(self) -> None:
-        self._others.decimal_marks(",")
+        """Tell the other files that a later row has proven a decimal comma."""
+        self._other_files.decimal_marks(",")
 
     @property
     def detected_format(self) -> dict[str, str]:
-        """The findings, for the Status."""
+        """The decisions of `learn` in words, for the run's status."""
         found = {"decimal": " and ".join(sorted({mark for _, mark, _ in self._learned if mark}))}
         orders = {"day first" if first else "month first" for _, _, first in self._learned if first is not None}
         found["dates"] = " and ".join(sorted(orders))
@@ -276,22 +335,22 @@ class RowTypes:
             found["types"] = ", ".join(f"{name}: {learned[0]}" for name, learned in pairs)
         return {key: text for key, text in found.items() if text}
 
-    def _begin(self, row: Sequence[str]) -> None:
+    def _before_first_row(self, row: Sequence[str]) -> None:
         if not self._learned:
             self.learn([row])
         self.note_reading()
 
     def note_reading(self) -> None:
-        """Note that rows are read with the findings so far."""
+        """Note that rows are now being read. If a decimal point is only assumed, a later comma causes a warning."""
         if self._assumes_point:  # only now, because a later file may still settle it while no row is read
             self._assumes_point = False
-            self._others.assume_point()
+            self._other_files.assume_point()
 
     def convert(self, cells: Sequence[str]) -> Any:
         """Return the item of one row. Raises: ValueError, which names the column and the value."""
         if self._assumes_point or not self._learned:
-            self._begin(cells)
-        if self._are_cells_values:
+            self._before_first_row(cells)
+        if self._passes_cells_unchanged:
             return dict(zip(self._names, map(str, cells), strict=False))
         fields = {}
         for column in self.columns:
@@ -299,16 +358,17 @@ class RowTypes:
                 fields[column.field.name] = column.read(cells[column.index])
             except ValueError as error:
                 if column.field.required or not isinstance(error, MissingError):
-                    raise ValueError(self._refusal(column, cells, error)) from None
+                    raise ValueError(self._refusal_message(column, cells, error)) from None
         return self._types(**fields) if isinstance(self._types, type) else fields
 
-    def _refusal(self, column: Column, cells: Sequence[str], error: ValueError) -> str:
+    def _refusal_message(self, column: Column, cells: Sequence[str], error: ValueError) -> str:
         name = self._names[self._fields[self.columns.index(column)][0]]
         cell = (column.value or "") if isinstance(column, AddedColumn) else cells[column.index]
         hint = ""
+        # A word among guessed dates would not be helped by `date_format=`.
         if column.is_guessed and "date_format" in str(error) and not any(map(str.isdigit, cell)):
             error = ValueError("is not a date")
-        if column.is_guessed and "=" not in str(error):
+        if column.is_guessed and "=" not in str(error):  # the error names no option yet
             hint = (
                 f"; correct the cell, or give missing=[{cell.strip()[:80]!r}] if it stands for no value, "
                 f"or types={{{name!r}: str}} if the column is text"
@@ -318,16 +378,17 @@ class RowTypes:
     def convert_columns(self, columns: Sequence[Sequence[str]]) -> list[Any] | None:
         """Return the items of many rows, given as columns; None if some row needs `convert`."""
         if self._assumes_point or not self._learned:
-            self._begin([column[0] for column in columns])
-        if self._are_cells_values:
-            return self._build(columns[: self._width])
+            self._before_first_row([column[0] for column in columns])
+        if self._passes_cells_unchanged:
+            return self._build_items(columns[: self._width])
         try:
-            return self._build([column.read_all(columns[column.index]) for column in self.columns])
+            return self._build_items([column.read_all(columns[column.index]) for column in self.columns])
         except ValueError:
             return None
 
 
 def _check_given(given: Mapping[str, Any], names: Sequence[str]) -> None:
+    """Raise ValueError if the mapping in `types=` names a column that the table lacks."""
     for name in given:
         if name not in names:
             close = get_close_matches(name, names, n=1)
@@ -342,7 +403,7 @@ def _named_fields(types: Any) -> dict[str, Field]:
         return {field.name: field for field in fields}
     named = dict(zip(types.model_fields, fields, strict=True))
     validators = types.__pydantic_decorators__.model_validators.values()
-    wants_raw = any(each.info.mode != "after" for each in validators)
+    wants_raw = any(each.info.mode != "after" for each in validators)  # a pydantic validator sees the unconverted row
     for name, info in types.model_fields.items():
         kind, is_optional, _ = bare(named[name].kind)
         # Such a model decodes the text itself.
@@ -351,7 +412,8 @@ def _named_fields(types: Any) -> dict[str, Field]:
     return named
 
 
-def _spelled(cells: list[str]) -> list[str]:
+def _without_exact(cells: list[str]) -> list[str]:
+    """Drop the cells that a workbook stores as numbers or dates, because they prove nothing about the locale."""
     return [cell for cell in cells if type(cell) is not Exact]
 
 

@@ -1,4 +1,14 @@
-"""Recognises the rows of a table that are not data: units under the header, and totals at the end."""
+"""Recognise two kinds of rows in a CSV file or a sheet that are not data: units, and totals at the end.
+
+    shop,  weight
+    ,      kg        <- `is_units_row`
+    North, 2
+    South, 3
+    Total, 5         <- `Totals.judge`
+
+The "label" of a row is its first cell that is not empty, if that begins with a word such as "Total".
+`kind_of` classifies a cell as "number", "date", "address" or "text", or "" if it is missing.
+"""
 
 from __future__ import annotations
 
@@ -14,34 +24,37 @@ from streamweave_lab.connectors.formats.headers import kind_of
 
 Row = Sequence[str]
 
-_COMPARED = 20
+_ROWS_COMPARED = 20
 """How many rows show which columns have numbers or dates."""
-_ADDED_UP = 100
+_ROWS_ADDED_UP = 100
 """How many rows are added up in a table whose end is not known yet."""
-_MOST_COLUMNS = 200
+_MAX_COLUMNS = 200
+"""Further columns are not looked at."""
 
-_SYMBOL = (
+_UNIT_SYMBOL = (
     r"[kmcdnuµμMG]?(?:m|g|s|l|L|W|Wh|V|A|Ah|J|N|Pa|Hz|B|bar|mol)|hPa|ha|t|h|d|K|C|F|min|sec|ft|in|mi|lbs?|oz|psi|mph|kn|"
     r"kts?|rpm|bpm|ppm|ppb|dB|lx|lux|kcal|mmHg|[KMG]iB|EUR|USD|GBP|CHF|JPY|UTC|GMT|CET|"
     r"(?i:deg(?:rees?)? ?[CF]?|celsius|percent|pct|pcs|pieces|units?|count|(?:second|minute|hour|day|year|gram|"
     r"met(?:er|re)|lit(?:er|re)|euro|dollar)s?)"
 )
 _UNIT = re.compile(
-    rf"(?:in )?(?:{_SYMBOL})\^?[23]?(?:[/*·](?:{_SYMBOL})\^?[23]?)*|[^\d#]{{0,10}}[°%‰€$£¥²³Ω][^\d]{{0,10}}|"
-    r"(?i:(?:yyyy|yy|mm|dd|hh|ss)(?:[-./: T]?(?:yyyy|yy|mm|dd|hh|ss))+)"
+    rf"(?:in )?(?:{_UNIT_SYMBOL})\^?[23]?(?:[/*·](?:{_UNIT_SYMBOL})\^?[23]?)*|"  # kg, in EUR, m/s^2
+    r"[^\d#]{0,10}[°%‰€$£¥²³Ω][^\d]{0,10}|"  # °C, % of sales
+    r"(?i:(?:yyyy|yy|mm|dd|hh|ss)(?:[-./: T]?(?:yyyy|yy|mm|dd|hh|ss))+)"  # dd.mm.yyyy
 )
 _IN_BRACKETS = re.compile(r"\[(.*)\]|\((.*)\)")
 _NO_UNIT = re.compile(r"|[-–]+|units?:?|text|string|name|id|date|time", re.IGNORECASE)
 """What a row of units has above a column of texts."""
-_WORD = r"(?:grand |sub-?)?totals?|sum|summe|gesamt(?:summe|ergebnis)?|insgesamt|totaal|totale|somme|suma"
-_LABEL = re.compile(rf"(?:{_WORD})\b", re.IGNORECASE)
-_ONLY_LABEL = re.compile(rf"(?:{_WORD})(?: \d{{4}}| general| général)? ?:?", re.IGNORECASE)
-_LINE_WITH_LABEL = re.compile(rf"\W*(?:{_WORD})\b", re.IGNORECASE)
+_TOTAL_WORD = r"(?:grand |sub-?)?totals?|sum|summe|gesamt(?:summe|ergebnis)?|insgesamt|totaal|totale|somme|suma"
+_LABEL = re.compile(rf"(?:{_TOTAL_WORD})\b", re.IGNORECASE)
+_ONLY_LABEL = re.compile(rf"(?:{_TOTAL_WORD})(?: \d{{4}}| general| général)? ?:?", re.IGNORECASE)
+"""Matches "Total:" and "Total 2024", but not "Total Energies"."""
+_LINE_WITH_LABEL = re.compile(rf"\W*(?:{_TOTAL_WORD})\b", re.IGNORECASE)
 
 
 def is_units_row(row: Row, below: Sequence[Row]) -> bool:
     """Return whether a row has a known unit above numbers or dates, and nothing that data would have."""
-    cells = [cell.strip() for cell in row[:_MOST_COLUMNS]]
+    cells = [cell.strip() for cell in row[:_MAX_COLUMNS]]
     if any(kind_of(cell) not in ("", "text") for cell in cells):
         return False
     with_values = _value_columns(below, len(cells))
@@ -57,7 +70,7 @@ def may_be_totals(line: str) -> bool:
 
 
 class Totals(NamedTuple):
-    """What the first rows of a table say about a last row that begins with a word such as "Total". JSON can hold it."""
+    """A summary of a table's first rows, by which its last row is judged. Checkpoints save it as a list."""
 
     width: int
     value_columns: list[int]
@@ -69,45 +82,51 @@ class Totals(NamedTuple):
     is_whole: bool
     """Whether those were all."""
     labels: list[str]
-    """The words for totals that are also in the data."""
+    """The labels that rows of data have too, so that they prove nothing."""
 
     @classmethod
     def of(cls, rows: Sequence[Row], width: int, *, is_whole: bool) -> Totals:
         """Look at the first rows of a table. `is_whole` says that it has no more."""
         if rows and _label_of(rows[-1]):
-            rows = added = rows[:-1]
+            rows = rows[:-1]
+            summed = rows
         else:
-            added = [] if is_whole else rows[:_ADDED_UP]
-        if is_whole and not added:
+            summed = [] if is_whole else rows[:_ROWS_ADDED_UP]
+        if is_whole and not summed:  # the last row has no label, or no rows above it
             return cls(width, [], [], 0, is_whole, [])
-        columns = _value_columns(added, width)
-        sums = [_sums(added, index) for index, kind in columns.items() if kind == "number"]
-        labels = {label[1] for label in map(_label_of, rows) if label and _ONLY_LABEL.fullmatch(label[1])}
-        return cls(width, list(columns), sums, len(added), is_whole, sorted(labels))
+        columns = _value_columns(summed, width)
+        sums = [_sums(summed, index) for index, kind in columns.items() if kind == "number"]
+        labels = {text for _, text in filter(None, map(_label_of, rows)) if _ONLY_LABEL.fullmatch(text)}
+        return cls(width, list(columns), sums, len(summed), is_whole, sorted(labels))
 
     def without_totals(self, rows: Sequence[Row], *, is_sure: bool) -> Sequence[Row]:
-        """Return the first rows without a last one that has totals. With `is_sure`, its word is proof enough."""
-        has_totals = rows and (has_label(rows[-1]) if is_sure else self.judge(rows[-1]) == "totals")
+        """Return the first rows without a last one that has totals. With `is_sure`, its label is proof enough."""
+        if not rows:
+            return rows
+        has_totals = has_label(rows[-1]) if is_sure else self.judge(rows[-1]) == "totals"
         return rows[:-1] if has_totals else rows
 
     def judge(self, row: Row) -> Literal["totals", "data", "unclear"]:
         """Return what the last row is. A shop may be called Total, so the word alone proves nothing."""
         if (label := _label_of(row)) is None:
             return "data"
-        place, word = label
-        if place in self.value_columns or len(row) < self.width:
+        label_index, word = label
+        # A row of data would not have a word in a column of numbers or dates, nor too few cells.
+        if label_index in self.value_columns or len(row) < self.width:
             return "totals"
-        others = row[place + 1 :]
+        others = row[label_index + 1 :]
         if word in self.labels or "date" in map(kind_of, others):
             return "data"
         has_words = any(kind_of(cell) == "text" and any(map(str.isalpha, cell)) for cell in others)
-        is_plain = not has_words and _ONLY_LABEL.fullmatch(word)
-        numbers = [(_number(row[index], mark), total, size) for index, mark, total, size in self.sums]
+        is_bare_label = not has_words and _ONLY_LABEL.fullmatch(word)
+        numbers = [(_number_or_zero(row[index], mark), total, unsigned) for index, mark, total, unsigned in self.sums]
+        # Does a number equal the sum of its column, apart from rounding?
         if any(total and isclose(number, total, rel_tol=1e-3, abs_tol=0.011) for number, total, _ in numbers):
-            return "totals" if is_plain else "unclear"
-        if self.is_whole or not is_plain:
+            return "totals" if is_bare_label else "unclear"
+        if self.is_whole or not is_bare_label:
             return "data"
-        is_huge = self.rows >= _COMPARED and any(abs(number) >= size > 0 for number, _, size in numbers)
+        # Only the first rows were added up. A number that is as large as all of them together must be a total.
+        is_huge = self.rows >= _ROWS_COMPARED and any(abs(number) >= unsigned > 0 for number, _, unsigned in numbers)
         return "totals" if is_huge else "unclear"
 
 
@@ -117,6 +136,7 @@ def has_label(row: Row) -> bool:
 
 
 def _label_of(row: Row) -> tuple[int, str] | None:
+    """Return the index and the text of a row's label; None if it has none."""
     for index, cell in enumerate(row):
         if text := cell.strip():
             return (index, text) if _LABEL.match(text) else None
@@ -126,21 +146,22 @@ def _label_of(row: Row) -> tuple[int, str] | None:
 def _value_columns(rows: Sequence[Row], width: int) -> dict[int, str]:
     """Return "number" or "date" for each column that has mostly those."""
     columns = {}
-    for index in range(min(width, _MOST_COLUMNS)):
-        kinds = Counter(kind for row in rows[:_COMPARED] if index < len(row) and (kind := kind_of(row[index])))
+    for index in range(min(width, _MAX_COLUMNS)):
+        kinds = Counter(kind for row in rows[:_ROWS_COMPARED] if index < len(row) and (kind := kind_of(row[index])))
         if kinds and (usual := kinds.most_common(1)[0][0]) in ("number", "date"):
             columns[index] = usual
     return columns
 
 
 def _sums(rows: Sequence[Row], index: int) -> tuple[int, str, float, float]:
+    """Return the entry of `Totals.sums` for a column."""
     cells = [row[index].strip() for row in rows if index < len(row)]
     mark = "," if "," in decimal_marks(cells) else "."
-    numbers = [_number(cell, mark) for cell in cells]
+    numbers = [_number_or_zero(cell, mark) for cell in cells]
     return index, mark, sum(numbers), sum(map(abs, numbers))
 
 
-def _number(cell: str, mark: str) -> float:
+def _number_or_zero(cell: str, mark: str) -> float:
     """Return the number in a cell; 0 if it has none, or a huge one."""
     with suppress(ValueError):
         number = float(plain_number(cell.strip(), mark, prefer_point=True))

@@ -1,4 +1,8 @@
-"""Findings: what the files of one source have shown so far, so that no file is judged alone."""
+"""Findings: the facts and warnings that the readers of all files of one source share.
+
+One file may be ambiguous where another is clear, as about the decimal mark. So each reader notes what its file shows in
+`known`, and looks there for what the others have shown. Readers also leave warnings here, which the source logs.
+"""
 
 from __future__ import annotations
 
@@ -14,41 +18,47 @@ class Findings:
 
     def __init__(self, known: Mapping[str, Any] | None = None) -> None:
         self.known: dict[str, Any] = dict(known or {})
-        """Small values that JSON can hold. Replace a value; do not change it."""
-        self._warnings: deque[tuple[str, str]] = deque()
-        self._told: set[tuple[str, object]] = set()
+        """Small values that JSON can hold, by topic. Replace a value instead of changing it: threads share it."""
+        self._pending_warnings: deque[tuple[str, str]] = deque()
+        self._warned: set[tuple[str, object]] = set()
+        """The event and the `about` of each warning so far."""
 
     def warn(self, event: str, message: str, about: object = None) -> None:
         """Have the source report a warning, once in a run for each `about`; by default, for each message."""
-        if (key := (event, message if about is None else about)) not in self._told:
-            self._told.add(key)
-            self._warnings.append((event, message))
+        if (key := (event, message if about is None else about)) not in self._warned:
+            self._warned.add(key)
+            self._pending_warnings.append((event, message))
 
     def take_warnings(self) -> Iterator[tuple[str, str]]:
         """Yield the events and messages that have not been reported."""
-        while self._warnings:
-            yield self._warnings.popleft()
+        while self._pending_warnings:
+            yield self._pending_warnings.popleft()
 
     def follows_uses(self) -> bool:
-        """Return whether the uses of a column may decide its type. Ask before `note_columns`.
+        """Return whether a column's type may depend on how the graph uses it, as when it calculates with the column.
 
-        They may not in a run that an earlier release began, because the state of its other nodes has texts.
+        It may not in a run that was begun by a release without that rule, because the saved state of the other nodes
+        has texts. Such a run is recognised by having "columns" but no answer, so call this before `note_columns`.
         """
         return bool(self.known.setdefault("follows uses", "columns" not in self.known))
 
     def note_earlier_release(self) -> None:
-        """Note that the run was begun by a release in which uses decided nothing."""
+        """Note that the run was begun by a release in which types did not depend on uses."""
         self.known["follows uses"] = False
 
     def note_columns(self, path: str, names: Sequence[str]) -> None:
         """Warn if a file has other columns than the first one had. Their order does not matter."""
-        first, before = self.known.setdefault("columns", [path, list(names)])
-        old, new = set(before), set(names)
+        first_path, first_names = self.known.setdefault("columns", [path, list(names)])
+        old, new = set(first_names), set(names)
         if old == new:
             return
-        changes = {"lacks": [each for each in before if each not in new], "adds": [n for n in names if n not in old]}
-        said = " and ".join(f"{verb} {_listed(columns)}" for verb, columns in changes.items() if columns)
-        self.warn("source.columns_changed", f"{path} has other columns than {first}: it {said}", frozenset(new))
+        changes = {
+            "lacks": [name for name in first_names if name not in new],
+            "adds": [name for name in names if name not in old],
+        }
+        description = " and ".join(f"{verb} {_listed(columns)}" for verb, columns in changes.items() if columns)
+        message = f"{path} has other columns than {first_path}: it {description}"
+        self.warn("source.columns_changed", message, about=frozenset(new))
 
 
 def _listed(names: list[str]) -> str:

@@ -1,4 +1,11 @@
-"""What `types="guess"` makes of a column, and of the cells of a column that is empty at first."""
+"""Guess the type of a text column from its first cells, for `types="guess"` of CSV and similar sources.
+
+A "kind" is the name of a type: "int", "float", "bool", "date", "datetime" or "str". `guess_kind` wants all cells to
+agree. `guess_among_strays` tolerates a few "strays", such as "#DIV/0!" among numbers. Both take a `Use`, the flags for
+what the graph does with the column: the postal code 01067 stays text, unless the graph calculates with it.
+`Spelling` has the user's options for dates and missing values. Where no first cells decide, `UndecidedColumn` guesses
+each cell alone.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +17,7 @@ from decimal import Decimal
 from functools import partial
 from typing import Any
 
-from streamweave_lab.connectors.formats import cell_values as values
+from streamweave_lab.connectors.formats import cell_values
 from streamweave_lab.connectors.formats.columns import Column, Spelling, bare
 from streamweave_lab.connectors.formats.record_types import Field
 from streamweave_lab.graph.fields.uses import FieldUses, Use
@@ -30,57 +37,63 @@ _PLACEHOLDER = re.compile(r"#[A-Z_ÄÜ/0.]+[!?]?|Err:\d+|[-–—?.*#]+|n\.?/?a\
 """What spreadsheets and people write where they have no value."""
 _ONE_STRAY_IN = 20
 """How rare other texts must be among the values of a column that the graph does not name, to count as mistakes."""
-_FEWEST_WORDS = 3
-"""So many words without any value show that a column is text, although the graph calculates with it."""
+_MIN_WORDS = 3
+"""A column that the graph calculates with needs this many words to count as text. With fewer it stays undecided."""
 
 
 def guess_kind(texts: set[str], spelling: Spelling, use: Use = Use.NONE) -> str:
     """Return the name of the kind that all texts of a column have; "" if it has none."""
     if not texts:
         return ""
-    if (form := spelling.date_format) and values.fit_format(texts, form, is_time=Use.TIME in use):
-        has_clock = form == values.EXCEL or any(code in form for code in ("%H", "%I", "%X", "%c"))
+    if (date_format := spelling.date_format) and cell_values.fit_format(texts, date_format, is_time=Use.TIME in use):
+        has_clock = date_format == cell_values.EXCEL or any(code in date_format for code in ("%H", "%I", "%X", "%c"))
         return "datetime" if has_clock else "date"
-    shapes = values.number_shapes(texts)
-    if all(map(values.is_number, shapes)) and (Use.CALCULATED in use or not any(map(values.is_code, shapes))):
+    shapes = cell_values.number_shapes(texts)  # "23.5" and "47.9" both become "11.1", which leaves few to check
+    if all(map(cell_values.is_number, shapes)) and (Use.CALCULATED in use or not any(map(cell_values.is_code, shapes))):
         return "int" if all(text.strip("+-−()").isdecimal() for text in shapes) else "float"
-    if all(map(values.is_date, texts)):
+    if all(map(cell_values.is_date, texts)):
         return "datetime" if any(":" in text for text in texts) else "date"
-    truths = values.TRUTH if Use.TRUTH in use else ("true", "false")
+    truths = cell_values.TRUTH if Use.TRUTH in use else ("true", "false")
     return "bool" if all(text.lower() in truths for text in texts) else "str"
 
 
 def guess_among_strays(counts: Mapping[str, int], spelling: Spelling, use: Use) -> str:
     """Return the kind of a column in spite of a few texts such as "#DIV/0!", whose rows will be refused.
 
-    `counts` says how often each text is there. The more the graph needs values, the more strays there may be.
+    `counts` says how often each text is there. Half of the cells may be strays if the graph needs values, and else one
+    in twenty. The result "" leaves the kind undecided.
     """
     is_calculated = bool(use & (Use.CALCULATED | Use.TIME))
-    is_needed = bool(use & NEEDS_VALUES)
-    if not is_needed and use & (Use.KEY | Use.TEXT):
+    needs_values = bool(use & NEEDS_VALUES)
+    if not needs_values and use & (Use.KEY | Use.TEXT):
         return "str"
     total = sum(counts.values())
-    most_strays = total // 2 if is_needed else total // _ONE_STRAY_IN
-    families: dict[str, Counter[str]] = defaultdict(Counter)
-    with_codes = use | Use.CALCULATED
-    words = placeholders = 0
+    max_strays = total // 2 if needs_values else total // _ONE_STRAY_IN
+    families: dict[str, Counter[str]] = defaultdict(Counter)  # the texts by "number", "time", "bool"; "" for words
+    with_codes = use | Use.CALCULATED  # so that 007 counts as a number here
+    words = 0
+    placeholders = 0
     for text, count in counts.items():
         if _PLACEHOLDER.fullmatch(text):
             placeholders += count
             continue
         family = _FAMILY.get(guess_kind({text}, spelling, with_codes), "")
         families[family][text] = count
-        words += 0 if family else count
-        if words > most_strays:
-            return "" if is_calculated and total < _FEWEST_WORDS else "str"
-    usual = max((each for family, each in families.items() if family), key=Counter.total, default=None)
-    if usual is None:
-        return "" if is_needed else "str"
-    others = total - placeholders - usual.total()
-    if others > most_strays or (not is_needed and others + placeholders > max(1, most_strays)):
+        if not family:
+            words += count
+        if words > max_strays:
+            return "" if is_calculated and total < _MIN_WORDS else "str"
+    main_family = max((each for family, each in families.items() if family), key=Counter.total, default=None)
+    if main_family is None:
+        return "" if needs_values else "str"
+    strays_except_placeholders = total - placeholders - main_family.total()
+    if strays_except_placeholders > max_strays:
         return "str"
-    kind = guess_kind(set(usual), spelling, use)
-    strays = (text for each in families.values() if each is not usual for text in each)
+    # Placeholders count only if the graph could work with text too. Then a single one is always tolerated.
+    if not needs_values and strays_except_placeholders + placeholders > max(1, max_strays):
+        return "str"
+    kind = guess_kind(set(main_family), spelling, use)
+    strays = (text for each in families.values() if each is not main_family for text in each)
     are_codes = kind == "int" and any(character.isdigit() for text in strays for character in text)  # 12, 13, 14A
     return "str" if are_codes and not is_calculated else kind
 
@@ -108,44 +121,55 @@ def given_types_problem(given: Mapping[Any, Any]) -> str | None:
 
 
 class UndecidedColumn(Column):
-    """Guesses each cell by itself. So a value depends neither on the rows before it, nor on blocks or a resume."""
+    """Reads a column of unknown kind, by guessing each cell alone and handing it to a `Column` of that kind.
+
+    So a value does not depend on the rows before it, and is the same after a restart. The inherited `read` calls
+    `_read` through a cache.
+    """
 
     def __init__(
         self, index: int, field: Field, spelling: Spelling, types: Any, on_comma: Callable[[], Any], use: Use = Use.NONE
     ) -> None:
         super().__init__(index, field._replace(kind=Any), spelling, types, on_comma, use)
-        self._as_kind = partial(Column, index, spelling=spelling, types=types, on_comma=on_comma, use=use)
-        self._readers: dict[str, Column] = {}
-        self._absent = spelling.absent
-        self._remember()
+        self._new_reader = partial(Column, index, spelling=spelling, types=types, on_comma=on_comma, use=use)
+        self._reader_by_kind: dict[str, Column] = {}
+        self._missing_texts = spelling.absent
+        self._enable_cache()
 
     def read_all(self, cells: Sequence[str]) -> Sequence[Any]:
         """Return the value of each cell."""
         return list(map(self.read, cells))
 
     def _read(self, cell: str) -> Any:
-        if (text := cell.strip()) in self._absent:
+        if (text := cell.strip()) in self._missing_texts:
             return None
         if (kind := guess_kind({text}, self.spelling, self._use)) == "str":
             if Use.CALCULATED in self._use and _is_spreadsheet_error(text):
                 raise ValueError("is an error of a spreadsheet")
             return str(cell)
-        if kind not in self._readers:
-            self._readers[kind] = self._as_kind(self.field._replace(kind=KINDS[kind]))
+        if kind not in self._reader_by_kind:
+            self._reader_by_kind[kind] = self._new_reader(self.field._replace(kind=KINDS[kind]))
         try:
-            return self._readers[kind].read(cell)
-        except values.AmbiguousError:
+            return self._reader_by_kind[kind].read(cell)
+        except cell_values.AmbiguousError:
             raise
         except ValueError:  # such as a note that begins with a date
             return str(cell)
 
 
 class UsedTexts:
-    """Converts the texts in dicts that the graph calculates with or orders, where no first rows decide a type."""
+    """Converts those texts in dicts that the graph needs as values, for input without columns, such as logs."""
 
     def __init__(self, uses: FieldUses) -> None:
         self._columns = {
-            name: UndecidedColumn(0, Field(name, name, Any), Spelling(), "guess", lambda: None, use)
+            name: UndecidedColumn(
+                index=0,
+                field=Field(name, name, Any),
+                spelling=Spelling(),
+                types="guess",
+                on_comma=lambda: None,
+                use=use,
+            )
             for name, use in uses.by_name.items()
             if uses.needs_values(name)
         }

@@ -1,4 +1,14 @@
-"""Finds the title rows and the header among the first rows of a table."""
+"""Find the title rows and the header among the first rows of a CSV file or a sheet. Start at `find_header`.
+
+    Sales in May          <- a title: it is shorter than the rows of the table
+                          <- empty
+    day,        amount    <- the header: it "stands out", with texts above dates and numbers
+    2026-05-02, 12.5
+
+The rules compare the kinds of cells (see `kind_of`), and look for the names that are `wanted`: those of the user's
+class, or of another file's header. Rows that can be read in two ways raise a ValueError that names the option to give.
+Throughout, `filled` has the indexes of the rows that are not empty.
+"""
 
 from __future__ import annotations
 
@@ -14,16 +24,17 @@ if TYPE_CHECKING:
 
     Row = Sequence[str]
 
-_COMPARED = 20
+_ROWS_COMPARED = 20
 """With how many of the rows below it a row is compared."""
-_VOTING = 1000
+_MAX_VOTING_COLUMNS = 1000
 """How many columns decide whether a row stands out."""
 _LONGEST_VALUE = 2000
 """A longer cell is text."""
 _YEAR = re.compile(r"(?:19|20)\d\d")
-_LABEL = re.compile(r"\(\d+\)|\d+-")
-"""These may be negative numbers, but also the names of columns."""
+_NUMBERED_NAME = re.compile(r"\(\d+\)|\d+-")
+"""(1) and 18- may be negative numbers, but also the names of columns."""
 _ADDRESS = re.compile(r"[\w.+-]+@[\w-]+\.[a-z.]+|\d+\.\d+\.\d+\.\d+|https?://\S+|\d\d?:\d\d(?::\d\d)?")
+"""An e-mail address, an IP address, a URL or a time of day: texts that are values, and hardly names of columns."""
 
 
 class Header(NamedTuple):
@@ -42,7 +53,7 @@ class HeaderOptions(NamedTuple):
     """What the user has said about the beginning of a table.
 
     With `columns`, the table has a header only if `header` says so. With `skip_rows`, it begins in the first row that
-    is not empty. `fields` has the names that the user's class asks for.
+    is not empty. `fields` has the names that the user's class asks for. An option that is None is detected.
     """
 
     header: bool | None = None
@@ -60,8 +71,9 @@ class HeaderOptions(NamedTuple):
                 return f"columns must be a list of texts, not {columns!r}"
             if not len(columns):
                 return "columns is empty; name the columns, or leave it out"
-            if (most := Counter(columns).most_common(1)[0])[1] > 1:
-                return f"columns has two columns named {most[0]!r}"
+            [(commonest, count)] = Counter(columns).most_common(1)
+            if count > 1:
+                return f"columns has two columns named {commonest!r}"
         if type(self.header) not in (bool, type(None)):
             return f"header must be True or False, not {self.header!r}; skip_rows= skips lines above the header"
         for option, value in (("units_row", self.units_row), ("totals_row", self.totals_row)):
@@ -78,24 +90,30 @@ def simplified(name: str) -> str:
 
 
 def unique_names(given: Sequence[str]) -> list[str]:
-    """Return the names with a number after each that is repeated: at, at_2. A name that is there is not made again."""
-    if len(taken := set(given)) == len(given):
+    """Return the names with a number after each repeated one: at, at_2. A number is skipped if that name exists."""
+    taken = set(given)
+    if len(taken) == len(given):
         return list(given)
-    last, names = dict[str, int](), []
+    last_number: dict[str, int] = {}
+    names = []
     for name in given:
-        unique, number = name, last.get(name, 0) + 1
-        while number > 1 and (unique := f"{name}_{number}") in taken:
-            number += 1
-        last[name] = number
+        number = last_number.get(name, 0) + 1
+        unique = name
+        if number > 1:
+            while f"{name}_{number}" in taken:
+                number += 1
+            unique = f"{name}_{number}"
+        last_number[name] = number
         taken.add(unique)
         names.append(unique)
     return names
 
 
 def trimmed(names: list[str], named: Collection[str], *, always: bool) -> list[str]:
-    """Return the names without spaces around them, if the graph names one that way or wants them so `always`.
+    """Strip the spaces around the names of a header, if `always` or if the graph asks for "at" where it has "at ".
 
-    Otherwise they stay, because a function may know a column as "at ". So does one that is `named` with its spaces.
+    `named` has the names that the graph asks for. Otherwise the spaces stay, because a function of the user's may know
+    the column as "at ". A name also stays if it is `named` with its spaces, or if the header has it both ways.
     """
     taken = set(names)
     short = {name: name.strip() for name in names if name.strip() not in taken and name not in named}
@@ -106,7 +124,7 @@ def trimmed(names: list[str], named: Collection[str], *, always: bool) -> list[s
 
 def find_header(
     rows: Sequence[Row],
-    numbers: Sequence[int],
+    line_numbers: Sequence[int],
     options: HeaderOptions,
     *,
     added: Collection[str] = (),
@@ -114,33 +132,38 @@ def find_header(
     advice: str = "",
     warn: Callable[[str], None] | None = None,
 ) -> Header:
-    """Find where the data begins, and name the columns. `numbers` has the line of each row, counted from 1.
+    """Find where the data begins, and name the columns. `line_numbers` has the line of each row, counted from 1.
 
-    `added` has the columns that rows get from elsewhere, and `known` those of another file of the source. `advice`
-    ends the message about an unclear title. Raises: ValueError, naming the option, if the rows can be read in two ways.
-    If they probably begin with the header, and a later row may be another, `warn` gets that message instead.
+    `added` has the columns that rows get from the file's path, and `known` the header of another file of the source.
+    Raises: ValueError if the rows can be read in two ways; `advice` is appended if the cause is an unclear title.
+    If the first row is probably the header but a later one might be, `warn` gets the message instead, if it is given.
     """
     header, columns = options.header, options.columns
-    filled = [index for index, row in enumerate(rows) if _extent(row)]
+    filled = [index for index, row in enumerate(rows) if _filled_length(row)]
     if not filled or (columns is not None and not header):
-        return Header(0, list(columns or ()), False, 0)
+        return Header(start=0, names=list(columns or ()), present=False, titles=0)
     elsewhere = set(map(simplified, added))
     expected = [name for name in options.fields if simplified(name) not in elsewhere]
     wanted = set(map(simplified, expected or known)) - {""}
     has_titles = options.skip_rows is None and header is not False
-    top = _after_titles(rows, numbers, filled, wanted, advice, warn) if has_titles else filled[0]
-    first, below = rows[top], [rows[index] for index in filled if index > top]
-    if header or (header is None and (has_names(first, wanted) or _is_header(first[:_VOTING], below[:_COMPARED]))):
-        return Header(top + 1, list(columns or _names(first, below)), True, top)
+    top = _first_table_row(rows, line_numbers, filled, wanted, advice, warn) if has_titles else filled[0]
+    first = rows[top]
+    below = [rows[index] for index in filled if index > top]
+    is_present = header
+    if header is None:
+        is_present = has_names(first, wanted) or _is_header(first[:_MAX_VOTING_COLUMNS], below[:_ROWS_COMPARED])
+    if is_present:
+        return Header(start=top + 1, names=list(columns or _column_names(first, below)), present=True, titles=top)
+    # Without a header, the class's fields name the columns if they are as many and the user gave `header=False`.
     lengths = Counter(map(len, [first, *below]))
     width = max(lengths) if options.pad_rows else lengths.most_common(1)[0][0]
     for names in (options.fields, expected):
         if header is False and len(names) == width:
-            return Header(top, list(names), False, top)
-    return Header(top, [f"column_{number + 1}" for number in range(width)], False, top)
+            return Header(start=top, names=list(names), present=False, titles=top)
+    return Header(start=top, names=[f"column_{number + 1}" for number in range(width)], present=False, titles=top)
 
 
-def _extent(row: Row) -> int:
+def _filled_length(row: Row) -> int:
     """Return the length of a row without the empty cells at its end."""
     length = len(row)
     while length and not row[length - 1].strip():
@@ -157,12 +180,14 @@ def kind_of(cell: str) -> str:
 def _kind_of(text: str) -> str:
     if text in MISSING:
         return ""
-    if is_number(text.strip("$€£% ")) and not _LABEL.fullmatch(text):
+    if is_number(text.strip("$€£% ")) and not _NUMBERED_NAME.fullmatch(text):
         return "number"
-    return "date" if is_date(text) else "address" if _ADDRESS.fullmatch(text) else "text"
+    if is_date(text):
+        return "date"
+    return "address" if _ADDRESS.fullmatch(text) else "text"
 
 
-def _column(rows: Sequence[Row], index: int) -> list[str]:
+def _cells_at(rows: Sequence[Row], index: int) -> list[str]:
     return [row[index] for row in rows if index < len(row)]
 
 
@@ -177,100 +202,117 @@ def _stands_out(row: Row, below: Sequence[Row]) -> bool:
 
 
 def _contrast(row: Row, below: Sequence[Row]) -> int:
+    """Let each column of values vote: +1 if the row's cell is of another kind than most below it, and else -1."""
     votes = 0
-    for index, own in enumerate(map(kind_of, row[:_VOTING])):
-        kinds = Counter(filter(None, map(kind_of, _column(below, index))))
+    for index, own in enumerate(map(kind_of, row[:_MAX_VOTING_COLUMNS])):
+        kinds = Counter(filter(None, map(kind_of, _cells_at(below, index))))
         if own and kinds and (usual := kinds.most_common(1)[0][0]) != "text":
             votes += -1 if own == usual else 1
     return votes
 
 
-def _after_titles(
+def _first_table_row(
     rows: Sequence[Row],
-    numbers: Sequence[int],
+    line_numbers: Sequence[int],
     filled: list[int],
     wanted: set[str],
     advice: str,
     warn: Callable[[str], None] | None,
 ) -> int:
     """Return the index of the first row of the table."""
+    # The second half of the rows shows the usual shape of the table, without and with empty cells at the end.
     body = [rows[index] for index in filled[(len(filled) - 1) // 2 :]]
-    width = Counter(map(_extent, body)).most_common(1)[0][0]
+    width = Counter(map(_filled_length, body)).most_common(1)[0][0]
     length = Counter(map(len, body)).most_common(1)[0][0]
 
-    def cells(row: Row) -> int:
+    def count_filled(row: Row) -> int:
         return sum(bool(cell.strip()) for cell in row)
 
     def is_title(row: Row) -> bool:
-        if row[0].startswith("#") and len(row) != length:
+        if row[0].startswith("#") and len(row) != length:  # a comment
             return True
-        return _extent(row) < width and (len(row) < length or cells(row) <= max(2, width // 3))
+        # A spreadsheet pads a title to full length, as in "Sales,,,,". Then few of its cells are filled.
+        return _filled_length(row) < width and (len(row) < length or count_filled(row) <= max(2, width // 3))
 
-    first, top = rows[filled[0]], next((index for index in filled if not is_title(rows[index])), filled[0])
+    first = rows[filled[0]]
+    top = next((index for index in filled if not is_title(rows[index])), filled[0])
     if has_names(first, wanted):
         return filled[0]
     if top == filled[0]:
-        _check_no_second_header(rows, numbers, filled, warn)
+        _check_no_second_header(rows, line_numbers, filled, warn)
         return top
-    below = [rows[index] for index in filled if index > top][:_COMPARED]
-    is_apart = first[0].startswith("#") or not _extent(rows[top - 1])
-    is_text = all(kind_of(cell) in ("", "text") for cell in rows[top]) or _is_series(rows[top], below)
-    if has_names(rows[top], wanted) or _stands_out(rows[top], below) or (is_apart and is_text):
+    # The first row looks like a title. Believe that if the row `top` looks like a header.
+    below = [rows[index] for index in filled if index > top][:_ROWS_COMPARED]
+    is_set_apart = first[0].startswith("#") or not _filled_length(rows[top - 1])
+    is_text = all(kind_of(cell) in ("", "text") for cell in rows[top]) or _has_numbered_names(rows[top], below)
+    if has_names(rows[top], wanted) or _stands_out(rows[top], below) or (is_set_apart and is_text):
         return top
-    if cells(first) > 1 or kind_of(first[0]) not in ("", "text"):
+    if count_filled(first) > 1 or kind_of(first[0]) not in ("", "text"):  # just a short row of the table
         return filled[0]
     raise ValueError(
         f"{''.join(first)[:80]!r} may be a title or the header, because the rows below it have more columns; "
-        f"give skip_rows={numbers[top] - 1} if it is a title, or skip_rows={numbers[filled[0]] - 1} if it is the header"
-        f"{advice}"
+        f"give skip_rows={line_numbers[top] - 1} if it is a title, "
+        f"or skip_rows={line_numbers[filled[0]] - 1} if it is the header{advice}"
     )
 
 
 def _check_no_second_header(
-    rows: Sequence[Row], numbers: Sequence[int], filled: list[int], warn: Callable[[str], None] | None
+    rows: Sequence[Row], line_numbers: Sequence[int], filled: list[int], warn: Callable[[str], None] | None
 ) -> None:
-    """Refuse a file in which another header follows an empty row near the top, or a row of names for groups."""
+    """Raise ValueError, or warn, if a second row near the top could be the header.
+
+    That row has only texts and stands out. It follows an empty row, or a first row such as ",2023,,2024," that has gaps
+    because it names groups of columns.
+    """
     top = rows[filled[0]]
-    has_gaps = sum(not cell.strip() for cell in top[: _extent(top)]) > 1
-    for place, index in enumerate(filled[1:_COMPARED], 1):
-        row, below = rows[index], [rows[each] for each in filled[place + 1 :][:_COMPARED]]
-        is_apart = (not _extent(rows[index - 1]) or (has_gaps and place == 1)) and row != top
-        if is_apart and {*map(kind_of, row)} == {"text"} and len(below) > 1 and _stands_out(row, below):
+    has_gaps = sum(not cell.strip() for cell in top[: _filled_length(top)]) > 1
+    for place, index in enumerate(filled[1:_ROWS_COMPARED], 1):
+        row = rows[index]
+        below = [rows[each] for each in filled[place + 1 :][:_ROWS_COMPARED]]
+        is_set_apart = not _filled_length(rows[index - 1]) or (has_gaps and place == 1)
+        if not is_set_apart or row == top:
+            continue
+        if {*map(kind_of, row)} == {"text"} and len(below) > 1 and _stands_out(row, below):
             if any(cell == own for other in below if other != row for cell, own in zip(other, row, strict=False)):
                 continue  # it shares a value with the data
-            doubt = (
+            message = (
                 f"the header may be the first row or {[cell[:30] for cell in row[:8]]}; "
-                f"give skip_rows={numbers[filled[0]] - 1} for the first, "
-                f"or skip_rows={numbers[index] - 1} for the other"
+                f"give skip_rows={line_numbers[filled[0]] - 1} for the first, "
+                f"or skip_rows={line_numbers[index] - 1} for the other"
             )
+            # The first row is probably the header if it has no gaps, or if rows of data lie between the two.
             is_full = len(top) > 2 and all(map(str.strip, top))
-            if warn is None or not (is_full or any(_contrast(rows[each], below) < 0 for each in filled[1:place])):
-                raise ValueError(doubt)
-            warn(doubt)
+            has_data_between = any(_contrast(rows[each], below) < 0 for each in filled[1:place])
+            if warn is None or not (is_full or has_data_between):
+                raise ValueError(message)
+            warn(message)
             return
 
 
-def _is_series(row: Row, below: Sequence[Row]) -> bool:
-    """Return whether the numbers in a row are labels: years, or 0, 1, 2 and so on."""
+def _has_numbered_names(row: Row, below: Sequence[Row]) -> bool:
+    """Return whether the numbers in a row are names of columns: years above other values, or 0, 1, 2 and so on."""
     labels = {index: cell.strip() for index, cell in enumerate(row) if kind_of(cell) not in ("", "text")}
     if all(map(_YEAR.fullmatch, labels.values())):
-        return not any(all(map(_YEAR.fullmatch, _column(below, index))) for index in labels)
-    start = int(0 not in labels and "0" not in labels.values())
+        return not any(all(map(_YEAR.fullmatch, _cells_at(below, index))) for index in labels)
+    # "0,1,2" counts from 0. Behind a first cell of text, as in "name,1,2,3", it may count from 1, but must be longer.
+    start = 0 if 0 in labels or "0" in labels.values() else 1
     return len(labels) > 1 + start and list(labels.values()) == [str(start + n) for n in range(len(labels))]
 
 
 def _is_header(row: Row, below: Sequence[Row]) -> bool:
+    """Return whether the first row of a table is a header. Raises: ValueError if that is unclear."""
     kinds = list(map(kind_of, row))
-    others = [other for other in below if other[:_VOTING] != row]
-    repeats = any(kind == "text" and _column(others, index).count(row[index]) > 1 for index, kind in enumerate(kinds))
-    if set(kinds) <= {"", "text"}:
+    others = [other for other in below if other[:_MAX_VOTING_COLUMNS] != row]  # without repeated headers
+    # A text that comes again and again in its column is a value, not a name.
+    repeats = any(kind == "text" and _cells_at(others, index).count(row[index]) > 1 for index, kind in enumerate(kinds))
+    if set(kinds) <= {"", "text"}:  # "city,temp"
         if not repeats or _stands_out(row, below):
             return True
-    elif _stands_out(row, below) or _is_series(row, below):
+    elif _stands_out(row, below) or _has_numbered_names(row, below):  # "country,2023,2024"
         return True
-    elif repeats or kinds[0] not in ("", "text"):
+    elif repeats or kinds[0] not in ("", "text"):  # "2026-05-02,12.5"
         return False
-    elif _stands_out(row[:1], below):
+    elif _stands_out(row[:1], below):  # "day,10,20" above dates
         return True
     raise ValueError(
         f"the first row may be the header or data: {[cell[:30] for cell in row[:8]]}; "
@@ -278,8 +320,11 @@ def _is_header(row: Row, below: Sequence[Row]) -> bool:
     )
 
 
-def _names(row: Row, below: Sequence[Row]) -> list[str]:
-    names = list(map(str, row[: max(_extent(each) for each in (row, *below) if len(each) <= len(row))]))
-    if sum(not name.strip() for name in names) > 1:  # programs know a single one, such as pandas' index, as ""
+def _column_names(row: Row, below: Sequence[Row]) -> list[str]:
+    """Return the names in a header row, without the columns at the end that are empty in every row."""
+    width = max(_filled_length(each) for each in (row, *below) if len(each) <= len(row))
+    names = list(map(str, row[:width]))
+    # A single empty name stays, because programs know such a column, like pandas' index, as "".
+    if sum(not name.strip() for name in names) > 1:
         names = [name if name.strip() else f"column_{number}" for number, name in enumerate(names, 1)]
     return unique_names(names)

@@ -1,4 +1,10 @@
-"""JSONLinesParser: turns each line of a file into a JSON value."""
+"""The parser of the source JSONLines: it turns each line of a file into an item.
+
+The source calls `begin` with a sample of the file (or `restore` after a restart), and then `parse_bytes` with each
+block of whole lines. It has set the inherited `path`, `encoding`, `added` (extra columns for each row) and `findings`
+(facts and warnings that all its files share). A block is decoded in one fast pass. If that fails, it is read again
+line by line, so that only the bad lines are refused.
+"""
 
 from __future__ import annotations
 
@@ -14,34 +20,38 @@ from streamweave_lab.errors import GraphError
 
 
 class JSONLinesParser(TextParser[Any]):
-    """Reads with msgspec, and leaves to `json` the lines that only it reads, such as those with NaN."""
+    """Parses one file. `types` is the class of the items, if any. `guess` says that the user gave no encoding."""
 
     sample_size = 64 * 1024
 
     def __init__(self, types: Any, dates: JSONDates, *, guess: bool) -> None:
-        self._guess, self._types, self._dates = guess, types, dates
+        self._guesses_encoding = guess
+        self._types = types
+        self._dates = dates
 
     @cached_property
     def _rows(self) -> JSONRows:
+        """The converter from JSON to items. It is made late, because the source sets `added` after `__init__`."""
         return JSONRows(self._types, self.added, self._dates)
 
     def begin(self, sample: str, *, complete: bool) -> None:
         """Check that the file is not one JSON array. Raises: GraphError."""
-        if self._guess:
+        if self._guesses_encoding:
             self.encoding = "utf-8"  # JSON is always Unicode, so other bytes are damage
-        first, _, rest = sample.strip().partition("\n")
-        first = "".join(first.split())
+        first_line, _, rest = sample.strip().partition("\n")
+        first = "".join(first_line.split())  # without any white space
         has_objects = first.startswith('[{"')
         spans_lines = first == "[" or (has_objects and not first.endswith("]"))
-        alone = has_objects and not rest and self._types is not list
-        # With its line end, one array is also what JSONLinesFile writes for one batch. `json.dump` writes none.
-        if spans_lines or (alone and not self.sample_has_line_end):
+        is_only_line = has_objects and not rest and self._types is not list
+        # One line such as `[{"a": 1}]` is ambiguous. `json.dump` writes a whole array so, without a line end.
+        # With a line end it may be a single item that is a list, as our sink JSONLinesFile writes it.
+        if spans_lines or (is_only_line and not self.sample_has_line_end):
             raise GraphError(
                 f"{self.path} has one JSON array; read it with JSONArray, or give types=list if each line is an array"
             )
-        if alone:
+        if is_only_line:
             self.detected_format = {"first line": "an array, read as one item (JSONArray reads its elements)"}
-        self._rows.inspect(sample, self.findings, self.path)
+        self._rows.inspect(sample, self.findings, self.path)  # warns of repeated and renamed keys
         self._rows.learn_dates(sample.split("\n"), self.findings, self.path)
 
     def snapshot(self) -> dict[str, Any]:
@@ -69,9 +79,9 @@ class JSONLinesParser(TextParser[Any]):
             # decode_lines would accept two values in a line, and a value over several lines.
             return list(map(self._rows.fast_decoder(text), filter(None, lines)))
         except ERRORS:
-            return [self._value(each, number) for number, each in enumerate(lines, line) if each.strip()]
+            return [self._item_or_refusal(each, number) for number, each in enumerate(lines, line) if each.strip()]
 
-    def _value(self, text: str, line: int) -> Any:
+    def _item_or_refusal(self, text: str, line: int) -> Any:
         try:
             return self._rows.item(text)
         except ValueError as error:

@@ -1,4 +1,10 @@
-"""TableFindings: what the other tables of a source prove about numbers, dates and columns."""
+"""Share what one CSV file or sheet shows about its format with the other files of the same source.
+
+One file may have only "1.250", which is ambiguous, while another has "3,5" and so proves a decimal comma. The same goes
+for the order of day and month, the header, and the guessed types of columns. These facts are kept in the dict
+`Findings.known`, which checkpoints save. The warnings about tables are also worded here; the last argument of
+`Findings.warn` is a key, for which the warning is given only once.
+"""
 
 from __future__ import annotations
 
@@ -14,22 +20,26 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.formats.findings import Findings
     from streamweave_lab.connectors.formats.headers import Header
 
-_MOST_COLUMNS = 10_000
+_MAX_COLUMNS = 10_000
 """For how many columns the guessed kinds are kept."""
-_WIDER = {frozenset({"int", "float"}): "float", frozenset({"date", "datetime"}): "datetime"}
+_COMMON_KIND = {frozenset({"int", "float"}): "float", frozenset({"date", "datetime"}): "datetime"}
+"""The type that holds the values of two types. For any other pair it is "str"."""
 
 
 class TableFindings:
-    """The view of one file on the findings of its source. Each method adds what this file shows.
+    """Reads and extends a source's findings for the file `path`. A parameter `own` has what this file shows.
 
-    Spellings hold among files of one `style`, which is the delimiter, because other programs have written the others.
+    `style` is the file's delimiter. Decimal marks and date orders are shared only among files with the same, because
+    another delimiter means that another program has written the file.
     """
 
     def __init__(self, findings: Findings, path: str, style: str = "") -> None:
-        self._findings, self._path, self.style = findings, path, style
+        self._findings = findings
+        self._path = path
+        self.style = style
 
-    def _pooled(self, topic: str, key: str, own: Collection[str] = ()) -> set[str]:
-        """Add to a set of facts, and return it."""
+    def _add_facts(self, topic: str, key: str, own: Collection[str] = ()) -> set[str]:
+        """Add `own` to the set `known[topic][key]`, and return the whole set. Without `own`, this only reads."""
         facts = self._findings.known.get(topic, {})
         pooled = {*facts.get(key, ()), *own}
         if len(pooled) > len(facts.get(key, ())):
@@ -46,35 +56,43 @@ class TableFindings:
         """Warn if the columns have changed, or if those that `columns=` names by position have changed places."""
         self._findings.note_columns(self._path, header.names)
         if header.present and len(header.names) > 1:  # a single name may be the title of a report without rows
-            own = list(map(str, rows[header.start - 1]))
-            first = self._findings.known.setdefault("header", own)
-            path, names = self._findings.known["columns"]
-            if own != first and sorted(own) == sorted(first) and names == header.names != own:
+            in_this_file = list(map(str, rows[header.start - 1]))
+            in_first_file = self._findings.known.setdefault("header", in_this_file)
+            first_path, first_names = self._findings.known["columns"]  # `note_columns` has set this
+            is_reordered = in_this_file != in_first_file and sorted(in_this_file) == sorted(in_first_file)
+            are_names_replaced = header.names == first_names and header.names != in_this_file
+            if is_reordered and are_names_replaced:
                 text = (
-                    f"{self._path} has its columns in another order than {path}, but "
+                    f"{self._path} has its columns in another order than {first_path}, but "
                     f"columns= names them by position; leave columns= out to use the names of each file"
                 )
-                self._findings.warn("source.columns_changed", text, tuple(own))
+                self._findings.warn("source.columns_changed", text, about=tuple(in_this_file))
 
     def doubt_header(self, doubt: str) -> None:
-        """Warn that the first row is taken for the header, although another row may be it."""
-        self._findings.warn("source.header_unclear", f"{self._path} is read from its first row, but {doubt}", "")
+        """Warn that the first row is taken for the header. `doubt` says which other row may be it."""
+        self._findings.warn("source.header_unclear", f"{self._path} is read from its first row, but {doubt}", about="")
 
     def leaves_out_units(self, given: bool | None, rows: Sequence[Row], place: str) -> bool:
-        """Return whether the first of these rows has units. Warn of it, unless `units_row` is `given`."""
+        """Return whether the first of these rows has units, such as "kg", and so is left out.
+
+        `given` is the user's `units_row=`. If it is None, the rows decide, and a warning names `place` ("line 2").
+        """
         if given is not None or not rows:
             return bool(given and rows)
         if is_left_out := is_units_row(rows[0], rows[1:]):
-            self._tell_of_left_out("units", place)
+            self._warn_of_left_out_row("units", place)
         return is_left_out
 
     def leaves_out_totals(self, given: bool | None, totals: Totals, row: Row, place: str) -> bool:
-        """Return whether this last row has totals. Warn of it, or of a doubt, unless `totals_row` is `given`."""
+        """Return whether the last row of a table has totals, and so is left out.
+
+        `given` is the user's `totals_row=`. If it is None, `totals` judges, and warns unless the row is clearly data.
+        """
         if given is not None:
-            return given and has_label(row)
+            return given and has_label(row)  # it begins with a word such as "Total"
         verdict = totals.judge(row)
         if verdict == "totals":
-            self._tell_of_left_out("totals", place)
+            self._warn_of_left_out_row("totals", place)
         elif verdict == "unclear":
             text = (
                 f"{self._path}, {place} is read as data, but may have totals; "
@@ -83,7 +101,7 @@ class TableFindings:
             self._findings.warn("source.row_unclear", text, "totals")
         return verdict == "totals"
 
-    def _tell_of_left_out(self, what: str, place: str) -> None:
+    def _warn_of_left_out_row(self, what: str, place: str) -> None:
         text = (
             f"{self._path}, {place} is left out, because it has {what}, and so is such a row in any other file; "
             f"give {what}_row=True to confirm that, or {what}_row=False if it is data"
@@ -91,14 +109,14 @@ class TableFindings:
         self._findings.warn("source.row_left_out", text, what)
 
     def decimal_marks(self, own: Collection[str]) -> set[str]:
-        """Return the decimal marks that the files of this style prove."""
-        if "," in own and self._pooled("assumed points", self.style):
+        """Add this file's decimal marks, and return all that the files of this style prove."""
+        if "," in own and self._add_facts("assumed points", self.style):
             text = (
                 f"{self._path} has a decimal comma, but numbers such as 1.250 have been read with a decimal point "
                 f"before; if they were thousands, run again with decimal=','"
             )
             self._findings.warn("source.decimal_changed", text, self.style)
-        return self._pooled("decimal marks", self.style, own)
+        return self._add_facts("decimal marks", self.style, own)
 
     @property
     def has_decimal_comma(self) -> bool:
@@ -107,26 +125,33 @@ class TableFindings:
 
     def assume_point(self) -> None:
         """Note that a number such as 1.250 is read with a decimal point, although nothing proves it."""
-        self._pooled("assumed points", self.style, ".")
+        self._add_facts("assumed points", self.style, ".")
 
     def date_orders(self, separator: str, own: Collection[bool]) -> set[bool]:
-        """Return what the files of this style prove about dates with this separator: whether the day comes first."""
-        firsts = self._pooled("date orders", self.style + separator, ["day" if each else "month" for each in own])
+        """Add this file's date orders for a separator such as "/", and return all proven ones. True is day first."""
+        firsts = self._add_facts("date orders", self.style + separator, ["day" if each else "month" for each in own])
         return {first == "day" for first in firsts}
 
     def kinds(self, own: Mapping[str, str]) -> dict[str, str]:
-        """Return for each column the guessed kind that holds its values in all files. "" stands for no values."""
-        known, kinds = dict(self._findings.known.get("kinds", {})), {}
+        """Add this file's guessed type names, such as "int", and return for each column the one that fits all files.
+
+        "" stands for a column without values.
+        """
+        known = dict(self._findings.known.get("kinds", {}))
+        kinds: dict[str, str] = {}
         for name, kind in own.items():
             before = known.get(name) or kind
-            kinds[name] = before if kind in ("", before) else _WIDER.get(frozenset({kind, before}), "str")
-            if kinds[name] not in (before, "float"):
+            if kind in ("", before):
+                kinds[name] = before
+            else:
+                kinds[name] = _COMMON_KIND.get(frozenset({kind, before}), "str")
+            if kinds[name] not in (before, "float"):  # from int to float needs no warning
                 text = (
                     f"the column {name!r} was guessed to be {before}, but is read as {kinds[name]} from now on because "
                     f"of its values in {self._path}; give missing= or a class as types= to decide it"
                 )
                 self._findings.warn("source.type_changed", text, name)
-            if kinds[name] and (name in known or len(known) < _MOST_COLUMNS):
+            if kinds[name] and (name in known or len(known) < _MAX_COLUMNS):
                 known[name] = kinds[name]
         self._findings.known["kinds"] = known
         return kinds

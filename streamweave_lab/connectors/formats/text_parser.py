@@ -1,4 +1,8 @@
-"""TextParser: turns the lines of one file into items. A FileSource makes one for each file in `_new_parser`."""
+"""The base class of the parsers for text formats, such as CSV, JSON lines and logs.
+
+A file source makes one parser for each file, reads the file, and hands it over in blocks of lines. A run saves
+checkpoints, from which a later run resumes in the middle of a file. A "followed" file is read while it grows.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,7 @@ class TextParser(Generic[T]):
     sample_size: int = 0
     """How many bytes of the beginning of the file `begin` wants to see."""
     wants_data: bool = True
-    """Whether a web page is refused, because it cannot be what the user wants."""
+    """Whether the format is data, so that the source refuses a download that turns out to be a web page."""
     path: str = ""
     """The name of the file, for messages."""
     findings: Findings
@@ -44,11 +48,11 @@ class TextParser(Generic[T]):
     encoding: str = "utf-8"
     """The encoding of the blocks. A checkpoint saves it, so a parser may change it."""
     detected_format: Mapping[str, str] = {}
-    """The findings of the parser, for the Status. Replace it, also in `restore`. The source adds the encoding."""
+    """The detected options, which the run's status shows. Assign a new dict to change it, also in `restore`."""
     sample_has_line_end: bool = True
     """Whether the last line of the sample has a line end in the file. The source sets it before `begin`."""
     gives_columns: bool = False
-    """Whether the source should offer blocks to `parse_columns` first."""
+    """Whether the source should offer each block to `parse_columns` before `parse_bytes`."""
     refused: int = 0
     """How often `refuse` was called. The source only looks for BadText among the items if this has grown."""
 
@@ -73,9 +77,9 @@ class TextParser(Generic[T]):
         return self.parse(text, line)
 
     def parse_columns(self, data: bytes, line: int) -> Sequence[T] | None:
-        """Return the items of a block as a `Columns`, or None if rows are as good.
+        """Return the items of a block as Arrow columns (a `Columns`), or None to get the block in `parse_bytes`.
 
-        The source calls this only if it `gives_columns`. Raises: NeedsRows, and then the same lines come as usual.
+        The source calls this only if `gives_columns` is set. Raises: NeedsRows, which acts like None but has a reason.
         """
         raise NotImplementedError
 
@@ -92,11 +96,11 @@ class TextParser(Generic[T]):
 
     @property
     def in_record(self) -> bool:
-        """Whether the parser holds lines that it has not turned into items yet."""
+        """Whether the parser holds lines that it has not turned into items yet, such as those of an open quote."""
         return False
 
     def quiet(self) -> list[T | BadText]:
-        """Return the items of held lines that should wait no longer.
+        """Return the items of held lines that should wait no longer, because the input has gone quiet.
 
         The source calls this once if the parser is `in_record` and a followed file or a pipe has had nothing new for
         half a second. A resumed run repeats the call at the same line.
@@ -115,6 +119,6 @@ class TextParser(Generic[T]):
         """Continue from a `snapshot`. A checkpoint in the older format gives {"columns": a list or None}."""
 
     def refuse(self, raw: str | bytes, line: int, reason: object) -> BadText:
-        """Return the stand-in for a text that leaves by the port `error`. Put it into the items of the same call."""
+        """Return a BadText, which the source sends to its port `error`. Put it among the items of the current call."""
         self.refused += 1
         return BadText(raw, ValueError(f"{self.path}, line {line}: {reason}"))

@@ -161,21 +161,44 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
       spaces after a delimiter.
     - `skip_rows` is the number of lines above the table. `header` says whether the table's first row has names.
     - `columns` names the columns of a file without a header. With `header=True` it replaces the names in the file.
+      Otherwise such columns are `column_1`, `column_2` and so on. A repeated name gets a number: `at`, `at_2`.
+      A single unnamed column, such as the index that pandas writes, has the key "". Spaces around the names are dropped
+      if the graph asks for one without them, as `time="at"` does for the header "at ".
     - `units_row` and `totals_row` say whether the row below the header and a last row such as "Total,…" are left out.
-      They are looked for unless all columns are text, and a warning names them.
+      They are looked for unless all columns are text, and a warning names them; True leaves the row out without one.
+      Units are recognised by a common one such as "kg" or "[°C]" above numbers, in a row without values. Totals are
+      recognised by a word such as "Total" in a column of numbers or dates, or before numbers that fit the sums.
+      A last row that only may have totals is kept, with the warning `source.row_unclear`.
 
     With `pad_rows`, a row that has too few fields gets empty ones.
 
     `types` is a dataclass, TypedDict, msgspec Struct or pydantic model, "guess" for dicts with numbers and dates, or
     "text" for dicts of texts. A mapping such as `{"temp": float}` gives the types of some columns; the others are
-    guessed, and their empty cells are None, also among texts.
+    guessed, and their empty cells are None, also among texts. The fields of a class find their columns regardless of
+    case, spaces and punctuation. Other columns are left out, and a field without a column gets its default.
+    Each type reads these texts:
+
+    - int, float, Decimal: "1234.5", "1,234.5", "1.234,5", "1 234,5". "(3.5)" and "3.5-" are negative.
+    - date, datetime, time: ISO 8601, "31.12.2026", "12/31/2026 5:00 PM", "1 Mar 2026", "March 1, 2026", "01-Mar-26".
+      Times are cut to microseconds. Dates with dots begin with the day, unless the first rows show otherwise.
+    - bool: "true", "yes", "t", "y", "1" and their opposites.
+    - str: the text unchanged. Lists, dicts and nested classes: JSON.
+    - A field that allows None or has a default: also an empty cell, "NA", "NULL" and the like. `missing` replaces
+      these words.
+
+    A guessed column may have stray texts such as "#DIV/0!": in half of its first cells if the graph calculates with it
+    or orders it, and otherwise in one of twenty. A word such as "several" keeps a column text if the graph only passes
+    it on, or if a function of yours has that word. Codes such as 12, 13, 14A stay text unless the graph calculates
+    with them.
 
     `decimal` ("." or ","), `date_format` (as for strptime, or "excel" for serial dates) and `missing` (texts such as
     "NA") describe the values. With one of them, or with `time` given by name, the default of `types` is `{}`. Otherwise
     only the columns that the graph calculates with or orders by name are guessed, and the others stay text.
 
     Empty rows are skipped. A row that is not valid CSV or does not fit the columns leaves by the port `error`, as text.
-    The run fails if the header is unreadable or the layout is ambiguous. Everything else is as for `Lines`.
+    A repeated header is treated like any other row. A line may have 16 MiB, and a table 250,000 columns; setting up
+    100,000 columns takes a few seconds. The run fails if the header is unreadable or the layout is ambiguous.
+    Everything else is as for `Lines`.
     """
 
     def __init__(

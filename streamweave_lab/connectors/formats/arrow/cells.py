@@ -1,7 +1,9 @@
-"""Check that values fit Arrow types exactly, and turn them into plain data.
+"""Check that the values of an item fit an Arrow schema exactly, for the sinks that write Parquet and Arrow files.
 
-pyarrow itself would cut 1.5 to 1, a datetime to its date, and a dict to the known fields. Equal values give the same
-data here, so a file that is read back gives the spool from which it was written.
+pyarrow itself would silently cut 1.5 to 1, a datetime to its date, and a dict to the known fields. Here each value
+becomes a "cell": plain data that MessagePack can hold, such as a number of days for a date. The sink appends the cells
+to a staging file, from which it later writes the real one. Equal values give identical cells, so the staging file can
+be rebuilt from the real one. Each `_…_cell` function returns None for a value that does not fit.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ from streamweave_lab.connector_base.row_fields import check_no_others, checked_n
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, nanoseconds_of, to_cell_value
 
 Convert = Callable[[Any], Any]
-_NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
+_NANOSECONDS_PER_UNIT = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _NAIVE_EPOCH = _EPOCH.replace(tzinfo=None)
 _MICROSECOND = timedelta(microseconds=1)
@@ -29,11 +31,14 @@ _INT64 = range(-(2**63), 2**63)
 
 
 class UnknownTypeError(ValueError):
-    """A column whose type is not known yet has got its first value."""
+    """A column whose type is not known yet, and so is Arrow's null type, has got its first value."""
 
 
 def record_converter(fields: Any, prefix: str = "") -> Convert:
-    """Return a function that gives the cells of an item. Raises: TypeError for a type that cannot be written."""
+    """Return a function that gives the list of an item's cells. Raises: TypeError for a type that cannot be written.
+
+    `fields` is an Arrow schema or struct. `prefix` goes before the names of nested columns in messages.
+    """
     checked_names(field.name for field in fields)
     columns = {field.name: _converter(field, prefix + field.name) for field in fields}
 
@@ -51,7 +56,9 @@ def from_extension(_code: int, data: memoryview) -> Decimal:
 
 
 def _converter(field: Any, name: str) -> Convert:
-    exact, nullable = _exact(field.type, name), field.nullable
+    """Return a function that gives the cell for a value of one field, or raises ValueError."""
+    exact = _exact_converter(field.type, name)
+    nullable = field.nullable
 
     def convert(value: Any) -> Any:
         if type(value) not in PLAIN_TYPES:
@@ -73,45 +80,55 @@ def _converter(field: Any, name: str) -> Convert:
     return convert
 
 
-def _exact(kind: Any, name: str) -> Convert:
+def _exact_converter(kind: Any, name: str) -> Convert:
     """Return a function that gives the cell for a value, or None if the value does not fit."""
     types = pa.types
     if types.is_struct(kind):
-        cells, names = record_converter(kind, f"{name}."), [field.name for field in kind]
+        cells = record_converter(kind, f"{name}.")
+        names = [field.name for field in kind]
         return lambda value: dict(zip(names, cells(value), strict=True))
     if types.is_map(kind) and not types.is_nested(kind.key_type):
-        return partial(_map, _converter(kind.key_field, name), _converter(kind.item_field, name))
+        return partial(_map_cell, _converter(kind.key_field, name), _converter(kind.item_field, name))
     if types.is_list(kind) or types.is_large_list(kind):
         each = _converter(kind.value_field, f"{name}[]")
         return lambda value: list(map(each, value)) if isinstance(value, list | tuple | set | frozenset) else None
     if types.is_integer(kind):
         least = -(2 ** (kind.bit_width - 1)) if types.is_signed_integer(kind) else 0
-        return partial(_integer, least, least + 2**kind.bit_width)
+        return partial(_integer_cell, least, least + 2**kind.bit_width)
     if types.is_decimal(kind) and 0 <= kind.scale <= kind.precision:
+        last_digit = Decimal(1).scaleb(-kind.scale)
+        return partial(_decimal_cell, last_digit, Context(kind.precision, traps=[Inexact, InvalidOperation]))
+    if python_type := _python_time_type(kind):
         return partial(
-            _decimal, Decimal(1).scaleb(-kind.scale), Context(kind.precision, traps=[Inexact, InvalidOperation])
+            _time_cell, python_type, _NANOSECONDS_PER_UNIT[kind.unit], has_zone=bool(getattr(kind, "tz", None))
         )
-    if types.is_timestamp(kind) or types.is_duration(kind) or types.is_time(kind):
-        wanted = datetime if types.is_timestamp(kind) else timedelta if types.is_duration(kind) else time
-        return partial(_ticks, wanted, _NANOSECONDS[kind.unit], has_zone=bool(getattr(kind, "tz", None)))
-    if (simple := _SIMPLE.get(str(kind).removeprefix("large_"))) is None:
+    if (simple := _CONVERTER_BY_TYPE_NAME.get(str(kind).removeprefix("large_"))) is None:
         raise TypeError(f"the column {name!r} has the type {kind}, which this sink cannot write; use a simpler type")
     return simple
 
 
-def _unknown(_value: Any) -> None:
+def _python_time_type(kind: Any) -> type | None:
+    """Return the Python type for an Arrow timestamp, duration or time of day; None for other types."""
+    if pa.types.is_timestamp(kind):
+        return datetime
+    if pa.types.is_duration(kind):
+        return timedelta
+    return time if pa.types.is_time(kind) else None
+
+
+def _raise_unknown_type(_value: Any) -> None:
     raise UnknownTypeError("a column has the type null, which holds only None; give it another type with schema=")
 
 
-def _map(key_cell: Convert, value_cell: Convert, value: Any) -> dict[Any, Any] | None:
+def _map_cell(key_cell: Convert, value_cell: Convert, value: Any) -> dict[Any, Any] | None:
     pairs = value.items() if isinstance(value, Mapping) else value  # pyarrow gives a map as a list of tuples
     if not isinstance(value, Mapping | list) or not all(isinstance(pair, tuple) for pair in pairs):
         return None
     cells = {key_cell(key): value_cell(each) for key, each in pairs}
-    return cells if len(cells) == len(value) else None
+    return cells if len(cells) == len(value) else None  # else a key is there twice
 
 
-def _integer(least: int, end: int, value: Any) -> int | None:
+def _integer_cell(least: int, end: int, value: Any) -> int | None:
     is_whole = type(value) is int or ((_is_number(value) or isinstance(value, Decimal)) and value % 1 == 0)
     return int(value) if is_whole and least <= value < end else None
 
@@ -120,40 +137,46 @@ def _is_number(value: Any) -> bool:
     return isinstance(value, int | float) and not isinstance(value, bool)
 
 
-def _double(value: Any) -> float | None:
+def _float64_cell(value: Any) -> float | None:
     if isinstance(value, Decimal):  # it fits if the float is written with the same digits
         return float(value) if value.is_finite() and Decimal(repr(float(value))) == value else None
     if type(value) is not float and not _is_number(value):
         return None
-    return nan if isnan(value) else float(value) if float(value) == value else None
+    if isnan(value):
+        return nan  # always the same bits
+    return float(value) if float(value) == value else None
 
 
-def _single(value: Any) -> float | None:
-    cell = _double(value)
+def _float32_cell(value: Any) -> float | None:
+    cell = _float64_cell(value)
     return cell if cell is None or isnan(cell) or array("f", [cell])[0] == cell else None
 
 
-def _decimal(step: Decimal, context: Context, value: Any) -> Ext | None:
+def _decimal_cell(step: Decimal, context: Context, value: Any) -> Ext | None:
     if type(value) is float:
         value = Decimal(repr(value))
     if not (type(value) is int or (isinstance(value, Decimal) and value.is_finite())):
         return None
-    return Ext(0, str(context.quantize(Decimal(value or 0), step)).encode())
+    return Ext(0, str(context.quantize(Decimal(value or 0), step)).encode())  # `or 0` drops the sign of -0
 
 
-def _ticks(wanted: type, unit: int, value: Any, *, has_zone: bool) -> int | None:
-    if wanted is datetime and type(value) is date:
+def _time_cell(python_type: type, unit: int, value: Any, *, has_zone: bool) -> int | None:
+    """Return a time as a number of ticks of `unit` nanoseconds: since 1970, since midnight, or as a duration."""
+    if python_type is datetime and type(value) is date:
         value = datetime.combine(value, time())
-    if not issubclass(type(value), wanted) or (getattr(value, "tzinfo", None) is not None) != has_zone:
+    if not issubclass(type(value), python_type) or (getattr(value, "tzinfo", None) is not None) != has_zone:
         return None
-    if wanted is time:
+    if python_type is time:
         value = datetime.combine(_EPOCH, value)
-    span = value if wanted is timedelta else value - (_EPOCH if has_zone else _NAIVE_EPOCH)
-    ticks, rest = divmod(int(span // _MICROSECOND) * 1000 + nanoseconds_of(value), unit)
-    return ticks if not rest and ticks in _INT64 else None
+    span = value
+    if python_type is not timedelta:
+        span = value - (_EPOCH if has_zone else _NAIVE_EPOCH)
+    ticks, remainder = divmod(int(span // _MICROSECOND) * 1000 + nanoseconds_of(value), unit)
+    return ticks if not remainder and ticks in _INT64 else None
 
 
-def _days(value: Any) -> int | None:
+def _date_cell(value: Any) -> int | None:
+    """Return a date as the number of days since 1970."""
     if isinstance(value, datetime):  # pandas has no dates, only their midnights
         is_date = value.tzinfo is None and value.time() == time() and not nanoseconds_of(value)
     else:
@@ -161,12 +184,12 @@ def _days(value: Any) -> int | None:
     return value.toordinal() - _EPOCH.toordinal() if is_date else None
 
 
-_SIMPLE: dict[str, Convert] = {
-    "null": _unknown,
+_CONVERTER_BY_TYPE_NAME: dict[str, Convert] = {
+    "null": _raise_unknown_type,
     "bool": lambda value: value if type(value) is bool else None,
-    "double": _double,
-    "float": _single,
+    "double": _float64_cell,
+    "float": _float32_cell,
     "string": lambda value: str.__str__(value) if isinstance(value, str) else None,
     "binary": lambda value: bytes(value) if isinstance(value, bytes | bytearray) else None,
-    "date32[day]": _days,
+    "date32[day]": _date_cell,
 }

@@ -7,7 +7,7 @@ from typing import Any
 
 
 def range_indexes(schema: Any) -> dict[str, range]:
-    """Return the named indexes that have no column, because their numbers are evenly spaced."""
+    """Return the values of each named RangeIndex, such as 0, 1, 2. pandas saves only its bounds, and no column."""
     described = (schema.pandas_metadata or {}).get("index_columns", ())
     return {
         str(index["name"]): range(index["start"], index["stop"], index["step"])
@@ -17,7 +17,8 @@ def range_indexes(schema: Any) -> dict[str, range]:
 
 
 def period_frequency(field: Any) -> str | None:
-    """Return the frequency of a column of periods. pyarrow knows their type only after pandas has registered it."""
+    """Return the frequency of a column of pandas periods, such as "M" for months; None for any other Arrow field."""
+    # The type is in the metadata until pandas has registered it with pyarrow, and in `field.type` afterwards.
     metadata = field.metadata or {}
     if metadata.get(b"ARROW:extension:name") == b"pandas.period":
         return str(json.loads(metadata[b"ARROW:extension:metadata"])["freq"])

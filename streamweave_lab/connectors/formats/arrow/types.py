@@ -1,4 +1,8 @@
-"""Find the Arrow types of columns from annotations and values. The null type stands for one that is not known yet."""
+"""Choose the Arrow types of the columns that a sink writes to a Parquet or Arrow file.
+
+`given_schema` translates the user's `schema=`. Where no annotation tells a type, Arrow's null type stands for "not
+known yet", and `completed` fills it in from the items: list<null> and the value [1, 2] give list<int64>.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +19,19 @@ import pyarrow as pa
 from streamweave_lab.connector_base.row_fields import checked_names, names_in, row_fields
 from streamweave_lab.graph.items.plain_values import nanoseconds_of, to_cell_value
 
-_TYPES = {
-    bool: pa.bool_(), int: pa.int64(), float: pa.float64(), str: pa.string(), bytes: pa.binary(),
-    bytearray: pa.binary(), Decimal: pa.decimal128(38, 18), date: pa.date32(), time: pa.time64("us"),
+_ARROW_TYPES = {
+    bool: pa.bool_(),
+    int: pa.int64(),
+    float: pa.float64(),
+    str: pa.string(),
+    bytes: pa.binary(),
+    bytearray: pa.binary(),
+    Decimal: pa.decimal128(38, 18),
+    date: pa.date32(),
+    time: pa.time64("us"),
     timedelta: pa.duration("us"),
-}  # fmt: skip
-_DEEPEST = 20
+}
+_MAX_DEPTH = 20
 """Readers refuse files whose types are nested much deeper."""
 
 
@@ -29,7 +40,7 @@ def given_schema(schema: Any) -> Any:
     if isinstance(schema, Mapping):
         schema = pa.schema({name: _given_type(hint) for name, hint in schema.items()})
     elif isinstance(schema, type):
-        schema = pa.schema(_annotated(schema, ()))
+        schema = pa.schema(_types_of_fields(schema, enclosing=()))
     elif not isinstance(schema, pa.Schema):
         raise TypeError('give a class, a pyarrow.Schema, or a dict such as {"price": float}')
     checked_names(schema.names)
@@ -37,13 +48,14 @@ def given_schema(schema: Any) -> Any:
 
 
 def completed(kind: Any, value: Any, depth: int = 0) -> Any:
-    """Return `kind` with the types that `value` shows in place of those that were not known."""
-    if (value := to_cell_value(value)) is None:
+    """Return the Arrow type `kind` with the types that `value` shows in place of its null types."""
+    value = to_cell_value(value)  # such as an Enum's value, or a NumPy number as a Python one
+    if value is None:
         return kind
-    if depth > _DEEPEST:
-        raise ValueError(f"the item is nested more than {_DEEPEST} levels deep; turn that field into text")
+    if depth > _MAX_DEPTH:
+        raise ValueError(f"the item is nested more than {_MAX_DEPTH} levels deep; turn that field into text")
     if pa.types.is_null(kind):
-        kind = _of_value(value)
+        kind = _type_of_value(value)
     if pa.types.is_struct(kind):
         named = row_fields(value)
         return pa.struct([each.with_type(completed(each.type, named.get(each.name), depth + 1)) for each in kind])
@@ -61,39 +73,43 @@ def completed(kind: Any, value: Any, depth: int = 0) -> Any:
 
 
 def _given_type(hint: Any) -> Any:
+    """Return the type for an entry of `schema=`: a name such as "int32", an Arrow type, or an annotation."""
     if isinstance(hint, str):
         return pa.type_for_alias(hint)
-    return hint if isinstance(hint, pa.DataType) else _of_hint(hint, ())
+    return hint if isinstance(hint, pa.DataType) else _type_of_annotation(hint, ())
 
 
-def _of_value(value: Any) -> Any:
+def _type_of_value(value: Any) -> Any:
+    """Return the outermost type of a value. `completed` fills in the types of its parts."""
     if isinstance(value, datetime | timedelta):
         unit = "ns" if nanoseconds_of(value) else "us"
         if isinstance(value, timedelta):
             return pa.duration(unit)
         return pa.timestamp(unit, None if value.utcoffset() is None else "UTC")
-    if isinstance(value, Mapping) or names_in(type(value)):
-        known = _annotated(type(value), ())
+    if isinstance(value, Mapping) or names_in(type(value)):  # a dict, or an object with fields
+        known = _types_of_fields(type(value), ())
         return pa.struct({name: known.get(name, pa.null()) for name in checked_names(row_fields(value))})
     if isinstance(value, list | tuple | set | frozenset):
         return pa.list_(pa.null())
-    for python_type, kind in _TYPES.items():
+    for python_type, kind in _ARROW_TYPES.items():
         if isinstance(value, python_type):
             return kind
     raise ValueError(f"no column can hold a value of type {type(value).__name__}; turn it into text or a number")
 
 
-def _annotated(owner: Any, inside: tuple[Any, ...]) -> dict[str, Any]:
+def _types_of_fields(record_class: Any, enclosing: tuple[Any, ...]) -> dict[str, Any]:
+    """Return the type of each field of a class. `enclosing` has the classes around it, to stop at a recursive one."""
     try:
-        hints = get_type_hints(owner)
+        hints = get_type_hints(record_class)
     except (NameError, TypeError):  # such as a class defined in a function; the values decide then
         hints = {}
-    return {name: _of_hint(hints.get(name), (*inside, owner)) for name in names_in(owner)}
+    return {name: _type_of_annotation(hints.get(name), (*enclosing, record_class)) for name in names_in(record_class)}
 
 
 def _has_one_type(hint: Any) -> bool:
     """Return whether all values of an annotation fit one column. If those of a dict do not, it becomes a struct."""
-    origin, parts = get_origin(hint), {each for each in get_args(hint) if each not in (NoneType, ...)}
+    origin = get_origin(hint)
+    parts = {each for each in get_args(hint) if each not in (NoneType, ...)}
     if origin is None:
         return isinstance(hint, type) and hint not in (Any, object, dict, list, tuple, set, frozenset)
     if origin in (Union, UnionType, tuple) and len(parts) > 1:
@@ -101,25 +117,26 @@ def _has_one_type(hint: Any) -> bool:
     return bool(parts) and all(map(_has_one_type, parts))
 
 
-def _of_key(hint: Any) -> Any:
+def _type_of_key(hint: Any) -> Any:
     """Return the type for the keys of a map; None if the annotation does not tell it."""
     if isinstance(hint, type) and issubclass(hint, Enum):
         kinds = {type(each.value) for each in hint}
         hint = kinds.pop() if len(kinds) == 1 else None
-    return _TYPES.get(str if hint is UUID else hint)
+    return _ARROW_TYPES.get(str if hint is UUID else hint)
 
 
-def _of_hint(hint: Any, inside: tuple[Any, ...]) -> Any:
-    """Return the type for an annotation. That of a datetime stays open: only a value shows if it has a time zone."""
-    origin, parts = get_origin(hint), [each for each in get_args(hint) if each is not NoneType]
+def _type_of_annotation(hint: Any, enclosing: tuple[Any, ...]) -> Any:
+    """Return the type for an annotation. A datetime gets the null type: only a value shows if it has a time zone."""
+    origin = get_origin(hint)
+    parts = [each for each in get_args(hint) if each is not NoneType]
     if origin in (Union, UnionType):
         if parts in ([int, float], [float, int]):
             return pa.float64()
-        return _of_hint(parts[0], inside) if len(parts) == 1 else pa.null()
+        return _type_of_annotation(parts[0], enclosing) if len(parts) == 1 else pa.null()
     if origin in (list, set, frozenset) and parts:
-        return pa.list_(_of_hint(parts[0], inside))
-    if origin in (dict, Mapping) and len(parts) == 2 and _has_one_type(parts[1]) and (key := _of_key(parts[0])):
-        return pa.map_(key, _of_hint(parts[1], inside))
-    if isinstance(hint, type) and hint not in inside and names_in(hint):
-        return pa.struct(_annotated(hint, inside))
-    return _TYPES.get(hint, pa.null())
+        return pa.list_(_type_of_annotation(parts[0], enclosing))
+    if origin in (dict, Mapping) and len(parts) == 2 and _has_one_type(parts[1]) and (key := _type_of_key(parts[0])):
+        return pa.map_(key, _type_of_annotation(parts[1], enclosing))
+    if isinstance(hint, type) and hint not in enclosing and names_in(hint):
+        return pa.struct(_types_of_fields(hint, enclosing))
+    return _ARROW_TYPES.get(hint, pa.null())

@@ -1,6 +1,10 @@
-"""CSVBlocks: reads lines of a CSV file as Arrow columns, if that gives exactly what the row parser would.
+"""The fast way to read CSV: Arrow reads a block of lines as columns, and no Python rows are made unless needed.
 
-One pattern proves it for all cells of a block. So Arrow converts only the columns that the graph needs.
+The result must be exactly that of our own row parser. So one regular expression first proves that each cell of the
+block is one that both read alike. Arrow then converts only the columns that the graph needs. If the proof fails,
+`NeedsRows` makes the caller parse the block as rows; its message is shown in the run's status.
+
+Throughout, `data` is the block in UTF-8, and `line_starts` has the offset of each line and, at last, of the end.
 """
 
 from __future__ import annotations
@@ -31,50 +35,64 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.formats.csv.records import Dialect
 
 FEWEST_ROWS = 200
-"""Fewer lines are parsed sooner as rows."""
-_MOST_COLUMNS = 100
-"""With more, RE2 would hold up the loop while it prepares the pattern."""
+"""Fewer lines are parsed faster as rows."""
+_MAX_COLUMNS = 100
+"""With more, Arrow's regex engine would block the event loop while it compiles the pattern."""
 
 _LOCAL, _ZONED = pa.timestamp("us"), pa.timestamp("us", "UTC")
-_TYPES = {int: pa.int64(), float: pa.float64(), bool: pa.bool_(), date: pa.date32(), datetime: _LOCAL}
+_ARROW_TYPES = {int: pa.int64(), float: pa.float64(), bool: pa.bool_(), date: pa.date32(), datetime: _LOCAL}
 _HAS_ZONE = re.compile(r":\d\d[.\d]*[-+Z]")
 
 
 class CSVBlocks:
-    """Reads the blocks of one file. Raises: NeedsRows if none of them can be columns."""
+    """Reads the blocks of one file. Raises: NeedsRows if none of them can be columns.
+
+    `names` are the file's columns, and `wanted` the fields that the graph reads. `types` converts cells for the row
+    parser, with one `Column` for each field. An `AddedColumn` has one value from the file's path, and an
+    `UndecidedColumn` has no type, because it was empty in the first rows.
+    """
 
     def __init__(self, dialect: Dialect, names: Sequence[str], types: RowTypes, wanted: Collection[str]) -> None:
-        self._dialect, self._names, self._types = dialect, names, types
-        self._fields = {column.field.name: column for column in types.columns}
-        self._own = {column.index: column for column in types.columns if not isinstance(column, AddedColumn)}
+        self._dialect = dialect
+        self._names = names
+        self._types = types
+        self._column_by_field = {column.field.name: column for column in types.columns}
+        self._column_by_index = {
+            column.index: column for column in types.columns if not isinstance(column, AddedColumn)
+        }
         if problem := plain_cells.dialect_problem(dialect) or self._fields_problem(wanted):
             raise NeedsRows(problem)
-        self._wanted = [column for column in self._own.values() if column.field.name in wanted]
-        self._cells = {(a, b): self._patterns(has_quotes=a, is_short=b) for a in (False, True) for b in (False, True)}
-        self._is_short = True
-        """Whether the short patterns have been enough so far."""
-        self._zoned: set[int] = set()
+        self._wanted_columns = [column for column in self._column_by_index.values() if column.field.name in wanted]
+        self._cells = {
+            (has_quotes, is_short): self._patterns(has_quotes=has_quotes, is_short=is_short)
+            for has_quotes in (False, True)
+            for is_short in (False, True)
+        }
+        """The pattern of each column. Short ones compile faster, but lack words such as NA and quoted numbers."""
+        self._short_patterns_suffice = True
+        """Whether the short patterns have matched every block so far."""
+        self._indexes_with_zone: set[int] = set()
         """The columns whose times had zones when they were last looked at."""
 
     def _fields_problem(self, wanted: Collection[str]) -> str | None:
-        if len(self._names) > _MOST_COLUMNS:
-            return f"the file has more than {_MOST_COLUMNS} columns"
-        for name, column in self._fields.items():
+        if len(self._names) > _MAX_COLUMNS:
+            return f"the file has more than {_MAX_COLUMNS} columns"
+        for name, column in self._column_by_field.items():
             if isinstance(column, UndecidedColumn) and name in wanted:
-                return _undecided(name)
+                return _undecided_reason(name)
             if isinstance(column, AddedColumn):
                 try:
                     column.read("")
                 except ValueError:
                     return f"the file's path has no value that fits the field {name!r}"
-        lacking = sorted(name for name in wanted if name not in self._fields)
+        lacking = sorted(name for name in wanted if name not in self._column_by_field)
         return f"the file has no column {lacking[0]!r}" if lacking else None
 
     def _patterns(self, *, has_quotes: bool, is_short: bool) -> list[str]:
         patterns = []
         for index, name in enumerate(self._names):
             pattern = plain_cells.cell_pattern(
-                self._own.get(index), self._dialect, has_quotes=has_quotes, is_short=is_short
+                self._column_by_index.get(index), self._dialect, has_quotes=has_quotes, is_short=is_short
             )
             if pattern is None:
                 raise NeedsRows(f"a word of missing= could be a value of {name!r}")
@@ -86,95 +104,105 @@ class CSVBlocks:
 
         Raises: NeedsRows.
         """
-        starts = np.concatenate(([0], np.flatnonzero(np.frombuffer(data, np.uint8) == ord("\n")) + 1))
-        if (length := len(starts) - 1) < FEWEST_ROWS:
+        line_starts = np.concatenate(([0], np.flatnonzero(np.frombuffer(data, np.uint8) == ord("\n")) + 1))
+        if (length := len(line_starts) - 1) < FEWEST_ROWS:
             return None
-        self._check(data, starts, line)
-        arrays = self._arrays(data, starts, self._wanted)
-        column = partial(self._column, data, starts, arrays)
-        return Columns(Block(length, column, partial(self._rows, data, starts), tuple(self._fields)))
+        self._check_all_cells(data, line_starts, line)
+        arrays = self._arrays(data, line_starts, self._wanted_columns)
+        column = partial(self._column, data, line_starts, arrays)
+        return Columns(Block(length, column, partial(self._rows, data, line_starts), tuple(self._column_by_field)))
 
     # --- The proof ---
 
-    def _check(self, data: bytes, starts: Array, line: int) -> None:
+    def _check_all_cells(self, data: bytes, line_starts: Array, line: int) -> None:
+        """Raise NeedsRows unless Arrow and the row parser would read the block alike."""
         dialect = self._dialect
         if dialect.escape and dialect.escape.encode() in data:
             raise NeedsRows("some rows have escapes")
         if data.startswith(codecs.BOM_UTF8):  # Arrow would drop it
             raise NeedsRows(f"line {line:,} begins with a byte order mark")
-        lengths = np.diff(starts)
+        lengths = np.diff(line_starts)
         if lengths.max() > plain_cells.MOST_DIGITS and plain_cells.has_huge_number(data):
             raise NeedsRows(f"some cell has {plain_cells.MOST_DIGITS} digits or more")
+        # The row parser skips a line that has only delimiters.
         for index in np.flatnonzero(lengths <= len(self._names) + 1).tolist():
-            if not data[starts[index] : starts[index + 1]].strip(f"{dialect.delimiter}\r\n".encode()):
+            if not data[line_starts[index] : line_starts[index + 1]].strip(f"{dialect.delimiter}\r\n".encode()):
                 raise NeedsRows(f"line {line + index:,} is empty")
         has_quotes = bool(dialect.quote) and dialect.quote.encode() in data
-        for is_short in (True, False) if self._is_short else (False,):
+        attempts = (True, False) if self._short_patterns_suffice else (False,)
+        for is_short in attempts:
             row = plain_cells.literal(dialect.delimiter).join(self._cells[has_quotes, is_short]) + r"\r?\n"
-            if pc.match_substring_regex(_texts(data, starts[[0, -1]]), f"^(?:{row})*$")[0].as_py():
-                self._is_short = is_short
+            whole_block = _as_binary_array(data, line_starts[[0, -1]])
+            if pc.match_substring_regex(whole_block, f"^(?:{row})*$")[0].as_py():
+                self._short_patterns_suffice = is_short
                 return
-        index = pc.match_substring_regex(_texts(data, starts), f"^{row}$").to_pylist().index(False)
-        raise NeedsRows(f"line {line + index:,} {self._oddity(data[starts[index] : starts[index + 1]])}")
+        # Find the first line that does not match, for the message.
+        index = pc.match_substring_regex(_as_binary_array(data, line_starts), f"^{row}$").to_pylist().index(False)
+        reason = self._why_no_match(data[line_starts[index] : line_starts[index + 1]])
+        raise NeedsRows(f"line {line + index:,} {reason}")
 
-    def _oddity(self, line: bytes) -> str:
-        """Return what keeps a line from matching. The words go into the Status, so they have none of its values."""
-        between, at = plain_cells.literal(self._dialect.delimiter), 0
+    def _why_no_match(self, line: bytes) -> str:
+        """Return why a line does not match. The words go into the run's status, so they have none of its values."""
+        between = plain_cells.literal(self._dialect.delimiter)
+        position = 0
         cells = self._dialect.columns(line.decode())
         if cells is not None and len(cells) != len(self._names):
             return f"does not have {len(self._names)} fields"
         for name, pattern in zip(self._names, self._cells[bool(self._dialect.quote), False], strict=True):
-            if (found := re.compile(rf"{pattern}(?:{between}|\r?\n)".encode()).match(line, at)) is None:
+            if (match := re.compile(rf"{pattern}(?:{between}|\r?\n)".encode()).match(line, position)) is None:
                 return f"has an unusual cell in the column {name!r}"
-            at = found.end()
+            position = match.end()
         return "is unusual"
 
     # --- Columns ---
 
-    def _column(self, data: bytes, starts: Array, arrays: dict[str, Any], name: str) -> Any | None:
-        if name in arrays or (column := self._fields.get(name)) is None:
+    def _column(self, data: bytes, line_starts: Array, arrays: dict[str, Any], name: str) -> Any | None:
+        """Return a field as an Arrow array; None if there is no such field. `arrays` has those that were read ahead."""
+        if name in arrays or (column := self._column_by_field.get(name)) is None:
             return arrays.get(name)
         if isinstance(column, UndecidedColumn):
-            raise NeedsRows(_undecided(name))
+            raise NeedsRows(_undecided_reason(name))
         if not isinstance(column, AddedColumn):
-            return self._arrays(data, starts, [column])[name]
+            return self._arrays(data, line_starts, [column])[name]
         try:
-            return pa.repeat(column.read(""), len(starts) - 1)
+            return pa.repeat(column.read(""), len(line_starts) - 1)
         except (ValueError, OverflowError):
             raise NeedsRows(f"Arrow cannot hold the value of {name!r}") from None
 
-    def _arrays(self, data: bytes, starts: Array, columns: list[Column]) -> dict[str, Any]:
+    def _arrays(self, data: bytes, line_starts: Array, columns: list[Column]) -> dict[str, Any]:
+        """Return these columns as Arrow arrays, by the names of their fields. Raises: NeedsRows."""
         if not columns:
             return {}
         try:
-            batch = self._batch(data, columns)
-        except pa.ArrowInvalid:
-            self._find_zones(data, starts, columns)
-            batch = self._batch_or_reason(data, columns)
-        if batch.num_rows != len(starts) - 1:
+            batch = self._read_with_arrow(data, columns)
+        except pa.ArrowInvalid:  # perhaps because times have, or no longer have, a zone
+            self._find_zones(data, line_starts, columns)
+            batch = self._read_or_explain(data, columns)
+        if batch.num_rows != len(line_starts) - 1:
             raise NeedsRows("Arrow divides some lines in another way")
         arrays = zip(columns, batch.columns, strict=True)
         return {each.field.name: _without_empty(array) if each.is_optional else array for each, array in arrays}
 
-    def _find_zones(self, data: bytes, starts: Array, columns: list[Column]) -> None:
-        """Arrow must be told whether the times of a column have zones. A few lines show it."""
-        cells = self._dialect.columns(_lines(data, starts, range(0, len(starts) - 1, len(starts) // 50 + 1))) or ()
+    def _find_zones(self, data: bytes, line_starts: Array, columns: list[Column]) -> None:
+        """Note which columns have times with zones, which Arrow must be told. About 50 lines are sampled."""
+        sample = range(0, len(line_starts) - 1, len(line_starts) // 50 + 1)
+        cells = self._dialect.columns(_lines(data, line_starts, sample)) or ()
         for column in columns:
-            self._zoned.discard(column.index)
+            self._indexes_with_zone.discard(column.index)
             if column.kind is datetime and any(map(_HAS_ZONE.search, cells[column.index])):
-                self._zoned.add(column.index)
+                self._indexes_with_zone.add(column.index)
 
-    def _batch_or_reason(self, data: bytes, columns: list[Column]) -> Any:
+    def _read_or_explain(self, data: bytes, columns: list[Column]) -> Any:
         try:
-            return self._batch(data, columns)
-        except pa.ArrowInvalid as error:  # its text has the value
-            found = re.match(r"In CSV column #(\d+)", str(error))
-            which = f"the column {self._names[int(found[1])]!r}" if found else "a column"
+            return self._read_with_arrow(data, columns)
+        except pa.ArrowInvalid as error:  # its text has the cell's value, which must not go into the status
+            match = re.match(r"In CSV column #(\d+)", str(error))
+            which = f"the column {self._names[int(match[1])]!r}" if match else "a column"
             raise NeedsRows(f"{which} has values that no single Arrow type holds exactly") from None
 
-    def _batch(self, data: bytes, columns: list[Column]) -> Any:
+    def _read_with_arrow(self, data: bytes, columns: list[Column]) -> Any:
         dialect = self._dialect
-        # Arrow's own memory, because its thread for input would need the GIL to free ours, even while Python ends.
+        # Copy into Arrow's memory. Its input thread would need the GIL to free Python's, even while Python exits.
         buffer = pa.allocate_buffer(len(data))
         memoryview(buffer).cast("B")[:] = data
         names = list(map(str, range(len(self._names))))
@@ -194,35 +222,39 @@ class CSVBlocks:
         return csv.open_csv(buffer, reading, parsing, converting).read_next_batch()
 
     def _type_of(self, column: Column) -> Any:
-        return _ZONED if column.index in self._zoned else _TYPES.get(column.kind, pa.string())
+        return _ZONED if column.index in self._indexes_with_zone else _ARROW_TYPES.get(column.kind, pa.string())
 
     # --- Rows ---
 
-    def _rows(self, data: bytes, starts: Array, indexes: Sequence[int]) -> list[Any]:
+    def _rows(self, data: bytes, line_starts: Array, indexes: Sequence[int]) -> list[Any]:
+        """Return the items for some lines, made by the row parser."""
         if not indexes:
             return []
-        cells = self._dialect.columns(_lines(data, starts, indexes))
+        cells = self._dialect.columns(_lines(data, line_starts, indexes))
         items = None if cells is None else self._types.convert_columns(cells)
         if items is None:
             raise AssertionError("the row parser has refused a line that matches the pattern")
         return items
 
 
-def _undecided(name: str) -> str:
+def _undecided_reason(name: str) -> str:
     return f"the column {name!r} is empty in the first rows; give its type, as in types={{{name!r}: float}}"
 
 
-def _lines(data: bytes, starts: Array, indexes: Sequence[int]) -> str:
+def _lines(data: bytes, line_starts: Array, indexes: Sequence[int]) -> str:
+    """Return the text of the lines with these indexes."""
     if isinstance(indexes, range) and indexes.step == 1:
-        return data[starts[indexes.start] : starts[indexes.stop]].decode()
+        return data[line_starts[indexes.start] : line_starts[indexes.stop]].decode()
     at = np.asarray(indexes)
-    return b"".join([data[a:b] for a, b in zip(starts[at].tolist(), starts[at + 1].tolist(), strict=True)]).decode()
+    return b"".join(
+        [data[a:b] for a, b in zip(line_starts[at].tolist(), line_starts[at + 1].tolist(), strict=True)]
+    ).decode()
 
 
-def _texts(data: bytes, starts: Array) -> Any:
-    """Return parts of `data` as an Arrow array. `pa.array` would copy them, and import pandas."""
-    buffers = [None, pa.py_buffer(starts.astype(np.int32)), pa.py_buffer(data)]
-    return pa.Array.from_buffers(pa.binary(), len(starts) - 1, buffers)
+def _as_binary_array(data: bytes, line_starts: Array) -> Any:
+    """Return the parts of `data` between these offsets as an array. `pa.array` would copy them, and import pandas."""
+    buffers = [None, pa.py_buffer(line_starts.astype(np.int32)), pa.py_buffer(data)]
+    return pa.Array.from_buffers(pa.binary(), len(line_starts) - 1, buffers)
 
 
 def _without_empty(array: Any) -> Any:
@@ -230,4 +262,5 @@ def _without_empty(array: Any) -> Any:
     if array.type != pa.string():
         return array
     has_text = pc.binary_length(array).cast(pa.bool_())
+    # The bits of `has_text` become the array's validity bitmap.
     return pa.Array.from_buffers(array.type, len(array), [has_text.buffers()[1], *array.buffers()[1:]])

@@ -1,4 +1,9 @@
-"""Finds the dialect of a CSV file: the one under which most of its first rows are equally long."""
+"""Detect the dialect of a CSV file (its delimiter, quote and escape) from its first lines. Start at `detect_dialect`.
+
+Each candidate is tried on the lines, and the one under which most rows have the same number of fields wins. The rest
+of this file handles ties and traps, above all the decimal comma: "a;1,5" splits evenly at ";" and also at ",".
+`wanted` always has the column names that the header is expected to have, without case and punctuation.
+"""
 
 from __future__ import annotations
 
@@ -15,17 +20,21 @@ if TYPE_CHECKING:
 
 _DELIMITERS = ",;\t|"
 _NEXT_FIELD = re.compile(r"[;\t]|,[^\d ]")
-_LINES = 100
+"""A sign that a cell has swallowed a delimiter and the next field."""
+_MAX_LINES = 100
 """How many lines each dialect is tried on."""
 _TITLE_LINES = 10
-_CUT_OFF = 16 * 1024
-"""Fewer lines with more characters than this may also be only the beginning of a file."""
+_LONG_SAMPLE_CHARACTERS = 16 * 1024
+"""Lines with more characters than this may be only the beginning of a file, even if they are few."""
 
 
 class _Trial(NamedTuple):
+    """The result of splitting the lines with one dialect."""
+
     dialect: Dialect
     rows: list[list[str]]
     width: int
+    """The most frequent number of fields, among the rows that have more than one."""
     score: float
     """The share of rows that have `width` fields."""
     cover: float
@@ -42,63 +51,73 @@ def detect_dialect(
     `titles` says that the table may begin later than the lines; `width` is the number of columns, if it is known;
     `names` are those that the header is expected to have. Raises: ValueError if two delimiters fit equally well.
     """
-    lines, usual, wanted = lines[:_LINES], Dialect(**given), set(map(simplified, names)) - {""}
+    lines = lines[:_MAX_LINES]
+    default = Dialect(**given)
+    wanted = set(map(simplified, names)) - {""}
     text = "".join(lines)
-    marks = [mark for mark in _DELIMITERS if mark in text and mark not in (usual.quote, usual.escape)]
-    is_one_name = simplified(lines[0]) in wanted and not any(mark in lines[0] for mark in marks)
+    delimiters = [
+        delimiter for delimiter in _DELIMITERS if delimiter in text and delimiter not in (default.quote, default.escape)
+    ]
+    is_one_name = simplified(lines[0]) in wanted and not any(delimiter in lines[0] for delimiter in delimiters)
     if "delimiter" in given or width == 1:
-        return _best_quoting(lines, usual, given).dialect
-    trials = [_best_quoting(lines, usual._replace(delimiter=mark), given) for mark in marks]
-    trials = [each for each in trials if each.score and (len(each.rows[0]) > 1 or (titles and _ends_evenly(each)))]
-    trials = [each for each in trials if each.width == width] or trials
+        return _best_quoting(lines, default, given).dialect
+    trials = [_best_quoting(lines, default._replace(delimiter=delimiter), given) for delimiter in delimiters]
+    trials = [
+        each for each in trials if each.score and (len(each.rows[0]) > 1 or (titles and _has_table_below_titles(each)))
+    ]
+    if of_known_width := [each for each in trials if each.width == width]:
+        trials = of_known_width
     if is_one_name and len(wanted) == 1 and not any(_has_header(each, wanted) for each in trials):
-        return usual
+        return default  # a single column, whose values happen to have delimiters
     if not trials:
-        spaced = _try(lines, usual._replace(delimiter=" ", skip_spaces=True))
+        # Spaces separate fields only in an even table of numbers, such as "1  20.5  7", and not in prose.
+        spaced = _try_dialect(lines, default._replace(delimiter=" ", skip_spaces=True))
         is_table = spaced.score == 1 and spaced.width > 2 and sum(map(is_number, spaced.rows[-1])) > 1
-        return spaced.dialect if is_table else usual
+        return spaced.dialect if is_table else default
     best = _best_delimiter(trials, wanted)
     if titles and best.dialect.delimiter == ",":
-        return (_below_title(lines, usual, given) or best).dialect
+        return (_table_below_prose(lines, default, given) or best).dialect
     return best.dialect
 
 
-def _below_title(lines: list[str], usual: Dialect, given: Mapping[str, Any]) -> _Trial | None:
+def _table_below_prose(lines: list[str], default: Dialect, given: Mapping[str, Any]) -> _Trial | None:
     """Return an even table that an empty line sets apart from prose, whose commas would outvote its delimiter."""
-    gap = next((index for index, line in enumerate(lines[:_TITLE_LINES]) if not line.strip()), 0)
-    title, table = "".join(lines[:gap]), lines[gap + 1 :]
-    if ", " not in title or title.count('"') % 2:
+    empty_line = next((index for index, line in enumerate(lines[:_TITLE_LINES]) if not line.strip()), 0)
+    title = "".join(lines[:empty_line])
+    table = lines[empty_line + 1 :]
+    if ", " not in title or title.count('"') % 2:  # no prose, or the empty line is inside a quoted field
         return None
-    for mark in ";\t":
-        if mark not in title and mark not in usual[1:3]:
-            trial = _best_quoting(table, usual._replace(delimiter=mark), given)
-            if (
-                trial.score == 1
-                and len(trial.rows) > 1
-                and (_has_decimal_commas(trial) or _try(table, usual).score < 1)
-            ):
-                return trial
+    for delimiter in ";\t":
+        if delimiter in title or delimiter in (default.quote, default.escape):
+            continue
+        trial = _best_quoting(table, default._replace(delimiter=delimiter), given)
+        is_even = trial.score == 1 and len(trial.rows) > 1
+        if is_even and (_has_decimal_commas(trial) or _try_dialect(table, default).score < 1):
+            return trial
     return None
 
 
 def _best_delimiter(trials: list[_Trial], wanted: set[str]) -> _Trial:
+    """Return the trial that covers the most lines. Raises: ValueError if a tie cannot be broken."""
     best = max(each.cover for each in trials)
     tied = [each for each in trials if each.cover == best]
     # A title with a comma must not let the decimal commas below it win over the real delimiter.
-    near = [each for each in trials if each.dialect.delimiter != "," and each.cover >= 0.7 * best]
-    if with_decimals := list(filter(_has_decimal_commas, near)):
+    nearly_best = [each for each in trials if each.dialect.delimiter != "," and each.cover >= 0.7 * best]
+    if with_decimals := list(filter(_has_decimal_commas, nearly_best)):
+        # The comma stays in the race only if it also divides the header into names.
         rivals = [each for each in tied if each.dialect.delimiter == "," and _divides_names(each)]
-        most = max(each.cover for each in with_decimals)
-        tied = [each for each in trials if each.cover >= most and (each in with_decimals or each in rivals)]
-    signs: list[Callable[[_Trial], bool]] = [
+        needed_cover = max(each.cover for each in with_decimals)
+        tied = [each for each in trials if each.cover >= needed_cover and (each in with_decimals or each in rivals)]
+    tie_breakers: list[Callable[[_Trial], bool]] = [
         lambda each: _has_header(each, wanted),
+        # The wrong delimiter cuts quoted fields in two.
         lambda each: not any(cell.count('"') % 2 for row in each.rows for cell in row),
         # A bar often separates the entries of a list inside one field.
-        lambda each: each.dialect.delimiter != "|" or _values(each) == max(map(_values, trials)),
+        lambda each: each.dialect.delimiter != "|" or _count_values(each) == max(map(_count_values, trials)),
     ]
-    for sign in signs:
-        if len(tied) > 1:
-            tied = list(filter(sign, tied)) or tied
+    for is_favoured in tie_breakers:
+        if len(tied) > 1 and (favoured := list(filter(is_favoured, tied))):
+            tied = favoured
     if len(tied) > 1:
         one, other = (each.dialect.delimiter for each in tied[:2])
         raise ValueError(f"the delimiter may be {one!r} or {other!r}; give delimiter=")
@@ -106,19 +125,24 @@ def _best_delimiter(trials: list[_Trial], wanted: set[str]) -> _Trial:
 
 
 def suits(lines: list[str], dialect: Dialect) -> bool:
-    """Return whether the lines have no doubled quotes, and an escape only where the dialect needs one."""
-    escape, text = dialect.escape, "\n".join(lines[:_LINES])
-    rest = text.replace(escape * 2, "x").replace(escape + dialect.delimiter, "x")
-    return escape not in rest and not re.search(f'[^{re.escape(dialect.delimiter)}\n]""', rest)
+    """Return whether the escape that another file has shown can be assumed for these lines too.
+
+    It can if it stands only before itself or a delimiter, and no quote is escaped by doubling it.
+    """
+    escape = dialect.escape
+    text = "\n".join(lines[:_MAX_LINES])
+    without_escapes = text.replace(escape * 2, "x").replace(escape + dialect.delimiter, "x")
+    return escape not in without_escapes and not re.search(f'[^{re.escape(dialect.delimiter)}\n]""', without_escapes)
 
 
 def is_spaced(lines: list[str], delimiter: str) -> bool:
-    """Return whether a space follows every delimiter that no quote follows."""
-    text = '"'.join("\n".join(lines[:_LINES]).split('"')[::2])
+    """Return whether a space follows every delimiter that no quote follows, as in "a, b, c"."""
+    outside_quotes = "\n".join(lines[:_MAX_LINES]).split('"')[::2]
+    text = '"'.join(outside_quotes)
     return 0 < text.count(delimiter + " ") == text.count(delimiter) - text.count(delimiter + '"')
 
 
-def _ends_evenly(trial: _Trial) -> bool:
+def _has_table_below_titles(trial: _Trial) -> bool:
     """Return whether a table follows the first rows, which have only one field."""
     lengths = [len(row) for row in trial.rows]
     table = lengths[lengths.index(trial.width) :]
@@ -129,7 +153,7 @@ def _has_header(trial: _Trial, wanted: set[str]) -> bool:
     return any(len(row) == trial.width and has_names(row, wanted) for row in trial.rows)
 
 
-def _values(trial: _Trial) -> int:
+def _count_values(trial: _Trial) -> int:
     """Return how many numbers and dates the last row has."""
     # Anything may follow the minutes of a date, also the real delimiter and the next field.
     return sum(kind_of(cell) in ("number", "date") and not _NEXT_FIELD.search(cell) for cell in trial.rows[-1])
@@ -151,25 +175,28 @@ def _has_decimal_commas(trial: _Trial) -> bool:
 
 def _best_quoting(lines: list[str], dialect: Dialect, given: Mapping[str, Any]) -> _Trial:
     """Try the unusual ways of quoting. One is taken if it reads more rows, or as many and frees cells of quotes."""
-    best, text = _try(lines, dialect), "\n".join(lines)
+    best = _try_dialect(lines, dialect)
+    text = "\n".join(lines)
+    # Each entry has an option of Dialect, its unusual value, and a text that the lines must have for it to matter.
     changes: list[tuple[str, Any, str]] = [
-        ("skip_spaces", True, f'{dialect.delimiter} "'),
-        ("escape", "\\", '\\"'),
-        ("quote", "'", "'"),
+        ("skip_spaces", True, f'{dialect.delimiter} "'),  # a, "b"
+        ("escape", "\\", '\\"'),  # "a \"b\""
+        ("quote", "'", "'"),  # 'a','b'
     ]
     for option, value, sign in changes:
-        if option in given or sign not in text or value in dialect[:3] or not best.rows:
+        is_taken = value in (dialect.delimiter, dialect.quote, dialect.escape)
+        if option in given or sign not in text or is_taken or not best.rows:
             continue
         changed = best.dialect._replace(**{option: value})
         if option == "quote" and all(_is_wrapped(cell, "'") for cell in best.rows[0]):
             spaced = "skip_spaces" not in given and any(cell[0] == " " for cell in best.rows[0])
-            return _try(lines, changed._replace(skip_spaces=True) if spaced else changed)
-        frees = option == "skip_spaces" and any(
+            return _try_dialect(lines, changed._replace(skip_spaces=True) if spaced else changed)
+        frees_quoted_cells = option == "skip_spaces" and any(
             cell[:1] == " " and _is_wrapped(cell, '"') for row in best.rows for cell in row
         )
-        if best.score < 1 or frees:
-            other = _try(lines, changed)
-            is_better = other.score > best.score or (frees and other.score == best.score)
+        if best.score < 1 or frees_quoted_cells:
+            other = _try_dialect(lines, changed)
+            is_better = other.score > best.score or (frees_quoted_cells and other.score == best.score)
             if is_better and other.lines_read >= best.lines_read:
                 best = other
     return best
@@ -180,18 +207,24 @@ def _is_wrapped(cell: str, quote: str) -> bool:
     return len(text) > 1 and text[0] == text[-1] == quote
 
 
-def _try(lines: list[str], dialect: Dialect) -> _Trial:
+def _try_dialect(lines: list[str], dialect: Dialect) -> _Trial:
     splitter = CSVRecords(dialect)
     records = [record for record in splitter.feed(lines, 1) if record.problem or any(record.fields)]
-    cut = splitter.so_far()
+    open_records = splitter.so_far()  # none, or the one whose quote is still open after the last line
     rows = [record.fields for record in records]
-    width, count = (Counter(len(row) for row in rows if len(row) > 1).most_common(1) or [(1, 0)])[0]
+    widths = Counter(len(row) for row in rows if len(row) > 1)
+    width, count = widths.most_common(1)[0] if widths else (1, 0)
     fitting = [record for record in records if len(record.fields) == width]
-    is_sample = len(lines) == _LINES or sum(map(len, lines)) > _CUT_OFF
-    rows += [[""] * width * is_sample] * len(cut)
-    fitting += cut * is_sample
-    cover = _lines_in(fitting) / max(1, _lines_in(records + cut))
-    return _Trial(dialect, rows, width, count / max(1, len(rows)), cover, _lines_in(records))
+    if open_records:
+        may_be_cut_off = len(lines) == _MAX_LINES or sum(map(len, lines)) > _LONG_SAMPLE_CHARACTERS
+        if may_be_cut_off:  # the quote may close later in the file, so assume that the record fits
+            rows.append([""] * width)
+            fitting += open_records
+        else:
+            rows.append([])
+    score = count / max(1, len(rows))
+    cover = _lines_in(fitting) / max(1, _lines_in(records + open_records))
+    return _Trial(dialect, rows, width, score, cover, lines_read=_lines_in(records))
 
 
 def _lines_in(records: list[Record]) -> int:

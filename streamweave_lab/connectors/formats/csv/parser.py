@@ -1,4 +1,13 @@
-"""CSVParser: turns the lines of one CSV file into items."""
+"""The parser of the source CSV: it turns the lines of one file into items.
+
+The source calls `begin` with a sample, in which the parser detects the dialect, the header and the types; a resumed run
+calls `restore` instead. Then each block of whole lines goes to `parse`, or to `parse_columns` if the graph takes Arrow
+columns. `end` comes last. A row that cannot be read becomes a stand-in, made by the inherited `refuse`. The source also
+sets `path`, `added` (columns from the file's path) and `findings` (facts that all its files share).
+
+Three things may be held back between blocks: a header with an open quote, a record with an open quote (a record is a
+row, which may have several lines), and a last line such as "Total,…", which is left out only if no row follows.
+"""
 
 from __future__ import annotations
 
@@ -26,13 +35,15 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.formats.csv.blocks import CSVBlocks
 
 _SEP_LINE = re.compile(r'"?sep=([^\r"])"?[,;\t]*\r?', re.IGNORECASE)
+"""A first line such as "sep=;", with which Excel declares the delimiter."""
 _SAMPLE_LINES = 1000
-_MOST_COLUMNS = 250_000
+_MAX_COLUMNS = 250_000
 """Each column takes some microseconds to set up, during which nothing else runs."""
 _HEADER_LINES = 20
-"""For how many lines a followed file may leave a quote in its header open."""
-_ONE_COLUMN = "; for one column with decimal commas, give delimiter=';'"
+"""For how many lines a file that is still growing may leave a quote in its header open."""
+_ONE_COLUMN_ADVICE = "; for one column with decimal commas, give delimiter=';'"
 _OTHER_FORMATS = {'{"': "JSONLines", "[{": "JSONArray", "PAR1\x15": "Parquet", "ARROW1\0": "Arrow"}
+"""The right source for a file that begins like this."""
 
 
 class CSVOptions(NamedTuple):
@@ -45,6 +56,7 @@ class CSVOptions(NamedTuple):
     given_types: Mapping[str, Any] | None = None
     """The types of the columns that "guess" shall not guess."""
     uses: FieldUses = NO_USES
+    """How the graph uses each column, on which its guessed type may depend."""
     named: Collection[str] = ()
     """The columns that the source or the graph asks for by name."""
 
@@ -55,45 +67,58 @@ class CSVParser(GuessingParser[Any]):
     sample_size = 64 * 1024
 
     def __init__(self, options: CSVOptions, *, guess: bool, wanted: Collection[str] | None = None) -> None:
-        """`wanted` has the fields that the graph reads from columns, if it takes any."""
+        """`guess` says that no encoding was given. `wanted` has the fields to read as columns; None asks for rows."""
         super().__init__(guess=guess)
-        self._wanted, self.gives_columns = wanted or (), wanted is not None
+        self._wanted = wanted or ()
+        self.gives_columns = wanted is not None
         self._blocks: CSVBlocks | None = None
         if self.gives_columns:  # now, while the run starts, because importing pyarrow takes a tenth of a second
             from streamweave_lab.connectors.formats.csv import blocks
 
             self._new_blocks = blocks.CSVBlocks
-        self._options, self._given = options, options.dialect
+        self._options = options
+        self._given_dialect = options.dialect
+        """The fields of Dialect that are not detected: from the user, a "sep=" line or a checkpoint."""
         self._records = CSVRecords(Dialect())
+        """Splits lines into records. `_set_up_table` replaces it, and makes `_types`, once the layout is known."""
+        self._types: RowTypes
+        self._learned_types: dict[Any, list[Any]]
+        """The snapshot of `_types`. It is empty until some row has shown the types."""
         self._names: list[str] = []
-        """Empty until the first row has come."""
-        self._start = (options.table.skip_rows or 0) + 1
-        """The number of the first line that is read."""
+        """The names of the columns. Empty until the layout is known."""
+        self._first_data_line = (options.table.skip_rows or 0) + 1
+        """Lines before this number are skipped. It moves on as titles, the header and a row of units are found."""
         self._layout: dict[str, str] = {}
+        """The detected layout in words, for the run's status."""
         self._open_header: list[str] = []
-        """The lines of a header whose quote is still open. They begin at `_start`."""
+        """The lines of a header whose quote is still open. They begin at `_first_data_line`."""
         self._totals: Totals | None = None
-        """None if a row of totals is not looked for."""
-        self._last_lines: tuple[str, int] | None = None
+        """The sums by which a last row is judged. None if a row of totals is not looked for."""
+        self._held_totals: tuple[str, int] | None = None
         """A line that has totals if it is the last, with the empty ones after it; and its number."""
-        self._complete = self._is_continental = False
+        self._sample_is_whole_file = False
+        self._is_continental = False
+        """Whether the file has decimal commas or dates such as 31.12.2026, so that 1.234 may be 1234."""
         self._undecodable: dict[int, bytes] = {}
         """The lines of the open record that could not be decoded, by their numbers."""
-        self._as_earlier = False
+        self._begun_by_earlier_release = False
         """Whether an earlier release began this file. Its checkpoint has counted the items in its own way."""
         self.findings = Findings()
 
     def begin(self, sample: str, *, complete: bool) -> None:
         """Detect the dialect, the header and the spelling of values."""
         super().begin(sample, complete=complete)
-        lines = sample.removesuffix("\n").split("\n")[self._start - 1 :]
-        self._complete = complete and len(lines) <= _SAMPLE_LINES
-        self._detect(lines[:_SAMPLE_LINES], self._start)
+        lines = sample.removesuffix("\n").split("\n")[self._first_data_line - 1 :]
+        self._sample_is_whole_file = complete and len(lines) <= _SAMPLE_LINES
+        self._detect(lines[:_SAMPLE_LINES], self._first_data_line)
 
     def _detect(self, lines: list[str], first: int) -> None:
+        """Detect the layout in lines that begin at the number `first`. `_names` stays empty if they are not enough."""
         if first == 1 and (declared := _SEP_LINE.fullmatch(lines[0])):
-            self._given = {"delimiter": declared[1]} | self._given
-            lines, first, self._start = lines[1:], 2, 2
+            self._given_dialect = {"delimiter": declared[1]} | self._given_dialect
+            lines = lines[1:]
+            first = 2
+            self._first_data_line = 2
         if not any(map(str.strip, lines)):
             return
         try:
@@ -102,68 +127,76 @@ class CSVParser(GuessingParser[Any]):
             raise GraphError(f"{self.path}: {error}") from None
 
     def _find_table(self, lines: list[str], first: int) -> None:
-        options, others = self._options.table, TableFindings(self.findings, self.path)
-        dialect = self._find_dialect(lines, options.fields or others.header)
+        options = self._options.table
+        other_files = TableFindings(self.findings, self.path)
+        dialect = self._find_dialect(lines, options.fields or other_files.header)
         splitter = CSVRecords(dialect)
         records = splitter.feed(lines, first)
-        if not (records or self._complete) and len(lines) < _HEADER_LINES:
-            return
+        if not (records or self._sample_is_whole_file) and len(lines) < _HEADER_LINES:
+            return  # the first row has an open quote, which later lines may close
         # The lines of a long cell that the sample cuts off must not be taken for rows.
-        cut = splitter.so_far() if records and not self._complete else []
-        records += cut or splitter.give_up()
+        cut_off = splitter.so_far() if records and not self._sample_is_whole_file else []
+        records += cut_off or splitter.give_up()
         # An unreadable row keeps its place, so that the row below it is not taken for the header.
         rows = [each.text.split(dialect.delimiter) if each.problem else each.fields for each in records]
-        if (widest := max(map(len, rows), default=0)) > _MOST_COLUMNS:
+        if (widest := max(map(len, rows), default=0)) > _MAX_COLUMNS:
             raise ValueError(
-                f"a row has {widest:,} fields, and a table may have {_MOST_COLUMNS:,} columns; "
+                f"a row has {widest:,} fields, and a table may have {_MAX_COLUMNS:,} columns; "
                 f"check delimiter= and the line ends, or read the file with Lines"
             )
         numbers = [each.line for each in records]
-        header = find_header(rows, numbers, options, added=self.added, known=others.header, advice=_ONE_COLUMN)
+        header = find_header(
+            rows, numbers, options, added=self.added, known=other_files.header, advice=_ONE_COLUMN_ADVICE
+        )
         if not header.names:
             return
-        if cut and header.start == len(records):  # the open quote is in the header
+        if cut_off and header.start == len(records):  # the open quote is in the header
             records[-1] = splitter.give_up()[0]
         if header.present and options.columns is None:
             self._check_header(records[header.start - 1])
             names = trimmed(header.names, self._options.named, always=self._options.uses.is_table)
             header = header._replace(names=names)
-        self._layout = _described(dialect, header, records)
+        self._layout = _describe_layout(dialect, header, records)
         self._is_continental = dialect.delimiter != "," and is_continental(rows[header.start :])
-        self._use(dialect, header.names)
-        others.note_header(header, rows)
-        start = header.start + self._count_units_rows(header, records[header.start : len(records) - len(cut)])
-        self._start = records[start].line if start < len(records) else first + len(lines)
-        self._learn([self._padded(each).fields for each in records[start : len(records) - len(cut)]])
+        self._set_up_table(dialect, header.names)
+        other_files.note_header(header, rows)
+        complete_records = records[: len(records) - len(cut_off)]
+        start = header.start + self._count_units_rows(header, complete_records[header.start :])
+        self._first_data_line = records[start].line if start < len(records) else first + len(lines)
+        self._learn([self._padded(each).fields for each in complete_records[start:]])
 
     def _count_units_rows(self, header: Header, below: list[Record]) -> int:
-        """Return 1 if the first record below the header is left out, and else 0."""
+        """Return 1 if the first record below the header has units such as "kg" and is left out, and else 0."""
         given = self._options.table.units_row
         if not (below and header.present and (given or self._types.has_values)):
             return 0
-        others, place = TableFindings(self.findings, self.path), f"line {below[0].line}"
-        if not others.leaves_out_units(given, [each.fields for each in below], place):
+        other_files = TableFindings(self.findings, self.path)
+        place = f"line {below[0].line}"
+        if not other_files.leaves_out_units(given, [each.fields for each in below], place):
             return 0
         self._layout["units"] = place
         return 1
 
     def _learn(self, rows: Sequence[Sequence[str]]) -> None:
         """Find the types of the columns in the first rows, and what a row of totals would look like."""
-        width, given = len(self._names), self._options.table.totals_row
+        width = len(self._names)
+        given = self._options.table.totals_row
         rows = list(filter(any, rows))
         if given or (given is None and self._types.has_values):
-            self._totals = Totals.of(rows, width, is_whole=self._complete)
+            self._totals = Totals.of(rows, width, is_whole=self._sample_is_whole_file)
             rows = self._totals.without_totals(rows, is_sure=bool(given))
         self._types.learn([row for row in rows if len(row) >= width and not any(row[width:])])
-        self._report()
+        self._publish_findings()
 
     def _find_dialect(self, lines: list[str], names: Sequence[str]) -> Dialect:
-        table, given = self._options.table, self._given
+        """Detect the dialect. `names` are those that the header is expected to have."""
+        table = self._options.table
+        given = self._given_dialect
         for start, source in _OTHER_FORMATS.items():
             if lines[0].startswith(start) and not (given or table.columns):
                 raise ValueError(f"this does not look like CSV; read it with {source}, or give delimiter=")
-        titles, width = table.skip_rows is None, len(table.columns or ()) or None
-        dialect = detect_dialect(lines, given, titles=titles, width=width, names=names)
+        width = len(table.columns) if table.columns else None
+        dialect = detect_dialect(lines, given, titles=table.skip_rows is None, width=width, names=names)
         # Without types the spaces stay, because programs may know a column as " name".
         if self._options.types and "skip_spaces" not in given and is_spaced(lines, dialect.delimiter):
             dialect = dialect._replace(skip_spaces=True)
@@ -171,9 +204,11 @@ class CSVParser(GuessingParser[Any]):
         beginning = zlib.crc32(f"{dialect.delimiter}{simplified(lines[0])}".encode())
         if dialect.escape:
             self.findings.known["escape"] = [beginning, dialect.escape]
-        elif "escape" not in given and (proven := self.findings.known.get("escape")) and proven[0] == beginning:
-            escaping = dialect._replace(escape=proven[1])
-            return escaping if suits(lines, escaping) else dialect
+        elif "escape" not in given and (proven := self.findings.known.get("escape")):
+            other_beginning, escape = proven
+            escaping = dialect._replace(escape=escape)
+            if other_beginning == beginning and suits(lines, escaping):
+                return escaping
         return dialect
 
     def _check_header(self, record: Record) -> None:
@@ -186,37 +221,49 @@ class CSVParser(GuessingParser[Any]):
                 f"or replace it with columns=[...] and header=True"
             )
 
-    def _use(self, dialect: Dialect, names: list[str]) -> None:
+    def _set_up_table(self, dialect: Dialect, names: list[str]) -> None:
+        """Make the splitter and the converter for a table with this dialect and these columns."""
         options = self._options
-        splitter = EarlierRecords if self._as_earlier else CSVRecords
-        self._names, self._records = names, splitter(dialect, len(names), padded=options.table.pad_rows)
+        splitter = EarlierRecords if self._begun_by_earlier_release else CSVRecords
+        self._names = names
+        self._records = splitter(dialect, len(names), padded=options.table.pad_rows)
         # Spreadsheets write semicolons in the countries where 1.234 is more than a thousand.
         spelling = options.spelling._replace(prefer_point=dialect.delimiter != ";" and not self._is_continental)
-        others = TableFindings(self.findings, self.path, dialect.delimiter)
+        other_files = TableFindings(self.findings, self.path, dialect.delimiter)
+        # In a run that an earlier release began, a source without `types=` goes on giving only texts.
         uses = options.uses if self.findings.follows_uses() or options.types else NO_USES
         self._types = RowTypes(
-            options.types, names, spelling, added=self.added, others=others, given=options.given_types, uses=uses
+            options.types,
+            names,
+            spelling,
+            added=self.added,
+            others=other_files,
+            given=options.given_types,
+            uses=uses,
         )
 
-    def _report(self) -> None:
-        self._learned = self._types.snapshot()
+    def _publish_findings(self) -> None:
+        """Note the learned types for `snapshot`, and show them with the layout in the run's status."""
+        self._learned_types = self._types.snapshot()
         self.detected_format = self._layout | self._types.detected_format
 
     def parse(self, text: str, line: int) -> list[Any]:
         """Return the items of the records that end in this block."""
-        if line < self._start or not self._names:
-            text, line = self._from_first_row(text, line)
+        if line < self._first_data_line or not self._names:
+            text, line = self._skip_to_data(text, line)
             if not text:
                 return []
-        if self._last_lines is not None:
-            text, line, self._last_lines = self._last_lines[0] + text, self._last_lines[1], None
+        if self._held_totals is not None:  # more lines have come, so the held ones go first
+            held_text, line = self._held_totals
+            text = held_text + text
+            self._held_totals = None
         if (start := self._start_of_totals(text)) is None:
             return self._parse_rows(text, line)
         items = self._parse_rows(text[:start], line) if start else []
         line += text.count("\n", 0, start)
-        if self._records.open:
+        if self._records.open:  # the "Total" is inside a quoted field
             return items + self._parse_rows(text[start:], line)
-        self._last_lines = text[start:], line
+        self._held_totals = text[start:], line
         return items
 
     def _start_of_totals(self, text: str) -> int | None:
@@ -226,90 +273,103 @@ class CSVParser(GuessingParser[Any]):
         start = text.rstrip(f"{self._records.dialect.delimiter} \r\n").rfind("\n") + 1
         return start if may_be_totals(text[start:]) else None
 
-    def _parse_last_lines(self, *, are_last: bool) -> list[Any]:
-        """Return the items of the lines that were held because they may have totals."""
-        if self._last_lines is None or self._totals is None:
+    def _parse_held_totals(self, *, are_last: bool) -> list[Any]:
+        """Return the items of the lines that were held because they may have totals. `are_last`: no row follows."""
+        if self._held_totals is None or self._totals is None:
             return []
-        (text, line), self._last_lines = self._last_lines, None
+        text, line = self._held_totals
+        self._held_totals = None
         if are_last and (records := CSVRecords(self._records.dialect).feed(text.split("\n")[:1], line)):
-            others, row = TableFindings(self.findings, self.path), self._padded(records[0]).fields
-            if others.leaves_out_totals(self._options.table.totals_row, self._totals, row, f"line {line}"):
+            other_files = TableFindings(self.findings, self.path)
+            row = self._padded(records[0]).fields
+            if other_files.leaves_out_totals(self._options.table.totals_row, self._totals, row, f"line {line}"):
                 self._layout = self._layout | {"totals": f"line {line}"}
-                self._report()
+                self._publish_findings()
                 return []
         return self._parse_rows(text, line)
 
     def _parse_rows(self, text: str, line: int) -> list[Any]:
-        items = None if self._records.open else self._regular(self._records.dialect.columns(text))
+        """Return the items of lines of data: all at once if the block is regular, and else record by record."""
+        items = None if self._records.open else self._convert_columns(self._records.dialect.columns(text))
         if items is None:
             items = self._items(self._records.feed(text.split("\n")[:-1], line))
-        if not self._learned:
-            self._report()
+        if not self._learned_types:
+            self._publish_findings()
         return items
 
     def parse_columns(self, data: bytes, line: int) -> Sequence[Any] | None:
         """Return the rows of a block as columns, once the layout and the types are known. Raises: NeedsRows."""
-        if not (self._names and self._learned) or self.in_record:
+        if not (self._names and self._learned_types) or self.in_record:
             return None
-        if self._as_earlier:
+        if self._begun_by_earlier_release:
             raise NeedsRows("an earlier release has begun this file")
         self._blocks = self._blocks or self._new_blocks(self._records.dialect, self._names, self._types, self._wanted)
         if (lines := self._in_utf8(data)) is None:
             raise NeedsRows(f"some lines are not {self.encoding}")
         if self._totals is not None and may_be_totals(_last_line(lines, self._records.dialect.delimiter)):
             return None
-        above = max(0, self._start - line)
-        if columns := self._blocks.read(lines.split(b"\n", above)[-1], line + above):
+        lines_above_data = max(0, self._first_data_line - line)
+        data_lines = lines.split(b"\n", lines_above_data)[-1]
+        if columns := self._blocks.read(data_lines, line + lines_above_data):
             self._types.note_reading()
         return columns
 
-    def _from_first_row(self, text: str, line: int) -> tuple[str, int]:
-        """Cut off the lines above the data. If the sample had no row, the first one decides the layout."""
+    def _skip_to_data(self, text: str, line: int) -> tuple[str, int]:
+        """Cut off the lines above the data. Return the rest of the block, and the number of its first line.
+
+        If the sample had no row, as in a file that has only begun to grow, the first one decides the layout here.
+        """
         lines = text.split("\n")
         for number, each in enumerate(lines[:-1], line):
-            if number >= self._start and not self._names:
-                held, self._open_header = [*self._open_header, each], []
-                self._detect(held, self._start)
-                if self._names and self._start <= number:  # the held lines are data
-                    return "\n".join(held[self._start - number - 1 :] + lines[number - line + 1 :]), self._start
-                if not self._names and self._start <= number and held[0].strip(",;\t|\r "):
-                    self._open_header = held
-                else:
-                    self._start = number + 1
-            elif number >= self._start:
+            if number < self._first_data_line:
+                continue
+            if self._names:
                 return "\n".join(lines[number - line :]), number
+            held = [*self._open_header, each]
+            self._open_header = []
+            self._detect(held, self._first_data_line)  # may set `_names`, and move `_first_data_line`
+            unskipped_count = number + 1 - self._first_data_line  # of the held lines
+            if unskipped_count > 0 and self._names:  # they are data
+                return "\n".join(held[-unskipped_count:] + lines[number - line + 1 :]), self._first_data_line
+            if unskipped_count > 0 and held[0].strip(",;\t|\r "):  # not empty, so a quote is still open
+                self._open_header = held
+            else:
+                self._first_data_line = number + 1
         return "", line
 
-    def _regular(self, columns: Sequence[Sequence[str]] | None) -> list[Any] | None:
+    def _convert_columns(self, columns: Sequence[Sequence[str]] | None) -> list[Any] | None:
         """Convert whole columns at once. Return None if some row is empty or may have to be refused."""
         width = len(self._names)
         if not columns or len(columns) < width or any(map(any, columns[width:])):
             return None
+        # A row is empty if all its cells are. One column without gaps rules that out, which is quicker to see.
         if not any(map(all, columns)) and not all(map(any, zip(*columns, strict=True))):
             return None
         return self._types.convert_columns(columns)
 
     def _items(self, records: list[Record]) -> list[Any]:
+        """Return an item or a refusal for each record that is not empty. Those of the right width go at once."""
         if self._undecodable and records:
-            records = list(map(self._if_decoded, records))
+            records = list(map(self._with_decoding_problem, records))
         records = [record for record in records if not self._is_empty(record)]
         if self._options.table.pad_rows:
             records = list(map(self._padded, records))
         width = len(self._names)
         fitting = [record.fields for record in records if len(record.fields) == width]
-        converted = self._regular(list(zip(*fitting, strict=True))) if fitting and self._learned else None
+        converted = self._convert_columns(list(zip(*fitting, strict=True))) if fitting and self._learned_types else None
         if converted is None:
             return list(map(self._item, records))
         ready = iter(converted)
         return [next(ready) if len(record.fields) == width else self._item(record) for record in records]
 
     def _padded(self, record: Record) -> Record:
+        """Return a short record with empty cells appended, if the user gave `pad_rows`."""
         lacking = len(self._names) - len(record.fields)
         if lacking <= 0 or record.problem or not self._options.table.pad_rows:
             return record
         return record._replace(fields=record.fields + [""] * lacking)
 
-    def _if_decoded(self, record: Record) -> Record:
+    def _with_decoding_problem(self, record: Record) -> Record:
         """Return the record, with a problem if one of its lines could not be decoded."""
         lines = range(record.line, record.line + record.text.count("\n") + 1)
         if not any(line in self._undecodable for line in lines):
@@ -317,6 +377,7 @@ class CSVParser(GuessingParser[Any]):
         return record._replace(fields=[], problem=self._not_decoded)
 
     def _is_empty(self, record: Record) -> bool:
+        """Return whether a record has only delimiters and spaces. A quoted empty field is data."""
         if len(record.fields) < len(self._names) and record.text.isspace():
             return True
         if any(record.fields) or record.problem:
@@ -328,14 +389,14 @@ class CSVParser(GuessingParser[Any]):
         width = len(self._names)
         if problem or len(fields) < width or any(fields[width:]):
             remedy = "; to fill short rows with empty cells, give pad_rows=True" if len(fields) < width else ""
-            raw = self._raw(record) if self._undecodable else text
+            raw = self._take_raw(record) if self._undecodable else text
             return self.refuse(raw, line, problem or f"{len(fields)} fields for {width} columns{remedy}")
         try:
             return self._types.convert(fields)
         except ValueError as error:
             return self.refuse(text, line, error)
 
-    def _raw(self, record: Record) -> str | bytes:
+    def _take_raw(self, record: Record) -> str | bytes:
         """Return the text of a record, or its bytes if they could not be decoded. Forget those."""
         if record.problem != self._not_decoded:
             return record.text
@@ -344,13 +405,13 @@ class CSVParser(GuessingParser[Any]):
 
     def undecodable(self, raw: bytes, line: int) -> list[Any]:
         """Refuse the record that has a line which cannot be decoded, once that record has ended."""
-        if line >= self._start and not self._names:
+        if line >= self._first_data_line and not self._names:
             self._detect([raw.decode(self.encoding, "replace")], line)
-        if line < self._start:
+        if line < self._first_data_line:
             return []
-        if not self._names or self._as_earlier:
+        if not self._names or self._begun_by_earlier_release:
             return self.end() + super().undecodable(raw, line)
-        held = self._parse_last_lines(are_last=False)
+        held = self._parse_held_totals(are_last=False)
         if not self._records.open:
             self._undecodable.clear()
         self._undecodable[line] = raw
@@ -359,41 +420,49 @@ class CSVParser(GuessingParser[Any]):
     @property
     def in_record(self) -> bool:
         """Whether a quote is open, or a line waits because it may have totals."""
-        return self._records.open or bool(self._open_header or self._last_lines)
+        return self._records.open or bool(self._open_header or self._held_totals)
 
     def quiet(self) -> list[Any]:
-        """Give up an open quote if rows have followed it. A field that is still being written keeps waiting."""
-        return self.end() if self._records.holds_rows() else self._parse_last_lines(are_last=True)
+        """Handle a pause of the input. Give up an open quote if rows have followed it; else its field keeps waiting."""
+        return self.end() if self._records.holds_rows() else self._parse_held_totals(are_last=True)
 
     def end(self) -> list[Any]:
         """Refuse the line with an open quote, and read the lines after it."""
         if self._open_header:
-            held, self._open_header, self._complete = self._open_header, [], True
-            return self.parse("\n".join([*held, ""]), self._start) + self.end()
-        return self._parse_last_lines(are_last=True) + self._items(self._records.give_up())
+            held = self._open_header
+            self._open_header = []
+            self._sample_is_whole_file = True
+            return self.parse("\n".join([*held, ""]), self._first_data_line) + self.end()
+        return self._parse_held_totals(are_last=True) + self._items(self._records.give_up())
 
     def snapshot(self) -> dict[str, Any]:
         """Return all findings, so that a resumed run detects nothing anew."""
-        state = super().snapshot() | {"start": self._start, "columns": self._names, "dialect": self._given}
+        state = super().snapshot() | {
+            "start": self._first_data_line,
+            "columns": self._names,
+            "dialect": self._given_dialect,
+        }
         if self._names:
-            state |= {"dialect": self._records.dialect._asdict(), "layout": self._layout, "types": self._learned}
-        state |= {"follows_uses": self.findings.follows_uses(), "totals": self._totals and list(self._totals)}
-        return state | {"dotted_dates": self._is_continental, "as_earlier": self._as_earlier}
+            state |= {"dialect": self._records.dialect._asdict(), "layout": self._layout, "types": self._learned_types}
+        state["follows_uses"] = self.findings.follows_uses()
+        state["totals"] = None if self._totals is None else list(self._totals)
+        return state | {"dotted_dates": self._is_continental, "as_earlier": self._begun_by_earlier_release}
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue from a snapshot, or from an older one that has only the columns."""
         super().restore(state)
-        self._start, self._layout = state.get("start", self._start), state.get("layout", {})
-        self._given = state.get("dialect", {}) | self._given
+        self._first_data_line = state.get("start", self._first_data_line)
+        self._layout = state.get("layout", {})
+        self._given_dialect = state.get("dialect", {}) | self._given_dialect
         self._is_continental = state.get("dotted_dates", False)
-        self._as_earlier = state.get("as_earlier", True)
+        self._begun_by_earlier_release = state.get("as_earlier", True)  # those releases did not write this key
         self._totals = Totals(*state["totals"]) if state.get("totals") else None
         if not state.get("follows_uses"):
             self.findings.note_earlier_release()
         if state.get("columns"):
-            self._use(Dialect(**self._given), state["columns"])
+            self._set_up_table(Dialect(**self._given_dialect), state["columns"])
             self._types.restore(state.get("types"))
-            self._report()
+            self._publish_findings()
 
 
 def _last_line(data: bytes, delimiter: str) -> str:
@@ -402,7 +471,8 @@ def _last_line(data: bytes, delimiter: str) -> str:
     return data[data.rfind(b"\n", 0, end) + 1 : end].decode(errors="replace")
 
 
-def _described(dialect: Dialect, header: Header, records: list[Record]) -> dict[str, str]:
+def _describe_layout(dialect: Dialect, header: Header, records: list[Record]) -> dict[str, str]:
+    """Return the layout in words, for the run's status."""
     top = records[header.titles].line
     found = {
         "delimiter": {"\t": "tab", " ": "space"}.get(dialect.delimiter, dialect.delimiter),

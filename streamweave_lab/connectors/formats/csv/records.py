@@ -1,4 +1,8 @@
-"""Divides the text of a CSV file into records and fields."""
+"""Split the text of a CSV file into records and fields. A record is one row, which may have several lines.
+
+There are two ways. `Dialect.columns` splits a whole block at once, if each line is a record and all have the same
+number of fields. `CSVRecords` goes line by line, and copes with line ends inside quotes and with damaged rows.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ if TYPE_CHECKING:
 _LONGEST_RECORD = 16 * 2**20
 """How many characters of an open record are held at most."""
 UNCLOSED = "a quote is not closed; if quotes are ordinary characters in this file, give quote=''"
-_COMPARED = 1000
+_LINES_COMPARED = 1000
 """How many of the lines after an open quote are looked at to tell whether they are rows."""
 
 
@@ -60,6 +64,7 @@ class Dialect(NamedTuple):
         if self.escape not in line:
             return line
         escape, special = re.escape(self.escape), re.escape(f"{self.escape}{self.quote}{self.delimiter}\r\n")
+        # Group 1 is an escape with its special character, and stays. Group 2 is any other escape.
         return re.sub(f"({escape}[{special}])|({escape})", r"\1\2\2", line)
 
     def is_plain(self, text: str) -> bool:
@@ -81,17 +86,21 @@ class Dialect(NamedTuple):
 
 def _split_columns(text: str, delimiter: str) -> list[list[str]] | None:
     """Split a block without quotes in one step. Return None unless all rows have the same length and line end."""
-    # Each line end becomes a cell. They all land in one column only if the rows are equally long.
+    # Each line end becomes a cell: "a,b\nc,d\n" gives a, b, \n, c, d, \n and a last empty cell. The line ends are
+    # evenly spaced only if the rows are equally long.
     # Bytes are replaced twice as fast as text, even with the two conversions.
-    data, between, end = text.encode("utf-8", "surrogatepass"), delimiter.encode(), "\r\n" if "\r" in text else "\n"
+    data = text.encode("utf-8", "surrogatepass")
+    between = delimiter.encode()
+    end = "\r\n" if "\r" in text else "\n"
     if end == "\n":
         data = data.replace(b"\n", between + b"\n" + between)
     else:
         data = data.replace(b"\r", between + b"\r").replace(b"\n", b"\n" + between)
     marked = data.decode("utf-8", "surrogatepass")
-    cells, count = marked.split(delimiter), (len(marked) - len(text) + 1) // 2
-    step, rest = divmod(len(cells) - 1, count)
-    if rest or cells[step - 1 :: step].count(end) != count:
+    cells = marked.split(delimiter)
+    line_count = (len(marked) - len(text) + 1) // 2  # each line has gained two delimiters
+    step, remainder = divmod(len(cells) - 1, line_count)  # `step` is the number of columns, plus one for the line end
+    if remainder or cells[step - 1 :: step].count(end) != line_count:
         return None
     return [cells[index:-1:step] for index in range(step - 1)]
 
@@ -108,14 +117,20 @@ class Record(NamedTuple):
 class CSVRecords:
     """Divides lines into records, in linear time. A record has several lines if a quoted field contains line ends.
 
-    A quote that turns out not to be closed costs only the line that opened it. A record that is too long is refused
-    as a whole.
+    The lines of a record whose quote is still open are held until it closes. If the quote turns out to be a mistake,
+    only the line that opened it is refused, and the others become records of their own. A record that is too long is
+    refused as a whole. `width` is the table's number of columns, or 0 if unknown; `padded` allows records with fewer.
     """
 
     def __init__(self, dialect: Dialect, width: int = 0, *, padded: bool = False) -> None:
-        self.dialect, self._width, self._padded = dialect, width, padded
+        self.dialect = dialect
+        self._width = width
+        self._padded = padded
         self._held: list[str] = []
-        self._first = self._size = 0
+        """The lines of the open record."""
+        self._first_held_line = 0
+        self._held_size = 0
+        """In characters."""
         self._skipping = False
         """Whether the lines are the rest of a record that was refused for its length."""
 
@@ -125,78 +140,94 @@ class CSVRecords:
         return bool(self._held) or self._skipping
 
     def feed(self, lines: Iterable[str], first: int) -> list[Record]:
-        r"""Return the records that these lines complete. The lines come without "\n"."""
+        r"""Return the records that these lines complete. They come without "\n"; `first` is the number of the first."""
         records: list[Record] = []
         for number, line in enumerate(lines, first):
-            if (self._held or self._skipping) and self._continue(line, records):
+            if (self._held or self._skipping) and self._continue_record(line, records):
                 continue
-            record = self._record(line, number)
+            record = self._parse_record(line, number)
             if record.problem == UNCLOSED:
-                self._held, self._first, self._size = [line], number, len(line)
+                self._held = [line]
+                self._first_held_line = number
+                self._held_size = len(line)
             else:
                 records.append(record)
         return records
 
     def holds_rows(self) -> bool:
         """Return whether most lines after the open quote look like rows of their own."""
-        return self._are_rows(self._held[1 : _COMPARED + 1])
+        return self._are_rows(self._held[1 : _LINES_COMPARED + 1])
 
     def _are_rows(self, lines: list[str]) -> bool:
-        fitting = sum(len(self._record(line, 0).fields) >= self._width for line in lines)
+        fitting = sum(len(self._parse_record(line, 0).fields) >= self._width for line in lines)
         return self._width > 1 and 2 * fitting > len(lines)
 
     def so_far(self) -> list[Record]:
         """Return the open record, if there is one, as if its quote were closed now."""
-        return [self._record("\n".join(self._held) + self.dialect.quote, self._first)] if self._held else []
+        return (
+            [self._parse_record("\n".join(self._held) + self.dialect.quote, self._first_held_line)]
+            if self._held
+            else []
+        )
 
     def give_up(self) -> list[Record]:
-        """Return each held line as a record. A second open quote among them would fail where the first did."""
-        held, self._held, self._skipping = self._held, [], False
-        return [self._record(line, number) for number, line in enumerate(held, self._first)]
+        """Stop waiting for the closing quote, and return each held line as a record.
 
-    def _continue(self, line: str, records: list[Record]) -> bool:
-        """Add a line to the open record. Return False if it does not belong there."""
+        A second open quote among them is not followed up, because it would fail where the first did.
+        """
+        held = self._held
+        self._held = []
+        self._skipping = False
+        return [self._parse_record(line, number) for number, line in enumerate(held, self._first_held_line)]
+
+    def _continue_record(self, line: str, records: list[Record]) -> bool:
+        """Add a line to the open record. Return False if it does not belong there. Finished records go to `records`."""
         quote = self.dialect.quote
-        problem = self._record(quote + line, 0).problem if quote in line else UNCLOSED
+        # With a quote in front, the line parses as it would inside the open field. It leaves the record open
+        # (UNCLOSED), closes it (no problem), or has a misplaced quote (another problem).
+        problem = self._parse_record(quote + line, number=0).problem if quote in line else UNCLOSED
         if self._skipping:
             self._skipping = problem == UNCLOSED
             return self._skipping or not problem
         if problem == UNCLOSED:
             if self._has_room_for(line):
-                self._size += len(line) + 1
+                self._held_size += len(line) + 1
                 self._held.append(line)
                 return True
             if not self._holds_rows_like_the_first():
-                records.append(Record(self._first, self._held[0], [], _too_long()))
-                self._held, self._skipping = [], True
+                records.append(Record(self._first_held_line, self._held[0], [], _too_long_message()))
+                self._held = []
+                self._skipping = True
                 return True
         elif not problem:
-            whole = self._record("\n".join([*self._held, line]), self._first)
+            whole = self._parse_record("\n".join([*self._held, line]), self._first_held_line)
             fits = len(whole.fields) == self._width or (self._padded and 0 < len(whole.fields) < self._width)
             if fits or not self.holds_rows():
                 self._held = []
                 records.append(whole)
                 return True
+        # The open quote was a mistake.
         records += self.give_up()
         return False
 
     def _has_room_for(self, line: str) -> bool:
-        return self._size + len(line) < _LONGEST_RECORD
+        return self._held_size + len(line) < _LONGEST_RECORD
 
     def _holds_rows_like_the_first(self) -> bool:
         """Return whether most held lines have the length, and the numbers and dates, of the one with the open quote."""
-        first, *others = (line.split(self.dialect.delimiter) for line in self._held[: _COMPARED + 1])
-        values = {
-            index: kind for index, kind in enumerate(map(kind_of, first[: self._width])) if kind not in ("", "text")
-        }
+        first, *others = (line.split(self.dialect.delimiter) for line in self._held[: _LINES_COMPARED + 1])
+        first_kinds = enumerate(map(kind_of, first[: self._width]))
+        value_kinds = {index: kind for index, kind in first_kinds if kind not in ("", "text")}
         fitting = [row for row in others if len(row) == self._width]
-        alike = Counter(index for row in fitting for index, kind in values.items() if kind_of(row[index]) == kind)
+        # For each column with a number or a date: how many rows have the same kind of value there.
+        alike = Counter(index for row in fitting for index, kind in value_kinds.items() if kind_of(row[index]) == kind)
         return 2 * max(alike.values(), default=0) > len(others)
 
-    def _record(self, text: str, number: int) -> Record:
-        bare = text.removesuffix("\r")
-        if self.dialect.is_plain(bare) and "\r" not in bare:
-            return Record(number, text, bare.split(self.dialect.delimiter))
+    def _parse_record(self, text: str, number: int) -> Record:
+        """Parse the text of one record, whose first line has this number."""
+        without_cr = text.removesuffix("\r")
+        if self.dialect.is_plain(without_cr) and "\r" not in without_cr:
+            return Record(number, text, without_cr.split(self.dialect.delimiter))
         try:
             return Record(number, text, next(self.dialect.reader([text + "\n"])))
         except _csv.Error as error:
@@ -205,7 +236,7 @@ class CSVRecords:
             return Record(number, text, [], f"{str(error).partition(' - ')[0]}; check quote= and escape=")
 
 
-def _too_long() -> str:
+def _too_long_message() -> str:
     return (
         f"this row has more than {_LONGEST_RECORD:,} characters, so all lines up to its closing quote are left out; "
         f"if quotes are ordinary characters in this file, give quote=''"
