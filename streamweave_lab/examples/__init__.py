@@ -1,4 +1,7 @@
-"""Example graphs on real data, and a live feed to practise with."""
+"""Example graphs, sample data and small practice servers, for the README and the lesson notebooks.
+
+Read `flights.py` first.
+"""
 
 from streamweave_lab.examples.live_feed import LiveFeed
 

@@ -1,4 +1,8 @@
-"""Check a reader's solution to an exercise, in the lessons or in a course of your own."""
+"""Check a reader's solution to an exercise, in the lessons or in a course of your own.
+
+with exercise(1):
+    expect("the total", total, 42)  # prints "Exercise 1: correct.", or what differs
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The graph of `streamweave-lab quickstart --headless`, which computes how late New York's airlines depart."""
+"""An example graph: how late New York's airlines depart. `streamweave-lab quickstart --headless` runs it.
+
+It replays the flights of 2013 at an adjustable speed. `a >> b` sends the items of node a to node b, and `parse.error`
+and `hourly.late` are extra outputs. `sw.live` marks a setting that can change while the graph runs.
+"""
 
 from __future__ import annotations
 
@@ -55,6 +59,7 @@ def count_in(so_far: AirlineSoFar, flight: Flight) -> AirlineSoFar:
     return AirlineSoFar(flight.carrier, so_far.flights + 1, so_far.delay + flight.departure_delay)
 
 
+# A pane holds the items of one key (here an airline) in one window (here an hour).
 def mean_delay(pane: sw.Pane[str, Flight]) -> CarrierHour:
     """Return the mean departure delay of one airline in one hour."""
     delays = [flight.departure_delay for flight in pane.items]
@@ -73,6 +78,7 @@ def flights_graph(*, paced: bool = True) -> sw.Graph:
     hour was already closed. `paced=False` replays the year as fast as possible.
     """
     speed = (lambda config: config.speed) if paced else None
+    # `lag` is how long an hour's window stays open for flights that arrive out of order.
     departures = NYCFlights("departures", speed=speed, lag=30 * MINUTE)
     parse = sw.Map("parse", parse_flight)
     delayed = sw.Filter("delayed", late_enough, config=FlightsConfig)

@@ -1,4 +1,9 @@
-"""LiveFeed: a small server of made-up readings, for lessons and drills that need a stream from outside."""
+"""LiveFeed: a local server of made-up sensor readings, for lessons that need a live stream from outside.
+
+It speaks server-sent events: one long HTTP response, to which each reading is appended. A client that reconnects sends
+the id of its last event, and gets what it has missed. `_Readings` makes and keeps the readings, `_Server` accepts
+connections, and one `_Listener` serves each client in a thread of its own.
+"""
 
 from __future__ import annotations
 
@@ -17,11 +22,11 @@ from typing import Any, Self
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock
 
 _MACHINES = ("oven", "press", "pump")
-_TICK = 0.02
-"""Seconds between two looks for new readings."""
-_HEARTBEAT = 1.0
-"""After so many seconds without a reading, a listener gets a comment."""
-_MOST_AT_ONCE = 1000
+_POLL_SECONDS = 0.02
+"""The time between two checks for new readings."""
+_HEARTBEAT_SECONDS = 1.0
+"""After so many seconds without a reading, a client gets an empty comment line, to keep its connection alive."""
+_MAX_EVENTS_PER_WRITE = 1000
 
 
 class LiveFeed:
@@ -39,7 +44,8 @@ class LiveFeed:
         self._readings = _Readings(history, seed, clock)
         self.rate = rate
         self._server: _Server | None = None
-        self._port, self._is_closed = 0, False
+        self._port = 0  # until the first start has been given a free port
+        self._is_closed = False
         self.start()
 
     @property
@@ -80,7 +86,8 @@ class LiveFeed:
     def close(self) -> None:
         """Stop for good."""
         self.stop()
-        self.rate, self._is_closed = 0, True
+        self.rate = 0
+        self._is_closed = True
 
     def __enter__(self) -> Self:
         return self
@@ -89,27 +96,37 @@ class LiveFeed:
         self.close()
 
     def __repr__(self) -> str:
-        state = "closed" if self._is_closed else "stopped" if self._server is None else "serving"
+        if self._is_closed:
+            state = "closed"
+        elif self._server is None:
+            state = "stopped"
+        else:
+            state = "serving"
         return f"<LiveFeed: {state}, {self.rate:g} readings a second>"
 
 
 class _Readings:
-    """The history. Readings are made when somebody looks, with the times at which they were due."""
+    """The recent readings. No timer makes them: each access first adds those that have become due."""
 
     def __init__(self, history: int, seed: int, clock: Clock) -> None:
-        self._clock, self._lock = clock, Lock()
-        self._dice = Random(seed)  # noqa: S311 - made-up data
+        self._clock = clock
+        self._lock = Lock()
+        self._random = Random(seed)  # noqa: S311 - made-up data
         self._events: deque[bytes] = deque(maxlen=history)
-        self._history, self._count = history, 0
+        self._history = history
+        self._count = 0
+        """How many readings there have been, which is the number of the newest."""
         self.rate = 0.0
-        self._began, self._began_on_wall = clock.now(), clock.wall()
-        self._second = 0.0
+        self._began = clock.now()  # monotonic
+        self._began_on_wall = clock.wall()
+        self._newest_due = 0.0
         """When the newest reading was due, in seconds after the beginning."""
 
     def change_rate(self, rate: float) -> None:
         with self._lock:
             self._catch_up()
-            self.rate, self._second = rate, self._clock.now() - self._began
+            self.rate = rate
+            self._newest_due = self._clock.now() - self._began
 
     def count(self) -> int:
         with self._lock:
@@ -117,24 +134,31 @@ class _Readings:
             return self._count
 
     def after(self, number: int) -> tuple[int, list[bytes]]:
-        """Return the next events that are still kept, and the number that precedes the first of them."""
+        """Return the number that precedes the next events after reading `number`, and those events.
+
+        The returned number is greater than `number` if readings in between are no longer kept.
+        """
         with self._lock:
             self._catch_up()
             waiting = min(max(self._count - number, 0), len(self._events))
-            newest_first = list(islice(reversed(self._events), max(waiting - _MOST_AT_ONCE, 0), waiting))
+            # Walk from the newest end, because a client is usually near it and the history is long.
+            left_for_later = max(waiting - _MAX_EVENTS_PER_WRITE, 0)
+            newest_first = list(islice(reversed(self._events), left_for_later, waiting))
             return self._count - waiting, newest_first[::-1]
 
     def _catch_up(self) -> None:
-        due = int((self._clock.now() - self._began - self._second) * self.rate)
-        if due <= 0:
+        """Make the readings that have become due. Skip those that would not fit into the history anyway."""
+        due_count = int((self._clock.now() - self._began - self._newest_due) * self.rate)
+        if due_count <= 0:
             return
-        for step in range(max(due - self._history, 0) + 1, due + 1):
-            self._events.append(self._event(self._count + step, self._second + step / self.rate))
-        self._count, self._second = self._count + due, self._second + due / self.rate
+        for step in range(max(due_count - self._history, 0) + 1, due_count + 1):
+            self._events.append(self._event(self._count + step, self._newest_due + step / self.rate))
+        self._count += due_count
+        self._newest_due += due_count / self.rate
 
     def _event(self, number: int, second: float) -> bytes:
         machine = _MACHINES[(number - 1) % len(_MACHINES)]
-        kw = round(self._dice.gauss(_power(machine, second), 0.3), 2)
+        kw = round(self._random.gauss(_power(machine, second), 0.3), 2)
         reading = {"number": number, "at": round(self._began_on_wall + second, 3), "machine": machine, "kw": kw}
         return f"id: {number}\ndata: {json.dumps(reading)}\n\n".encode()
 
@@ -149,11 +173,13 @@ def _power(machine: str, second: float) -> float:
 
 
 class _Server(ThreadingTCPServer):
-    allow_reuse_address = daemon_threads = True
+    allow_reuse_address = True
+    daemon_threads = True
 
     def __init__(self, port: int, readings: _Readings) -> None:
         super().__init__(("127.0.0.1", port), _Listener)
-        self.readings, self.has_ended = readings, Event()
+        self.readings = readings
+        self.has_ended = Event()
         self._connections: set[socket.socket] = set()
         Thread(target=self.serve_forever, args=(0.1,), name="live feed", daemon=True).start()
 
@@ -166,6 +192,7 @@ class _Server(ThreadingTCPServer):
         super().shutdown_request(request)
 
     def end(self) -> None:
+        """Stop accepting connections, and cut the open ones."""
         self.shutdown()
         self.server_close()
         self.has_ended.set()
@@ -194,21 +221,28 @@ class _Listener(BaseHTTPRequestHandler):
         self.send_header("Content-Type", "text/event-stream")
         self.send_header("Cache-Control", "no-store")
         self.end_headers()
-        self.wfile.write(b"retry: 250\n\n")
+        self.wfile.write(b"retry: 250\n\n")  # milliseconds that a client should wait before it reconnects
         self._send_after(number)
 
     def _send_after(self, number: int) -> None:
-        """Send until the listener falls behind the history. It then connects again, and can see what it has missed."""
-        number, events = self.server.readings.after(number)
-        before, quiet = number, 0.0
-        while before == number:
-            if events or quiet >= _HEARTBEAT:
-                self.wfile.write(b"".join(events) or b":\n")
-                number, quiet = number + len(events), 0.0
-            if self.server.has_ended.wait(_TICK if len(events) < _MOST_AT_ONCE else 0):
+        """Send the readings after `number`, until the server ends or the client falls behind the history.
+
+        Such a client connects again, and can see from the ids what it has missed.
+        """
+        last_sent, events = self.server.readings.after(number)
+        quiet_seconds = 0.0
+        while True:
+            if events or quiet_seconds >= _HEARTBEAT_SECONDS:
+                self.wfile.write(b"".join(events) if events else b":\n")
+                last_sent += len(events)
+                quiet_seconds = 0.0
+            may_have_more = len(events) >= _MAX_EVENTS_PER_WRITE
+            if self.server.has_ended.wait(0 if may_have_more else _POLL_SECONDS):
                 return
-            quiet += _TICK
-            before, events = self.server.readings.after(number)
+            quiet_seconds += _POLL_SECONDS
+            number_before_events, events = self.server.readings.after(last_sent)
+            if number_before_events != last_sent:
+                return
 
     def log_message(self, *_: Any) -> None:
         """Print nothing into the notebook."""

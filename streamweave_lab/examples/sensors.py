@@ -29,16 +29,20 @@ def sensor_readings() -> pd.DataFrame:
     with needing("sensor_readings", "lab"):
         import pandas as pd
 
-    dice = Random(3)  # noqa: S311 - made-up data, the same each time
+    random = Random(3)  # noqa: S311 - made-up data, the same each time
     arrivals = []
     for second in range(0, 24 * 3600, 30):
         for sensor, temp in _temperatures(second / 3600).items():
-            [told] = dice.choices([round(dice.gauss(temp, 0.4), 1), math.nan, _FAULT], [97, 2, 1])
-            arrivals.append((second + dice.uniform(0, 60), _START + timedelta(seconds=second), sensor, told))
-    return pd.DataFrame([row[1:] for row in sorted(arrivals)], columns=["at", "sensor", "temp"])
+            measured = round(random.gauss(temp, 0.4), 1)
+            [reported] = random.choices([measured, math.nan, _FAULT], weights=[97, 2, 1])
+            arrives_at = second + random.uniform(0, 60)
+            arrivals.append((arrives_at, _START + timedelta(seconds=second), sensor, reported))
+    rows = [(at, sensor, temp) for _arrives_at, at, sensor, temp in sorted(arrivals)]
+    return pd.DataFrame(rows, columns=["at", "sensor", "temp"])
 
 
 def _temperatures(hour: float) -> dict[str, float]:
+    """Return the true temperature at each sensor, `hour` hours after the start."""
     sun = math.sin((hour - 2) * math.pi / 12)
     clouds = math.sin(hour * 3.1) * math.sin(hour * 1.3)
     door = sum(_warmth((hour - opened) * 60, minutes) for opened, minutes in _DOOR_OPEN)
@@ -49,4 +53,6 @@ def _warmth(since: float, minutes: float) -> float:
     """Return the degrees that the fridge has gained, `since` minutes after its door was opened for `minutes`."""
     if since < 0:
         return 0.0
-    return 9 * (1 - math.exp(-min(since, minutes) / 5)) * math.exp(-max(since - minutes, 0) / 4)
+    gained_while_open = 9 * (1 - math.exp(-min(since, minutes) / 5))
+    share_left_after_closing = math.exp(-max(since - minutes, 0) / 4)
+    return gained_while_open * share_left_after_closing

@@ -1,4 +1,8 @@
-"""A shop with a real HTTP API that fails on request, for trying sources and sinks of your own."""
+"""Shop: a small local HTTP API that can be told to fail, for trying out sources and sinks of your own.
+
+A source can page through its orders, and a sink can post charges. The failures are those that such code must survive: a
+busy server, a refused request, and a lost answer after the charge was made.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +16,8 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
 from typing import Any, Self
 
-_PAGE = 3
-_LONGEST_BODY = 1000
+_PAGE_SIZE = 3
+_MAX_BODY_BYTES = 1000
 _Answer = tuple[HTTPStatus, dict[str, Any]]
 
 
@@ -39,9 +43,12 @@ class Shop:
         """How many requests have been processed."""
         self.charges: list[dict[str, Any]] = []
         """The charges that were made, oldest first."""
-        self._lose_answers, self._declines, self._delay = set(lose_answers), set(declines), delay
-        self._keys: dict[str, dict[str, Any]] = {}
-        self._lock, self._closed = threading.Lock(), threading.Event()
+        self._lose_answers = set(lose_answers)
+        self._declines = set(declines)
+        self._delay = delay
+        self._charge_by_key: dict[str, dict[str, Any]] = {}
+        self._lock = threading.Lock()  # each request has a thread of its own
+        self._closed = threading.Event()
         self._server = _Server(("127.0.0.1", 0), _Handler)
         self._server.shop = self
         self.url = f"http://127.0.0.1:{self._server.server_address[1]}"
@@ -65,7 +72,8 @@ class Shop:
         self.close()
 
     def _answer(self, work: Callable[[], _Answer | None]) -> _Answer | None:
-        self._closed.wait(self._delay)
+        """Count a request, and return the result of `work`, or 503 while the shop is busy. None means no answer."""
+        self._closed.wait(self._delay)  # a sleep that `close` cuts short
         with self._lock:
             self.requests += 1
             if self.busy > 0:
@@ -74,25 +82,27 @@ class Shop:
             return work()
 
     def _page(self, path: str) -> _Answer:
-        if not (asked := re.fullmatch(r"/orders(?:\?offset=([0-9]{1,12}))?", path)):
+        """Answer a GET with one page of orders."""
+        if not (match := re.fullmatch(r"/orders(?:\?offset=([0-9]{1,12}))?", path)):
             return HTTPStatus.NOT_FOUND, {"error": "ask for /orders?offset=N, with a whole number of 0 or more"}
-        ids = range(int(asked[1] or 0) + 1, self.orders + 1)[:_PAGE]
+        ids = range(int(match[1] or 0) + 1, self.orders + 1)[:_PAGE_SIZE]
         return HTTPStatus.OK, {"orders": [{"id": n, "pizzas": 1 + n % 4} for n in ids]}
 
     def _charge(self, path: str, charge: Any, key: str | None) -> _Answer | None:
+        """Answer a POST of a charge with the idempotency `key`. Return None if the answer is to be lost."""
         if path != "/charges":
             return HTTPStatus.NOT_FOUND, {"error": "post to /charges"}
         if not isinstance(charge, dict) or any(type(charge.get(name)) is not int for name in ("order", "euros")):
             return HTTPStatus.BAD_REQUEST, {"error": 'send short JSON with whole numbers: {"order": 4, "euros": 9}'}
-        if key in self._keys:
-            if self._keys[key] != charge:
+        if key in self._charge_by_key:
+            if self._charge_by_key[key] != charge:
                 return HTTPStatus.UNPROCESSABLE_ENTITY, {"error": "this key belongs to another charge; use a new one"}
             return HTTPStatus.CREATED, charge
         if charge["order"] in self._declines:
             return HTTPStatus.PAYMENT_REQUIRED, {"error": "the card was declined"}
         self.charges.append(charge)
         if key:
-            self._keys[key] = charge
+            self._charge_by_key[key] = charge
         if charge["order"] in self._lose_answers:
             self._lose_answers.remove(charge["order"])
             return None
@@ -119,7 +129,7 @@ class _Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         charge = None
         with suppress(ValueError, RecursionError):  # None gets the answer 400
-            if 0 < (length := int(self.headers.get("Content-Length", 0))) <= _LONGEST_BODY:
+            if 0 < (length := int(self.headers.get("Content-Length", 0))) <= _MAX_BODY_BYTES:
                 charge = json.loads(self.rfile.read(length))
         self._reply(lambda: self.server.shop._charge(self.path, charge, self.headers.get("Idempotency-Key")))
 

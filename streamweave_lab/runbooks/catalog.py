@@ -1,4 +1,9 @@
-"""Which notebook each name and each alert opens, and which fault its drill practises."""
+"""The index of the runbooks, for `streamweave-lab runbook NAME` and the diagnosis.
+
+A runbook is a notebook with the procedure for one or more faults. It can also practise each of them in a drill, on a
+throwaway service. NAME may be a notebook, a fault or a Prometheus alert. The tables here map each such name to its
+fault and its notebook.
+"""
 
 from __future__ import annotations
 
@@ -49,9 +54,9 @@ FAULT_OF = (
     | {fault: fault for faults in RUNBOOKS.values() for fault in faults}
     | ALERTS
 )
-"""For each name and each alert, the fault of its drill."""
+"""For the name of each notebook, fault and alert: the fault that its drill practises."""
 
 NOTEBOOK_OF = {
     name: notebook for notebook, faults in RUNBOOKS.items() for name, fault in FAULT_OF.items() if fault in faults
 }
-"""For each name and each alert, its notebook."""
+"""For the name of each notebook, fault and alert: the notebook that it opens."""

@@ -1,4 +1,11 @@
-"""ClusterDrill: a fire drill whose service runs on a Dask scheduler and workers of the drill's own."""
+"""ClusterDrill: a throwaway service on a Dask cluster of its own, on which runbooks for clusters are practised.
+
+It extends `FireDrill`, which runs named programs in a temporary folder: `define` sets a program's command, `command`
+returns the shell command that starts or stops it, and `do` runs a shell command. The service's graph is divided into
+three shards, which are copies that each handle a part of the keys, and which run on the workers.
+
+The methods under "Faults" break the cluster. Several only create a file to which the graph in `cluster_orders` reacts.
+"""
 
 from __future__ import annotations
 
@@ -20,17 +27,18 @@ from streamweave_lab.runbooks.shards import Committing, busy_workers, newest_eve
 from streamweave_lab.runbooks.waiting import wait_until
 
 _SHARDS = 3
-"""The fewest that keep their quorum when one is missing."""
-_LOOPBACK = ("--host", "127.0.0.1", "--no-dashboard", "--dashboard-address", "127.0.0.1:0")
-_SETTINGS = (
+"""The fewest shards of which a majority is left when one is missing."""
+_LOOPBACK_OPTIONS = ("--host", "127.0.0.1", "--no-dashboard", "--dashboard-address", "127.0.0.1:0")
+_DASK_SETTINGS = (
     "DASK_DISTRIBUTED__SCHEDULER__ALLOWED_FAILURES=1000000",
     "DASK_DISTRIBUTED__SCHEDULER__WORK_STEALING=False",
-    "DASK_DISTRIBUTED__SCHEDULER__WORKER_TTL=1d",  # a frozen worker stays for as long as the reader needs
+    "DASK_DISTRIBUTED__SCHEDULER__WORKER_TTL=1d",  # Dask must not remove a frozen worker during a drill
     "DASK_DISTRIBUTED__WORKER__PROFILE__ENABLED=False",
     "DASK_DISTRIBUTED__ADMIN__TICK__INTERVAL=500ms",
     "DASK_DISTRIBUTED__ADMIN__SYSTEM_MONITOR__INTERVAL=5s",
 )
-_ROOM_FOR_ROWS = 32_768
+_SPARE_OUTPUT_BYTES = 32_768
+"""By how much the output files may still grow under the limit of `limit_file_size`."""
 
 
 class ClusterDrill(FireDrill):
@@ -41,10 +49,11 @@ class ClusterDrill(FireDrill):
     """
 
     def __init__(self, workers: int = 2, *, database: bool = False) -> None:
-        for extra in ("cluster", "postgres") if database else ("cluster",):
+        extras = ("cluster", "postgres") if database else ("cluster",)
+        for extra in extras:
             if not all(map(find_spec, MODULES[extra])):
                 raise MissingExtraError("this fire drill", extra)
-        programs = postgres.find_postgres() if database else None
+        postgres_programs = postgres.find_postgres() if database else None
         super().__init__()
         port = self.reserve_port()
         self._scheduler = f"tcp://127.0.0.1:{port}"
@@ -54,10 +63,11 @@ class ClusterDrill(FireDrill):
         for name in self.workers:
             self.define_worker(name)
         self._ready_lines = {"scheduler": "Scheduler at:"} | dict.fromkeys(self.workers, "Registered to:")
+        """For each program, the text in its log that shows that it is up."""
         self.store = str(self.folder / cluster_orders.STORE)
-        if programs is not None:
+        if postgres_programs is not None:
             folder = self.folder / "database"
-            self.define("database", sys.executable, "-I", postgres.__file__, str(programs), str(folder))
+            self.define("database", sys.executable, "-I", postgres.__file__, str(postgres_programs), str(folder))
             self._ready_lines["database"] = "ready to accept connections"
             self.store = postgres.url(folder)
 
@@ -66,31 +76,36 @@ class ClusterDrill(FireDrill):
 
         def is_up() -> bool:
             for name in self._ready_lines:
-                self._check_alive(name)
+                self._check_alive(name)  # raises if the program has ended
             return all(line in (self.folder / f"{name}.log").read_text() for name, line in self._ready_lines.items())
 
         await self.do(self.start_command(*self._ready_lines))
         await wait_until("the drill's cluster is up", is_up)
-        await super().start(graph, *self._on_cluster(), *options)
-        await wait_until("the drill's service has written rows", self._largest_rows)
+        await super().start(graph, *self._cluster_options(), *options)
+        await wait_until("the drill's service has written rows", self._largest_output_bytes)
         await self.incident.until("all shards commit", Committing())
-        await self.incident.until("each worker has a shard", lambda now: len(busy_workers(now)) == len(self.workers))
+        await self.incident.until(
+            "each worker has a shard", lambda status: len(busy_workers(status)) == len(self.workers)
+        )
 
     def deploy_command(self, version: str, graph: str, *options: str) -> str:
         """Return the shell command that replaces the service with another `version` of it."""
-        return super().deploy_command(version, graph, *self._on_cluster(), *options)
+        return super().deploy_command(version, graph, *self._cluster_options(), *options)
 
-    def _on_cluster(self) -> tuple[str, ...]:
+    def _cluster_options(self) -> tuple[str, ...]:
+        """Return the options of `streamweave-lab run` that put the service on this cluster."""
         return "--cluster", self._scheduler, "--shards", str(_SHARDS), "--checkpoint-every", "0.5"
 
     def define_worker(self, name: str) -> None:
-        """Define a worker of one process, which nobody replaces."""
+        """Define a worker of one process. It has no Dask nanny, so nothing restarts it when it dies."""
         options = "--nthreads", "1", "--memory-limit", "0", "--no-nanny", "--preload", "streamweave_lab.cluster.worker"
         self._define_dask(name, self._scheduler, *options, kind="worker")
 
     def _define_dask(self, name: str, *options: str, kind: str) -> None:
-        environment = "env", *_SETTINGS, f"DASK_TEMPORARY_DIRECTORY={self.folder}"
-        self.define(name, *environment, sys.executable, "-m", f"distributed.cli.dask_{kind}", *options, *_LOOPBACK)
+        environment = "env", *_DASK_SETTINGS, f"DASK_TEMPORARY_DIRECTORY={self.folder}"
+        self.define(
+            name, *environment, sys.executable, "-m", f"distributed.cli.dask_{kind}", *options, *_LOOPBACK_OPTIONS
+        )
 
     def start_command(self, *names: str) -> str:
         """Return the shell command that starts these programs."""
@@ -136,10 +151,11 @@ class ClusterDrill(FireDrill):
             return " && ".join(f"prlimit --pid {self.pid(name)} --fsize={size}:" for name in self.workers)
 
         # Only the store may hit the limit: a file sink waits for a full disk, but fails if its file is too large.
-        await self.do(limit(self._largest_rows() + _ROOM_FOR_ROWS))
+        await self.do(limit(self._largest_output_bytes() + _SPARE_OUTPUT_BYTES))
         return limit("unlimited")
 
-    def _largest_rows(self) -> int:
+    def _largest_output_bytes(self) -> int:
+        """Return the size in bytes of the largest output file; 0 if there is none."""
         return max((file.stat().st_size for file in self.folder.glob("rows*.jsonl")), default=0)
 
     async def verify(self) -> None:

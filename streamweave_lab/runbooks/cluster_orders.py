@@ -1,4 +1,9 @@
-"""The graph of the drills on a cluster. Files in the working directory disturb the shard of one customer."""
+"""The graph of the fire drills on a cluster: throwaway services on which runbooks are practised.
+
+It is the shop of `orders.py` with one more node, "invoice", which misbehaves when the drill creates one of the files
+below in the working directory. It does so only for one customer's orders. So only one shard is hit: the copy of the
+graph that handles this customer on some worker.
+"""
 
 from __future__ import annotations
 
@@ -15,14 +20,18 @@ from streamweave_lab.operators import ForEach
 from streamweave_lab.runbooks import orders
 
 STORE = "shards.db"
+"""The SQLite file with the checkpoints of all shards."""
 DAMAGED = "damaged-template"
 """While this exists, the shard kills each worker that runs it."""
 FREEZE = "freeze"
 """The shard's worker removes this file, locks the store, and freezes."""
-JAMMED, WAITING = "printer-jam", "waiting"
-"""While the first file exists, the shard waits. It creates the second one to say so."""
+JAMMED = "printer-jam"
+"""While this exists, the shard waits."""
+WAITING = "waiting"
+"""The shard creates this to tell the drill that it has begun to wait."""
 
 _CUSTOMER = 1
+"""The customer whose orders set the faults off."""
 
 
 def _crash_or_freeze() -> None:
@@ -52,5 +61,5 @@ async def _invoice(row: dict[str, int]) -> None:
 def graph() -> Graph:
     """Return the graph of `orders`, with the node "invoice" in which the faults happen."""
     rows = orders.numbered_rows(orders.Orders("orders"))
-    count: Any = Graph("shop", rows).nodes["count"]
+    count: Any = Graph("shop", rows).nodes["count"]  # the node before the sink, to branch off from
     return Graph("shop", rows, count >> ForEach("invoice", _invoice))

@@ -1,4 +1,13 @@
-"""Confirm a cause before a runbook proposes a command for it, or else name the cause and its runbook."""
+"""Let a runbook confirm its cause before it proposes a command, so that nobody applies the wrong repair.
+
+A runbook is a notebook with the procedure for one kind of fault. Each follows this pattern:
+
+    examination = await examine(incident, watch_seconds=10)  # diagnoses the service
+    if examination.confirms(Cause.PAUSED):
+        change = incident.propose("The run is paused.", "streamweave-lab resume")
+    else:
+        change = examination.refer("not_ready")  # no command; names the real cause and its runbook
+"""
 
 from __future__ import annotations
 
@@ -7,17 +16,18 @@ from dataclasses import dataclass, replace
 
 from streamweave_lab.errors import RemoteError
 from streamweave_lab.runbooks.diagnosis import Cause, Diagnosis, Finding, diagnose
-from streamweave_lab.runbooks.diagnosis.causes import OF_PROCESSES
+from streamweave_lab.runbooks.diagnosis.causes import PROCESS_CAUSES
 from streamweave_lab.runbooks.incident import Change, Incident, Output, masked
 from streamweave_lab.runbooks.trend import check_watch_seconds
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
 
-_STOPPING = frozenset([*Cause][: [*Cause].index(Cause.STUCK) + 1])
-"""These stop the work, so whatever ranks after one of them may only be its effect."""
-_OF_ACCESS = frozenset({Cause.TOKEN_REFUSED, Cause.UNREACHABLE})
-_OF_ENDS = OF_PROCESSES - {Cause.WORKER_LOST} | {Cause.ENDED, Cause.FINISHED}
-_WITHOUT_ANSWER = _OF_ENDS | _OF_ACCESS | {Cause.STORE_AWAY}
+_RANKED_CAUSES = list(Cause)
+_STOPPING_CAUSES = frozenset(_RANKED_CAUSES[: _RANKED_CAUSES.index(Cause.STUCK) + 1])
+"""The causes up to STUCK stop the work, so whatever ranks after one of them may only be its effect."""
+_ACCESS_CAUSES = frozenset({Cause.TOKEN_REFUSED, Cause.UNREACHABLE})
+_PROCESS_END_CAUSES = (PROCESS_CAUSES - {Cause.WORKER_LOST}) | {Cause.ENDED, Cause.FINISHED}
+_REPAIRABLE_WITHOUT_RUN = _PROCESS_END_CAUSES | _ACCESS_CAUSES | {Cause.STORE_AWAY}
 """The remedies of all other causes need a run that answers."""
 
 
@@ -30,52 +40,59 @@ class Examination:
     status: Status | None
     """None if no run answers, or it refuses the token."""
     log: Output
+    """The exit code and the text of the incident's `log_command`."""
 
     @property
     def is_down(self) -> bool:
-        """Whether no run answers or it has ended, and nothing says that one still works."""
+        """Whether the service is down: its run has ended, or none answers and nothing shows that one still runs."""
         if self.status is not None:
             return self.status.state in ENDED
-        return self.diagnosis.cause is Cause.UNKNOWN or self.diagnosis.confirms(*_OF_ENDS) is not None
+        return self.diagnosis.cause is Cause.UNKNOWN or self.diagnosis.confirms(*_PROCESS_END_CAUSES) is not None
 
     @property
     def stopped_by(self) -> Finding | None:
-        """The first cause that stops the work now."""
-        return self.diagnosis.confirms(*_STOPPING)
+        """The highest-ranking finding that keeps items from moving now; None if there is none."""
+        return self.diagnosis.confirms(*_STOPPING_CAUSES)
 
     def confirms(self, *causes: Cause, unless: Cause | None = None) -> Finding | None:
-        """Return the first of these causes that is going on, if it cannot be the effect of another.
+        """Return the first finding that is going on and has one of `causes`; None if there is none.
 
-        That other may be any cause that stops the work, or `unless`.
+        The result is also None if that finding may only be an effect: a cause that stops the work, or the cause
+        `unless`, ranks before it. And it is None if the remedy needs a run that answers, and none does.
         """
-        roots = _STOPPING if unless is None else _STOPPING | {unless}
-        # A process that a hang has ended must be started again all the same.
+        roots = _STOPPING_CAUSES if unless is None else _STOPPING_CAUSES | {unless}
+        # Skip a finding that explains one of `causes`, as a hanging call explains a drain that timed out. It ranks
+        # first, but the process must be started again all the same.
         findings = tuple(each for each in self.diagnosis.findings if each.explains not in causes)
-        found = replace(self.diagnosis, findings=findings).confirms(*causes, *roots)
-        if found is None or found.cause not in causes:
+        finding = replace(self.diagnosis, findings=findings).confirms(*causes, *roots)
+        if finding is None or finding.cause not in causes:
             return None
-        return found if self.status is not None or (found.explains or found.cause) in _WITHOUT_ANSWER else None
+        needs_run = (finding.explains or finding.cause) not in _REPAIRABLE_WITHOUT_RUN
+        if needs_run and self.status is None:
+            return None
+        return finding
 
     def refer(self, runbook: str) -> Change:
-        """Propose no command. Say what was found instead, and where the reader of `runbook` goes on."""
-        found = self.diagnosis
-        if found.cause is Cause.HEALTHY:
+        """Propose no command. Print the cause that was found instead, and what the reader of `runbook` should do."""
+        diagnosis = self.diagnosis
+        if diagnosis.cause is Cause.HEALTHY:
             return self.incident.propose("No trouble was found, so nothing is proposed.")
-        if found.runbook != runbook or self.status is None:
+        if diagnosis.runbook != runbook or self.status is None:
             self.incident.has_open_changes = True  # this runbook will not end the trouble, so it need not wait for that
-        if found.cause is Cause.UNKNOWN:
-            lines = ["The cause is unknown.", *found.doubts, "Check `url`, `store` and `log_command`."]
+        if diagnosis.cause is Cause.UNKNOWN:
+            lines = ["The cause is unknown.", *diagnosis.doubts, "Check `url`, `store` and `log_command`."]
         else:
-            lines = [f"The cause is: {found.findings[0]}", self._next(runbook)]
+            lines = [f"The cause is: {diagnosis.findings[0]}", self._next_step(runbook)]
         return self.incident.propose("\n".join(["No command is proposed.", *lines]))
 
-    def _next(self, runbook: str) -> str:
-        found = self.diagnosis
-        if not found.runbook:
+    def _next_step(self, runbook: str) -> str:
+        """Return the sentence that tells the reader of `runbook` where to go on."""
+        diagnosis = self.diagnosis
+        if not diagnosis.runbook:
             return "There is nothing to do."
-        if found.runbook != runbook:
-            return f"Follow the runbook {found.runbook}."
-        if self.status is None and found.cause not in _WITHOUT_ANSWER:
+        if diagnosis.runbook != runbook:
+            return f"Follow the runbook {diagnosis.runbook}."
+        if self.status is None and diagnosis.cause not in _REPAIRABLE_WITHOUT_RUN:
             return "Its remedy needs the run. Fill in `url`, or follow the runbook commands_cannot_reach_the_run."
         return "Follow the table above."
 
@@ -90,7 +107,7 @@ async def examine(incident: Incident, watch_seconds: float) -> Examination:
     """
     check_watch_seconds(watch_seconds)
     log = await incident.look(incident.log_command)
-    found = await diagnose(
+    diagnosis = await diagnose(
         incident.url,
         incident.store,
         log="" if log.code else log.text,
@@ -100,8 +117,8 @@ async def examine(incident: Incident, watch_seconds: float) -> Examination:
         patience=watch_seconds,
     )
     if log.code:
-        found = replace(found, doubts=(*found.doubts, f"log_command has failed: {log!r}"))
+        diagnosis = replace(diagnosis, doubts=(*diagnosis.doubts, f"log_command has failed: {log!r}"))
     status = None
-    with suppress(RemoteError):  # the diagnosis has its cause
+    with suppress(RemoteError):  # the diagnosis already says why the run cannot be asked
         status = await incident.status()
-    return Examination(incident, found, status, log)
+    return Examination(incident, diagnosis, status, log)

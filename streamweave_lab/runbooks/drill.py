@@ -1,4 +1,12 @@
-"""FireDrill: a service and a Prometheus of the notebook's own, on loopback ports and in a temporary folder."""
+"""FireDrill: a throwaway service with its own Prometheus, on which a runbook notebook is practised.
+
+Everything runs on loopback ports and in a temporary folder. A small supervisor process stands in for systemd: it starts
+and stops named programs, such as "service", and keeps the files NAME.log, NAME.pid and NAME.exit for each.
+
+A drill goes like this. A function in `faults/` calls `start`, breaks the service, waits for the `alert`, and notes the
+commands of the repair in `with_parameters`. The notebook takes these with `fill_in`, and follows its procedure. Its
+last cell calls `finish`, which checks that the service, a shop, has written each of its orders exactly once.
+"""
 
 from __future__ import annotations
 
@@ -19,27 +27,41 @@ from streamweave_lab.runbooks.programs import prometheus, supervisor
 from streamweave_lab.runbooks.shell import check_shell
 from streamweave_lab.runbooks.waiting import wait_until
 
-_RUN = (sys.executable, "-c", "from streamweave_lab.cli.main import main; main(prog_name='streamweave-lab')", "run")
+_RUN_COMMAND = (
+    sys.executable,
+    "-c",
+    "from streamweave_lab.cli.main import main; main(prog_name='streamweave-lab')",
+    "run",
+)
 _LAST_ORDERS = 3000
+"""How many more orders the service processes after the repair, before it ends."""
 
 
 class FireDrill:
-    """Everything that one drill starts. It ends with `close`, with the next drill of this kernel, or with the kernel.
+    """The programs of one drill. They end with `close`, with the next drill of this kernel, or with the kernel.
 
-    Raises: FileNotFoundError if Prometheus is not installed; StreamweaveError on Windows.
+    They listen on loopback ports, and write to a temporary folder. Alerts wait seconds instead of minutes, and small
+    scripts stand in for systemd and for a broker.
+
+    Every drill needs the program Prometheus, on the PATH or named by the variable `PROMETHEUS`. Drills on workers need
+    the extra `cluster`, and that of an unreachable store also the PostgreSQL server and the extra `postgres`. Those of
+    a full disk need Linux.
+
+    Raises: FileNotFoundError if Prometheus is not installed; StreamweaveError on Windows, outside WSL.
     """
 
     _current: ClassVar[FireDrill | None] = None
 
     def __init__(self) -> None:
         check_shell()
-        self._prometheus = prometheus.find_prometheus()
+        self._prometheus_path = prometheus.find_prometheus()
         if FireDrill._current is not None:
             FireDrill._current.close()
         self.folder = Path(mkdtemp(prefix="streamweave-drill-"))
         """The working directory of all its programs."""
-        self._reserved: list[socket.socket] = []
-        self.port, self._prometheus_port = self.reserve_port(), self.reserve_port()
+        self._port_holders: list[socket.socket] = []
+        self.port = self.reserve_port()
+        self._prometheus_port = self.reserve_port()
         self.url = f"http://127.0.0.1:{self.port}"
         self.token_file = self.write("token", secrets.token_urlsafe())
         self.config_file = self.write("shop.toml", "schema_version = 1\n")
@@ -47,16 +69,16 @@ class FireDrill:
         self.incident = Incident(self.url, self.token_file, approve=True, folder=self.folder)
         """The drill's own access to its service."""
         self._parameters: dict[str, object] = {}
-        self._alerts: list[str] = []
-        self._control = self.write("control", supervisor.CONTROL)
+        self._alerts_to_end: list[str] = []
+        self._control_script = self.write("control", supervisor.CONTROL)
         # The variables of a real service must not reach this one.
-        own = {
+        environment = {
             name: value for name, value in os.environ.items() if not name.startswith(("STREAMWEAVE_", "DASK_", "PG"))
         }
         self._supervisor = subprocess.Popen(  # noqa: S603 - a script of this package
             [sys.executable, "-I", supervisor.__file__, self.folder],
             stdin=subprocess.PIPE,
-            env=own,
+            env=environment,
             start_new_session=True,
         )
         FireDrill._current = self
@@ -64,7 +86,7 @@ class FireDrill:
     async def start(self, graph: str = f"{orders.__name__}:graph", *options: str) -> None:
         """Start Prometheus, and `graph` as the program "service". Return when it has a checkpoint and is scraped."""
         settings = prometheus.write_settings(self.folder, self._prometheus_port, self.port)
-        self.define("prometheus", self._prometheus, *settings)
+        self.define("prometheus", self._prometheus_path, *settings)
         self.define_service(graph, *options)
         self.incident.store, self.incident.log_command = self.store, self.command("log")
         await self.do(f"{self.command('start', 'prometheus')} && {self.command('start')}")
@@ -80,12 +102,15 @@ class FireDrill:
 
     def with_parameters(self, **parameters: object) -> Self:
         """Note the parameters with which a runbook repairs the fault, and return this drill."""
-        usual = {"store": self.store, "graph_name": "", "log_command": self.command("log"), "watch_seconds": 2}
-        self._parameters = usual | parameters
+        defaults = {"store": self.store, "graph_name": "", "log_command": self.command("log"), "watch_seconds": 2}
+        self._parameters = defaults | parameters
         return self
 
     def fill_in(self, names: dict[str, Any]) -> None:
-        """Set those parameters in a notebook's `globals()`. Its other commands are a real service's, so empty them."""
+        """Set the noted parameters in `names`, which is a notebook's `globals()`.
+
+        All other variables that end in `_command` are emptied, because they may act on a real service.
+        """
         names |= {name: "" for name in names if name.endswith("_command")} | self._parameters
 
     # --- Programs ---
@@ -98,13 +123,13 @@ class FireDrill:
         """Define the service. `options` of `streamweave-lab run` override the drill's."""
         files = "--token-file", self.token_file, "--config", self.config_file, "--checkpoint", self.store
         others = "--serve", str(self.port), "--checkpoint-every", "1", "--log", "info"
-        self.define(name, *_RUN, graph, *files, *others, *options)
+        self.define(name, *_RUN_COMMAND, graph, *files, *others, *options)
 
     def command(self, verb: str, name: str = "service") -> str:
         """Return the shell command to "start", "stop" or "restart" a program, or to print the end of its "log"."""
         if verb == "log":
             return shlex.join(["tail", "-n", "50", str(self.folder / f"{name}.log")])
-        return shlex.join(["sh", self._control, verb, name])
+        return shlex.join(["sh", self._control_script, verb, name])
 
     def in_folder(self, command: str) -> str:
         """Return a shell command that runs `command` in the drill's folder."""
@@ -141,14 +166,16 @@ class FireDrill:
 
     def write(self, name: str, text: str) -> str:
         """Replace a file of the drill in one step, and return its path."""
-        new = self.folder / f"{name}.new"
-        new.touch(0o600)
-        new.write_text(text, encoding="utf-8")
-        return str(new.replace(self.folder / name))
+        temporary = self.folder / f"{name}.new"
+        temporary.touch(0o600)
+        temporary.write_text(text, encoding="utf-8")
+        return str(temporary.replace(self.folder / name))
 
     def reserve_port(self) -> int:
         """Return a free loopback port. On Linux, no other program is given it while the drill's own is down."""
-        self._reserved.append(holder := socket.socket())
+        # A bound socket that does not listen holds the port. With SO_REUSEADDR the drill's program can bind it too.
+        holder = socket.socket()
+        self._port_holders.append(holder)
         holder.bind(("127.0.0.1", 0))
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         port: int = holder.getsockname()[1]
@@ -157,10 +184,11 @@ class FireDrill:
         return port
 
     def _check_alive(self, name: str) -> None:
+        """Raise RuntimeError, with the end of its log, if a program has ended."""
         if (self.folder / f"{name}.exit").exists():
-            raise RuntimeError(f"the drill's {name} has ended:\n{self._log(name)}")
+            raise RuntimeError(f"the drill's {name} has ended:\n{self._log_tail(name)}")
 
-    def _log(self, name: str) -> str:
+    def _log_tail(self, name: str) -> str:
         return (self.folder / f"{name}.log").read_text(errors="replace")[-3000:]
 
     # --- Prometheus ---
@@ -168,16 +196,19 @@ class FireDrill:
     async def series(self, expression: str) -> Any:
         """Wait until Prometheus has series that match, and return them. Raises: TimeoutError."""
 
-        async def look() -> object:
+        async def query() -> object:
             self._check_alive("prometheus")
             return await asyncio.to_thread(prometheus.query, self._prometheus_port, expression)
 
-        return await wait_until(f"Prometheus has {expression}", look)
+        return await wait_until(f"Prometheus has {expression}", query)
 
     async def alert(self, name: str, *, outlasts_drill: bool = False) -> None:
-        """Wait until an alert fires. `finish` waits for its end, unless it lasts for minutes after its cause."""
+        """Wait until an alert fires.
+
+        `finish` later waits for it to end. Pass `outlasts_drill` for an alert that goes on for minutes after its cause.
+        """
         if not outlasts_drill:
-            self._alerts.append(name)
+            self._alerts_to_end.append(name)
         found = await self.series(f'ALERTS{{alertname="{name}", alertstate="firing"}}')
         print("{alertname} is {alertstate} ({severity}).".format_map(found[0]["metric"]))
 
@@ -190,7 +221,7 @@ class FireDrill:
 
     async def finish(self) -> None:
         """Wait until the alerts have ended, and then verify the orders. Raises: TimeoutError; AssertionError."""
-        for name in self._alerts:
+        for name in self._alerts_to_end:
             await self.alert_ends(name)
         await self.verify()
 
@@ -199,10 +230,12 @@ class FireDrill:
         try:
             status = await self.incident.until("the drill's service is ready", lambda status: status.ready)
             total = (status.node("orders").position or 0) + _LAST_ORDERS
-            (self.folder / "service.always").unlink(missing_ok=True)
-            self.write(orders.TOTAL, str(total))
+            (self.folder / "service.always").unlink(missing_ok=True)  # undo `keep_up`
+            self.write(orders.TOTAL, str(total))  # the source ends when it has sent so many
             if code := await self.exit_code():
-                raise AssertionError(f"the drill's service has ended with exit code {code}:\n{self._log('service')}")
+                raise AssertionError(
+                    f"the drill's service has ended with exit code {code}:\n{self._log_tail('service')}"
+                )
             orders.check_rows(self.folder, total)
             print("No order is lost or doubled, and the count of each customer is right.")
         finally:
@@ -211,6 +244,6 @@ class FireDrill:
     def close(self) -> None:
         """End all programs of the drill, and delete its folder."""
         if self._supervisor.returncode is None:
-            self._supervisor.communicate()
-        for holder in self._reserved:
+            self._supervisor.communicate()  # closes its stdin, upon which it cleans up and exits
+        for holder in self._port_holders:
             holder.close()

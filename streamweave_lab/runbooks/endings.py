@@ -1,4 +1,12 @@
-"""Read from the record and the log of a service how its processes ended."""
+"""Find out how the processes of a service ended (killed, failed, drained …), for the runbooks and the diagnosis.
+
+There are two witnesses. The record is the history that runs keep in their checkpoint store; it already has one `RunEnd`
+for each process. The log is text with one JSON event a line; the second half of this file replays it into the same
+`RunEnd`s. Whichever knows the later process is used.
+
+In a `RunEnd`, `how` is "running" until the process has ended, and `heard_at` is its last sign of life. A process that
+is gone without a final event counts as killed.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +32,7 @@ if TYPE_CHECKING:
 Kind = Literal["killed", "node_failed", "failed", "refused", "drain_timed_out", "planned", "running", "unknown"]
 """How a process ended. "drain_timed_out" is also a suspend that was not completed. A "running" one has not ended."""
 
-_KINDS: dict[str, Kind] = {
+_KIND_BY_HOW: dict[str, Kind] = {
     "killed": "killed",
     "failed": "failed",
     "refused": "refused",
@@ -46,16 +54,18 @@ _SENTENCES: dict[Kind, str] = {
     "running": "The last process has not ended.",
     "unknown": "No end of a run was found. Check `store`, `log_command`, and that the service logs at the level info.",
 }
-_STATES = {
+_STATE_AFTER_EVENT = {
     "run.starting": "starting",
     "run.started": "running",
     "run.draining": "draining",
     "run.suspending": "suspending",
 }
-_PRINTED, _REFUSAL = "printed", re.compile(r"(^|\s)(streamweave-lab: (?!SIG)|Usage: streamweave-lab run ).*")
-"""The command prints this, and logs no event, if it has no store or its options are wrong."""
-_UNSAVED = ("its last checkpoint is not written", "its end is not in a checkpoint")
-"""The words in which the log and the record tell of an orderly end with exit code 70."""
+_PRINTED_REFUSAL = "printed"
+"""The made-up event name of a plain line that matches `_REFUSAL_PATTERN`."""
+_REFUSAL_PATTERN = re.compile(r"(^|\s)(streamweave-lab: (?!SIG)|Usage: streamweave-lab run ).*")
+"""`streamweave-lab run` prints this, and logs no event, if it has no store or its options are wrong."""
+_UNSAVED_END_PHRASES = ("its last checkpoint is not written", "its end is not in a checkpoint")
+"""These mark an orderly end whose last checkpoint is missing. It has exit code 70, so it counts as failed."""
 
 
 @dataclass(frozen=True)
@@ -97,11 +107,11 @@ def last_ending(log: str, *, has_ended: bool | None = None, record: OpenedRecord
 
 
 def kind_of(end: RunEnd) -> Kind:
-    """Return the verdict on one process."""
-    kind = _KINDS.get(end.how, "unknown")
+    """Return the kind of one process's end, which is coarser than its `how`."""
+    kind = _KIND_BY_HOW.get(end.how, "unknown")
     if kind == "failed" and end.node:
         return "node_failed"
-    if kind == "planned" and any(words in end.summary for words in _UNSAVED):
+    if kind == "planned" and any(words in end.summary for words in _UNSAVED_END_PHRASES):
         return "failed"
     return kind
 
@@ -114,18 +124,19 @@ def process_ends(log: str, recorded: Sequence[RunEnd] = (), *, has_ended: bool =
     logged = _logged_ends(log)
     if logged and has_ended and logged[-1].how == "running":
         logged[-1] = replace(logged[-1], how="killed")
-    if not logged or (recorded and _knows_more(recorded[-1], logged[-1])):
+    if not logged or (recorded and _is_record_current(recorded[-1], logged[-1])):
         return list(recorded)
     return logged
 
 
-def _knows_more(recorded: RunEnd, logged: RunEnd) -> bool:
-    """Return whether the last process of the record is that of the log, or a later one."""
+def _is_record_current(recorded: RunEnd, logged: RunEnd) -> bool:
+    """Return whether to prefer the record: its last process is the same as that of the log, or a later one."""
     if logged.heard_at is None or recorded.heard_at is None or recorded.how == "unknown":
         return False
     if logged.how in ("killed", "running"):  # the log may have too high a level to show an end
-        unheard = recorded.silent_seconds if recorded.how == "killed" else 0.0
-        return recorded.how == "running" or recorded.heard_at + unheard >= logged.heard_at
+        # A killed process may have lived on for the time between two writes to its record.
+        silence = recorded.silent_seconds if recorded.how == "killed" else 0.0
+        return recorded.how == "running" or recorded.heard_at + silence >= logged.heard_at
     return (recorded.started_at or 0.0) > logged.heard_at
 
 
@@ -133,44 +144,50 @@ def _knows_more(recorded: RunEnd, logged: RunEnd) -> bool:
 
 
 class _Line(NamedTuple):
+    """One event in the log."""
+
     event: str
     message: str
     at: float | None
+    """Wall time in seconds."""
     cause: str | None
+    """The event's field "cause", which says why a run has ended."""
     node: str | None
 
 
 def _logged_ends(log: str) -> list[RunEnd]:
+    """Return one end for each process in a log, oldest first."""
     ends: list[RunEnd] = []
-    for line in _lines(log):
+    for line in _parse_log(log):
         if not ends or _is_next_process(ends[-1], line):
             if ends and ends[-1].how == "running":
                 ends[-1] = replace(ends[-1], how="killed")
-            state = "starting" if line.event == _PRINTED else "running"
+            state = "starting" if line.event == _PRINTED_REFUSAL else "running"
             ends.append(RunEnd("running", started_at=line.at, state=state))
-        if ends[-1].how == "running" or line.event == "run.refused":  # else the first last event has the reason
-            ends[-1] = _after(ends[-1], line)
+        if ends[-1].how == "running" or line.event == "run.refused":  # otherwise keep the first reason for its end
+            ends[-1] = _with_event(ends[-1], line)
     return ends
 
 
 def _is_next_process(last: RunEnd, line: _Line) -> bool:
-    if line.event == "run.started":
+    """Return whether a line comes from a new process, and not from the one that `last` describes so far."""
+    if line.event == "run.started":  # it belongs to the last process only if that was starting
         return last.how != "running" or last.state != "starting"
-    if line.event == _PRINTED:  # after a refusal or a failure it only repeats that
+    if line.event == _PRINTED_REFUSAL:  # after a refusal or a failure it only repeats that
         return last.how not in ("running", "refused", "failed")
-    if line.event == "run.refused":
+    if line.event == "run.refused":  # a start that has failed logs its refusal afterwards
         return last.how != "running" and (last.how, last.state) != ("failed", "starting")
     if line.event in ("node.failed", "run.failed"):
         return last.how != "running"
     return line.event == "run.starting"
 
 
-def _after(end: RunEnd, line: _Line) -> RunEnd:
+def _with_event(end: RunEnd, line: _Line) -> RunEnd:
     """Return what is known of a process after one more of its events."""
-    if line.event == _PRINTED:
+    if line.event == _PRINTED_REFUSAL:
         is_first = end.heard_at is None and end.state == "starting"
         return replace(end, how="refused", heard_at=line.at, summary=line.message) if is_first else end
-    end = replace(end, heard_at=line.at, state=_STATES.get(line.event, end.state))
+    end = replace(end, heard_at=line.at, state=_STATE_AFTER_EVENT.get(line.event, end.state))
     if line.event == "node.failed":
         return replace(end, node=line.node or "a node", error=line.message)
     how = "refused" if line.event == "run.refused" else how_told(line.event, line.cause)
@@ -178,35 +195,38 @@ def _after(end: RunEnd, line: _Line) -> RunEnd:
         return end
     if how in ("failed", "refused"):
         return replace(end, how=how, summary=end.error or line.message)
-    if how == "stopped" and end.state == "suspending":  # as `how_ended` says of a stop before the checkpoint
+    if how == "stopped" and end.state == "suspending":  # it was stopped before its checkpoint was written
         how = "not_suspended"
     return replace(end, how=how, summary=f"has ended: {line.message}")
 
 
-def _lines(log: str) -> Iterator[_Line]:
-    at = None
+def _parse_log(log: str) -> Iterator[_Line]:
+    """Yield the events in a log. The alternative keys are those of the different log profiles (formats)."""
+    at = None  # a plain line has no time, and gets that of the event before it
     for line in log.splitlines():
-        if "{" not in line and (printed := _REFUSAL.search(line)):
-            yield _Line(_PRINTED, printed[0].strip(), at, None, None)
+        if "{" not in line and (printed := _REFUSAL_PATTERN.search(line)):
+            yield _Line(_PRINTED_REFUSAL, printed[0].strip(), at, cause=None, node=None)
         try:
-            record = json.loads(line[line.index("{") :])
+            entry = json.loads(line[line.index("{") :])
         except (ValueError, RecursionError):  # a line of systemd, or one that the graph has printed
             continue
-        if event := record.get("event") or record.get("event.action") or record.get("EventName"):
-            message = str(record.get("message") or record.get("Body") or "")
-            at = _time_of(record)
-            yield _Line(str(event), message, at, _field(record, "cause"), _field(record, "node_id"))
+        if event := entry.get("event") or entry.get("event.action") or entry.get("EventName"):
+            message = str(entry.get("message") or entry.get("Body") or "")
+            at = _time_of(entry)
+            yield _Line(str(event), message, at, _field(entry, "cause"), _field(entry, "node_id"))
 
 
-def _field(record: dict[str, Any], name: str) -> str | None:
-    fields = record["Attributes"] if isinstance(record.get("Attributes"), dict) else record
+def _field(entry: dict[str, Any], name: str) -> str | None:
+    """Return a field of a log entry, wherever its profile puts it."""
+    fields = entry["Attributes"] if isinstance(entry.get("Attributes"), dict) else entry
     value = fields.get(name) or fields.get(f"streamweave.{name}")
     return None if value is None else str(value)
 
 
-def _time_of(record: dict[str, Any]) -> float | None:
+def _time_of(entry: dict[str, Any]) -> float | None:
+    """Return the wall time of a log entry in seconds; None if it has none that can be read."""
     with suppress(KeyError, TypeError, ValueError, OverflowError):
-        if "Timestamp" in record:
-            return int(record["Timestamp"]) / 1e9
-        return datetime.fromisoformat(record.get("timestamp") or record["@timestamp"]).timestamp()
+        if "Timestamp" in entry:
+            return int(entry["Timestamp"]) / 1e9
+        return datetime.fromisoformat(entry.get("timestamp") or entry["@timestamp"]).timestamp()
     return None

@@ -1,4 +1,14 @@
-"""Incident: look at a service, and change it only after the change was shown and approved."""
+"""Incident: a runbook notebook's access to the deployed service that is in trouble.
+
+A runbook reads the service with `status`, `console` and `look`. It changes the service in two cells, so that the person
+on call sees each command before it runs:
+
+    change = incident.propose("The run is paused.", "streamweave-lab resume")  # prints the command
+    await change.apply()  # asks for "yes", and then runs it once
+
+Its last cell calls `over_when`, which says whether the repair has worked. Printed commands and their output have their
+passwords masked.
+"""
 
 from __future__ import annotations
 
@@ -11,17 +21,17 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import Any, cast
 
 from streamweave_lab.config.secrets import MASK
 from streamweave_lab.errors import UnreachableError
 from streamweave_lab.http.client import client
 from streamweave_lab.http.client.remote_run import RemoteRun, attach, read_status
 from streamweave_lab.runbooks.shell import check_shell
-from streamweave_lab.runbooks.waiting import PATIENCE, wait_until
+from streamweave_lab.runbooks.waiting import WAIT_SECONDS, wait_until
 from streamweave_lab.status.document import Status
 
 _PASSWORD = re.compile(r"(://[^\s/:@]*:)\S*(?=@)|((?:password|token)=)[^\s&]+", re.IGNORECASE)
+"""Matches the secret in `://user:secret@` or `password=secret`. Group 1 or 2 is the text before it."""
 
 
 @dataclass(frozen=True)
@@ -59,39 +69,41 @@ class Incident:
         if not isinstance(approve, bool):  # papermill passes "false" and "no" as text, which would count as true
             raise TypeError(f"approve must be True or False, not {approve!r}")
         self.url = client.address(url) if url or not store else ""
-        self.approve, self.folder = approve, Path(folder)
-        self.store, self.graph_name, self.log_command = store, graph_name, log_command
-        self.token_file, self.ca_file = (
-            name and str(Path(name).expanduser().absolute()) for name in (token_file, ca_file)
-        )
+        self.approve = approve
+        self.folder = Path(folder)
+        self.store = store
+        self.graph_name = graph_name
+        self.log_command = log_command
+        self.token_file = _absolute(token_file)
+        self.ca_file = _absolute(ca_file)
         self.has_open_changes = False
-        """Whether the last change with commands was proposed and not applied."""
-        self._trusted = client.trusted(self.ca_file or True)
-        self._watched: RemoteRun | None = None
+        """Whether a repair is still to be made, so that `over_when` need not wait for its effect."""
+        self._trusted_certificates = client.trusted(self.ca_file or True)  # True: the default ones
+        self._console_run: RemoteRun | None = None
 
     async def status(self) -> Status | None:
         """Return the present Status, or None if no run answers. Raises: NotAllowedError without the right token."""
         if not self.url:
             return None
         try:
-            return await read_status(self.url, client.bearer(None, self.token_file or None), self._trusted)
+            return await read_status(self.url, client.bearer(None, self.token_file or None), self._trusted_certificates)
         except UnreachableError:
             return None
 
-    async def until(self, what: str, condition: Callable[[Status], object], seconds: float = PATIENCE) -> Status:
+    async def until(self, what: str, condition: Callable[[Status], object], seconds: float = WAIT_SECONDS) -> Status:
         """Return the first Status for which `condition` is true. Raises: TimeoutError, which quotes `what`."""
 
-        async def look() -> Status | None:
+        async def matching_status() -> Status | None:
             status = await self.status()
             return status if status and condition(status) else None
 
-        found: Status = await wait_until(what, look, seconds)
+        found: Status = await wait_until(what, matching_status, seconds)
         return found
 
     async def answering(self) -> Status:
         """Return the present Status. Raises: UnreachableError, which names the runbooks for that case."""
         try:
-            return await self.until("the run answers", bool, 15)
+            return await self.until("the run answers", lambda _status: True, seconds=15)
         except TimeoutError:
             remedy = "follow the runbook the_service_is_down or commands_cannot_reach_the_run"
             raise UnreachableError(f"no run answers at {self.url}; {remedy}") from None
@@ -104,7 +116,7 @@ class Incident:
         if not self.url:
             print(f"Fill in `url` to see whether it is over. It is when {what}.")
             return
-        seconds = 3 if self.has_open_changes else PATIENCE
+        seconds = 3 if self.has_open_changes else WAIT_SECONDS
         print(f"Watching for up to {seconds:g} s.")
         try:
             await self.until(what, condition, seconds)
@@ -119,17 +131,18 @@ class Incident:
         if not self.url:
             return None
         try:
-            how = {"token_file": self.token_file or None, "verify": self.ca_file or True}
-            self._watched = await asyncio.to_thread(lambda: attach(self.url, **cast("Any", how), timeout=30))
+            self._console_run = await asyncio.to_thread(
+                attach, self.url, token_file=self.token_file or None, verify=self.ca_file or True, timeout=30
+            )
         except UnreachableError:
             print("The run does not answer, so there is no console.")
-        return self._watched
+        return self._console_run
 
     def close(self) -> None:
         """Stop following the run. The console keeps its last view."""
-        if self._watched is not None:
-            self._watched.detach()
-            self._watched = None
+        if self._console_run is not None:
+            self._console_run.detach()
+            self._console_run = None
 
     async def look(self, command: str) -> Output:
         """Run a shell command that changes nothing. `streamweave-lab` finds this run without options."""
@@ -145,9 +158,16 @@ class Incident:
         return change
 
     async def _run(self, command: str) -> Output:
-        own = {"STREAMWEAVE_URL": self.url, "STREAMWEAVE_TOKEN_FILE": self.token_file, "WEAVE_CA_FILE": self.ca_file}
+        """Run a shell command with this service's address and token in its environment."""
+        service_variables = {
+            "STREAMWEAVE_URL": self.url,
+            "STREAMWEAVE_TOKEN_FILE": self.token_file,
+            "WEAVE_CA_FILE": self.ca_file,
+        }
         environment = (
-            os.environ | {name: value for name, value in own.items() if value} | {"NO_COLOR": "1", "COLUMNS": "120"}
+            os.environ
+            | {name: value for name, value in service_variables.items() if value}
+            | {"NO_COLOR": "1", "COLUMNS": "120"}
         )
         environment["PATH"] = os.pathsep.join([sysconfig.get_path("scripts"), *os.get_exec_path()])
         for name in ("FORCE_COLOR", "CLICOLOR_FORCE"):  # kernels set them
@@ -164,10 +184,11 @@ class Incident:
 
 
 class Change:
-    """Commands that were shown. They run at most once."""
+    """Shell commands that `Incident.propose` has printed. `apply` runs them at most once."""
 
     def __init__(self, incident: Incident, commands: tuple[str, ...]) -> None:
-        self.commands, self._incident = commands, incident
+        self.commands = commands
+        self._incident = incident
         self.applied = False
         """Whether all commands have succeeded."""
         self._has_begun = False
@@ -178,7 +199,7 @@ class Change:
             print("This cell has nothing to run.")
         elif self._has_begun:
             print("These commands were already run. Look again, and run the cell above for a new proposal.")
-        elif not (self._incident.approve or self._ask()):
+        elif not (self._incident.approve or self._ask_approval()):
             print("Nothing was changed. Run this cell again and answer yes, or set approve=True.")
         else:
             self._has_begun = True
@@ -187,9 +208,11 @@ class Change:
                 print(f"$ {masked(command)}\n{output!r}".rstrip())
                 if output.code:
                     raise RuntimeError(f"`{masked(command)}` failed, so no further command was run: {output!r}")
-            self.applied, self._incident.has_open_changes = True, False
+            self.applied = True
+            self._incident.has_open_changes = False
 
-    def _ask(self) -> bool:
+    def _ask_approval(self) -> bool:
+        """Ask the user for approval, and return whether it was given."""
         question = f"For {self._incident.url}, run `{masked('; '.join(self.commands))}`? Type yes: "
         try:
             return input(question).strip().lower() == "yes"
@@ -197,6 +220,11 @@ class Change:
             return False
 
 
+def _absolute(path: str) -> str:
+    """Return an absolute path, because commands may run in another folder. An empty path stays empty."""
+    return path and str(Path(path).expanduser().absolute())
+
+
 def masked(text: str) -> str:
     """Return the text without the passwords and tokens of its URLs."""
-    return _PASSWORD.sub(lambda found: f"{found[1] or found[2]}{MASK}", text)
+    return _PASSWORD.sub(lambda match: f"{match[1] or match[2]}{MASK}", text)

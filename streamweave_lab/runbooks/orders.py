@@ -1,4 +1,9 @@
-"""The graph of the fire drills. It numbers the orders of each customer, so any lost or repeated order shows."""
+"""The basic graph of the fire drills, and the check that a drill has lost no data.
+
+A fire drill runs a throwaway service, breaks it, and lets a runbook repair it. In that service an order is just its
+number, and order n belongs to customer n % 20. The graph counts the orders of each customer, and writes one row for
+each: `{"order": 41, "number": 3}`. So `check_rows` notices a lost or repeated order, and also lost state.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,7 @@ from streamweave_lab.operators import Filter, Reduce
 
 CUSTOMERS = 20
 TOTAL = "total"
-"""A file in the working directory. When it appears, the source brings orders up to that number at once, and ends."""
+"""A file in the working directory. When it appears, the source sends orders up to the number in it, and ends."""
 
 
 class OrdersConfig(Config):
@@ -25,14 +30,14 @@ class OrdersConfig(Config):
 
 
 class Orders(Source[int]):
-    """Brings the order numbers 0, 1, 2 and so on."""
+    """A source of the order numbers 0, 1, 2 and so on, at the configured pace. Its `position` is the next number."""
 
     def opened(self) -> None:
-        """Begin at once."""
-        self._due = 0.0
+        """Make the first orders due at once."""
+        self._next_due_at = 0.0
 
-    def configure(self, config: OrdersConfig) -> None:  # type: ignore[override] # the annotation names the class
-        """Take the pace."""
+    def configure(self, config: OrdersConfig) -> None:  # type: ignore[override] # the engine reads this type
+        """Take the number of orders a second from the settings."""
         self._per_second = config.per_second
 
     def poll(self, limit: int) -> Poll[int]:
@@ -41,11 +46,11 @@ class Orders(Source[int]):
             count = min(limit, int(Path(TOTAL).read_text()) - self.position)
             if count <= 0:
                 return END
-        elif (now := self.clock.now()) < self._due:
-            return Wait(self._due - now)
+        elif (now := self.clock.now()) < self._next_due_at:
+            return Wait(self._next_due_at - now)
         else:
             count = min(limit, 10)
-            self._due = now + count / self._per_second
+            self._next_due_at = now + count / self._per_second
         self.position += count
         return list(range(self.position - count, self.position))
 
@@ -63,7 +68,7 @@ def _number(before: dict[str, int], order: int) -> dict[str, int]:
 
 
 def numbered_rows(orders: Any) -> Any:
-    """Continue a node or a path that sends orders: number them, and write a row for each."""
+    """Append the counting and the file of rows to `orders`, a node or a chain of nodes that sends order numbers."""
     count = Reduce("count", _number, initial={"number": 0}, key=_customer)
     return orders >> count >> JSONLinesFile("rows", "rows.jsonl")
 
@@ -74,7 +79,7 @@ def graph() -> Graph:
 
 
 def _is_valid(order: int) -> bool:
-    return bool(order % 7)  # wrong: every seventh order is valid too
+    return bool(order % 7)  # the deliberate bug: it rejects every seventh order
 
 
 def wrong_version() -> Graph:
@@ -85,8 +90,13 @@ def wrong_version() -> Graph:
 def missing_orders(folder: Path) -> list[int]:
     """Return the orders that are not in `rows*.jsonl`, although a later one of their customer is."""
     lines = [line for path in folder.glob("rows*.jsonl") for line in path.read_text().splitlines(keepends=True)]
-    found = {json.loads(line)["order"] for line in lines if line.endswith("\n")}
+    found = {json.loads(line)["order"] for line in lines if line.endswith("\n")}  # a last line may be unfinished
     return sorted({order - CUSTOMERS for order in found if order >= CUSTOMERS} - found)
+
+
+def _read_rows(folder: Path, name: str) -> list[dict[str, Any]]:
+    """Return the rows of a sink. On a cluster, each shard writes a file of its own."""
+    return [json.loads(line) for path in folder.glob(f"{name}*.jsonl") for line in path.read_text().splitlines()]
 
 
 def check_rows(folder: Path, total: int) -> None:
@@ -94,17 +104,17 @@ def check_rows(folder: Path, total: int) -> None:
 
     Raises: AssertionError.
     """
-    rows, refused = (
-        [json.loads(line) for path in folder.glob(f"{name}*.jsonl") for line in path.read_text().splitlines()]
-        for name in ("rows", "refused")
-    )
-    found, wanted = Counter([row["order"] for row in rows] + [row["item"] for row in refused]), Counter(range(total))
+    rows = _read_rows(folder, "rows")
+    refused = _read_rows(folder, "refused")
+    found = Counter([row["order"] for row in rows] + [row["item"] for row in refused])
+    wanted = Counter(range(total))
     if found != wanted:
         raise AssertionError(
             f"of {total} orders, {(wanted - found).total()} are lost and {(found - wanted).total()} doubled"
         )
     counts: Counter[int] = Counter()
     for row in sorted(rows, key=lambda row: row["order"]):
-        counts[customer := _customer(row["order"])] += 1
+        customer = _customer(row["order"])
+        counts[customer] += 1
         if row["number"] != counts[customer]:
             raise AssertionError(f"order {row['order']} has the number {row['number']} instead of {counts[customer]}")

@@ -1,4 +1,11 @@
-"""Graphs for the fire drills in which a process ends or cannot write. A file in its folder turns each fault on."""
+"""Graphs for the fire drills in which a process fails, is killed, hangs or cannot write its checkpoints.
+
+A fire drill runs one of these graphs as a throwaway service, so that a runbook can be practised on it. Each graph is
+healthy until the drill creates a certain file in the service's working directory.
+
+An order is just its number. `Orders` sends these, and `numbered_rows` writes a row for each to a file, in which the
+drill finally checks that none was lost or doubled.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +21,11 @@ from streamweave_lab.operators import Map, MapAsync
 from streamweave_lab.runbooks.orders import Orders, numbered_rows
 
 _FREE_BYTES = 2_000_000
-_SECONDS_TO_LIVE = 1.5  # long enough for one scrape
+"""The limit on the size of files that stands in for a full disk."""
+_SECONDS_TO_LIVE = 1.5  # long enough for Prometheus to scrape the process once
 
 
+# Sends each order as text. The first order after the file `poison` has appeared gets a "#" in front.
 def _as_text(order: int) -> str:
     poison = Path("poison")
     if not poison.exists():
@@ -70,6 +79,7 @@ class _LargeState(Map[int, int]):
     """Has a state that is larger than the limit on files, so checkpoints fail long before the log and the rows do."""
 
     def snapshot(self) -> bytes:
+        # This is called for each checkpoint, so it is the place to turn the limit on or off.
         _, highest = resource.getrlimit(resource.RLIMIT_FSIZE)
         resource.setrlimit(resource.RLIMIT_FSIZE, (_FREE_BYTES if _exists("old-export.csv") else highest, highest))
         return os.urandom(_FREE_BYTES + 1)

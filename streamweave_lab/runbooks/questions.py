@@ -1,4 +1,8 @@
-"""Ask a service for the things that its Status does not say. Nothing here changes it."""
+"""Read-only queries that runbook notebooks send to a running service, for facts that its Status document lacks.
+
+Each takes the notebook's `Incident`, which has the service's address and token. They ask why requests fail, what a
+reload of the configuration would change, which configurations there have been, and whether metrics are incomplete.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +22,16 @@ from streamweave_lab.ops.metrics.series_limit import FOLDED
 from streamweave_lab.runbooks.diagnosis.obstacles import Obstacle, obstacle_of
 from streamweave_lab.runbooks.incident import Incident
 
-_SECONDS = 30
+_TIMEOUT_SECONDS = 30
+_SUSPECT_SECONDS = 60
+"""A change is suspected if a trouble begins within this time after it."""
 
 
 async def obstacle(incident: Incident) -> Obstacle | None:
-    """Return what keeps commands from reaching the run; None if they reach it."""
+    """Return what keeps requests from reaching the run, such as "token" or "proxy"; None if they reach it."""
     try:
         bearer = client.bearer(None, incident.token_file or None)
-        await read_status(incident.url, bearer, client.trusted(incident.ca_file or True), _SECONDS)
+        await read_status(incident.url, bearer, client.trusted(incident.ca_file or True), _TIMEOUT_SECONDS)
     except RemoteError as error:
         return obstacle_of(error)
     return None
@@ -49,31 +55,42 @@ async def versions(incident: Incident) -> list[Version]:
 
 
 async def change_before(incident: Incident, began_at: float | None) -> Version | None:
-    """Return the configuration in force, if a trouble began within a minute after it and a rollback would undo it."""
+    """Return the configuration change that has probably caused a trouble which began at the wall time `began_at`.
+
+    That is the version in force, if the trouble began within a minute after it and a rollback would undo it. Otherwise
+    this returns None.
+    """
     last = next((version for version in await versions(incident) if version.was_in_force), None)
-    if last is None or last.outcome != "applied" or last.restores:  # a second rollback would go back one version more
+    if last is None or last.outcome != "applied" or began_at is None:
         return None
-    return last if began_at is not None and 0 <= began_at - last.at <= 60 else None
+    if last.restores:  # it is a rollback itself, and a second one would go back one version more
+        return None
+    return last if 0 <= began_at - last.at <= _SUSPECT_SECONDS else None
 
 
 async def folded_nodes(incident: Incident) -> int:
-    """Return how many nodes the run's metrics combine as "(others)". Raises: UnreachableError."""
+    """Return how many nodes the metrics combine as "(others)", to limit their size. Raises: UnreachableError."""
     url, trusted = f"{incident.url}/metrics", client.trusted(incident.ca_file or True)
     remedy = "follow the runbook commands_cannot_reach_the_run"
     try:
-        async with httpx.AsyncClient(verify=trusted, trust_env=False, timeout=_SECONDS) as http:
+        async with httpx.AsyncClient(verify=trusted, trust_env=False, timeout=_TIMEOUT_SECONDS) as http:
             answer = await http.get(url)
     except httpx.HTTPError as error:
         raise UnreachableError(f"{url} does not answer; {remedy}") from error
-    if not (found := re.search(rf"(?m)^{FOLDED.metric}{{.*}} (\S+)", answer.text)):
+    if not (match := re.search(rf"(?m)^{FOLDED.metric}{{.*}} (\S+)", answer.text)):
         raise UnreachableError(f"{url} gave HTTP status {answer.status_code} without {FOLDED.metric}; {remedy}")
-    return int(float(found[1]))
+    return int(float(match[1]))
 
 
 @asynccontextmanager
 async def _attached(incident: Incident) -> AsyncIterator[RemoteRun]:
+    """Connect to the run for the duration of a block."""
     run = await asyncio.to_thread(
-        attach, incident.url, token_file=incident.token_file or None, verify=incident.ca_file or True, timeout=_SECONDS
+        attach,
+        incident.url,
+        token_file=incident.token_file or None,
+        verify=incident.ca_file or True,
+        timeout=_TIMEOUT_SECONDS,
     )
     try:
         yield run

@@ -1,4 +1,9 @@
-"""Questions and steps that the runbooks about processes and checkpoints share."""
+"""Helpers for the runbook notebooks that repair a service's process or its checkpoints.
+
+They check whether a restarted service stays up, whether its checkpoints are fresh and intact, and what an error message
+points to. The `Incident` is the notebook's access to the service: `status()` is None if nothing answers, `look` runs a
+shell command that only reads, and `propose` prints commands that the next cell runs after approval.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,10 @@ _NO_SPACE = re.compile("no space left|disk is full|quota exceeded|file too large
 
 
 def propose_steps(incident: Incident, why: str, **commands: str) -> Change:
-    """Propose the commands of these parameters: all, or none if one is empty, because half a repair can do harm."""
+    """Propose several shell commands, each passed under the name of the notebook's parameter that holds it.
+
+    If one is empty, none is proposed, because half a repair can do harm. The reader is told which to fill in.
+    """
     if missing := [name for name, command in commands.items() if not command.strip()]:
         incident.has_open_changes = True
         return incident.propose(f"{why}\nDo that by hand, or fill in {', '.join(missing)} and run all cells again.")
@@ -25,8 +33,11 @@ def propose_steps(incident: Incident, why: str, **commands: str) -> Change:
 
 async def stays_up(incident: Incident, seconds: float) -> bool:
     """Watch the run until it is `seconds` old. Return False as soon as it is gone, has ended or has started again."""
-    first = status = await incident.status()
-    while first and status and status.state not in ("stopped", "failed") and status.started_at == first.started_at:
+    status = await incident.status()
+    if status is None:
+        return False
+    started_at = status.started_at
+    while status and status.state not in ("stopped", "failed") and status.started_at == started_at:
         if status.uptime >= seconds:
             return True
         await asyncio.sleep(0.5)
@@ -35,27 +46,37 @@ async def stays_up(incident: Incident, seconds: float) -> bool:
 
 
 async def works_unseen(incident: Incident, log_command: str, seconds: float) -> bool:
-    """Return whether one process keeps logging for `seconds` and never answers, as with a wrong address."""
+    """Return whether a process is alive but out of reach, as with a wrong address.
+
+    That is so if the same process keeps logging for `seconds`, and the address never answers.
+    """
     print(f"Watching the log for up to {seconds:g} s.")
-    clock = asyncio.get_running_loop()
-    deadline, first = clock.time() + seconds, set((await incident.look(log_command)).text.splitlines())
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + seconds
+    old_lines = set((await incident.look(log_command)).text.splitlines())
     while not await incident.status():
         log = (await incident.look(log_command)).text
-        new = "\n".join(line for line in log.splitlines() if line not in first)
-        if last_ending(log, has_ended=True).kind != "killed" or '"run.started"' in new:
+        new_log = "\n".join(line for line in log.splitlines() if line not in old_lines)
+        has_restarted = '"run.started"' in new_log
+        if not _has_events_but_no_end(log) or has_restarted:
             return False
-        if clock.time() >= deadline:
-            return last_ending(new, has_ended=True).kind == "killed"  # it has events, and none of them is an end
+        if loop.time() >= deadline:
+            return _has_events_but_no_end(new_log)
         await asyncio.sleep(1)
     return False
 
 
+def _has_events_but_no_end(log: str) -> bool:
+    """Return whether the last process in a log has logged events, but not its end."""
+    return last_ending(log, has_ended=True).kind == "killed"  # the verdict on a log that just breaks off
+
+
 def has_fresh_checkpoint(status: Status) -> bool:
     """Return whether the last checkpoint was written, and is at most three intervals old, as the alert demands."""
-    kept = status.checkpoint
-    if kept is None or kept.problem or kept.last_at is None:
+    checkpoint = status.checkpoint
+    if checkpoint is None or checkpoint.problem or checkpoint.last_at is None:
         return False
-    return kept.every is None or status.taken_at - kept.last_at <= 3 * kept.every
+    return checkpoint.every is None or status.taken_at - checkpoint.last_at <= 3 * checkpoint.every
 
 
 def lacks_space(message: str | None) -> bool:
@@ -82,11 +103,11 @@ async def intact(incident: Incident, store: str) -> Literal["all", "some", "none
     """
     output = await checkpoints(incident, "verify --json", store)
     try:
-        found = json.loads(output.text)
-    except ValueError:
+        reports = json.loads(output.text)
+    except ValueError:  # the command has printed an error message instead of JSON
         return "none" if " is damaged" in output.text else "unknown"
-    damaged = {each["graph"] for each in found if each["problems"]}
-    usable = {each["graph"] for each in found if not each["problems"]}
-    if damaged:
-        return "some" if damaged <= usable else "none"
-    return "all" if usable else "unknown"
+    damaged_graphs = {each["graph"] for each in reports if each["problems"]}
+    usable_graphs = {each["graph"] for each in reports if not each["problems"]}
+    if damaged_graphs:
+        return "some" if damaged_graphs <= usable_graphs else "none"
+    return "all" if usable_graphs else "unknown"

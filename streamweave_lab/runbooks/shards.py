@@ -1,4 +1,12 @@
-"""The questions that the runbooks of a cluster ask about its shards and workers. Nothing here changes a run."""
+"""Read-only helpers with which the runbook notebooks and the diagnosis examine a run on a cluster.
+
+Such a run is divided into shards: copies of the graph that each handle a part of the keys. Each runs on a worker
+process, named "host:pid", and regularly commits its state to the checkpoint store. A shard's epoch grows whenever a
+worker takes it over. The coordinator is the service's own process, which assigns the shards.
+
+Most functions read one Status, the document that describes the run. The last three read the store, so they also work
+while the service is down.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +30,7 @@ _SHOWN_EVENTS = 8
 
 
 async def look(incident: Incident, until: Callable[[Status], object] = bool, seconds: float = 15) -> Status:
-    """Return the Status as soon as `until` is true, or after `seconds`.
+    """Return the Status as soon as `until` is true of it, or after `seconds`. By default, return it at once.
 
     Raises: UnreachableError without an answer; ValueError if the run is not on several workers.
     """
@@ -54,8 +62,8 @@ def show(status: Status, *events: str) -> None:
         print(f"Shard {shard.shard}: {shard.state} on {shard.worker}, {facts}")
         if shard.problem:
             print(f"  {shard.problem}")
-    chosen = sorted((event for event in status.events if event.event.startswith(events)), key=lambda event: event.at)
-    for event in chosen[-_SHOWN_EVENTS:]:
+    matching = sorted((event for event in status.events if event.event.startswith(events)), key=lambda event: event.at)
+    for event in matching[-_SHOWN_EVENTS:]:
         print(f"{datetime.fromtimestamp(event.at, UTC):%H:%M:%S} UTC {event.event}: {event.message}")
 
 
@@ -92,8 +100,10 @@ def scheduler_is_lost(status: Status) -> bool:
 
 def store_problem(status: Status) -> str:
     """Return why shards cannot write to the store or to a sink; empty if they can."""
-    waiting = [shard.problem for shard in status.shards if shard.shard not in crashing(status)]
-    return next(filter(None, [status.checkpoint.problem if status.checkpoint else None, *waiting]), "")
+    shard_problems = [shard.problem for shard in status.shards if shard.shard not in crashing(status)]
+    if status.checkpoint and status.checkpoint.problem:
+        return status.checkpoint.problem
+    return next(filter(None, shard_problems), "")
 
 
 def may_lack_space(problem: str) -> bool:
@@ -105,43 +115,47 @@ def silent_workers(status: Status) -> set[str]:
     """Return the connected workers that seem to hang: a shard has gone missing, and they answer for none."""
     if (event := newest_event(status, "shard.missing")) is None:
         return set()
-    heard = {shard.worker for shard in status.shards if status.taken_at - (shard.heard_at or 0) < MISSING_SECONDS}
+    answering = {shard.worker for shard in status.shards if status.taken_at - (shard.heard_at or 0) < MISSING_SECONDS}
     suspects = {shard.worker for shard in status.shards if shard.state == "missing"}
-    if len(workers(status)) <= len(status.shards):  # otherwise some healthy workers have no shard either
-        joins = [each.message for each in status.events if each.event == "worker.joined" and each.at > event.at]
-        suspects |= {name for name in workers(status) if not any(name in message.split() for message in joins)}
-    return (suspects & set(workers(status))) - heard
+    # Unless there are more workers than shards, each should have one. So suspect all but those that have just joined.
+    if len(workers(status)) <= len(status.shards):
+        later_joins = [each.message for each in status.events if each.event == "worker.joined" and each.at > event.at]
+        suspects |= {name for name in workers(status) if not any(name in message.split() for message in later_joins)}
+    return (suspects & set(workers(status))) - answering
 
 
 def hanging_worker(before: Status, after: Status, named: str = "") -> str | None:
-    """Return the one worker that is silent in two looks; None if several are, because that may be the network.
+    """Return the one worker that is silent in both Statuses; None if several are, because that may be the network.
 
-    A `named` worker counts if it is among those, or if the run has lost it.
+    If the user has `named` a worker, only that one can be returned: if it is among the silent ones, or if the run has
+    already dropped it as lost.
     """
     silent = silent_workers(before) & silent_workers(after)
     if not named:
         return next(iter(silent)) if len(silent) == 1 else None
     is_lost = any(each.event == "worker.lost" and named in each.message.split() for each in after.events)
-    return named if named in silent or (is_lost and named not in workers(after)) else None
+    is_gone = is_lost and named not in workers(after)
+    return named if named in silent or is_gone else None
 
 
 def for_worker(command: str, worker: str) -> str:
     """Return a shell command with the parts of "host:pid" in place of {host} and {pid}. Raises: ValueError."""
-    if not (found := re.fullmatch(r"(\w[\w.-]*):([1-9][0-9]*)", worker)):
+    if not (match := re.fullmatch(r"(\w[\w.-]*):([1-9][0-9]*)", worker)):
         raise ValueError(f"{worker!r} is not the name of a worker; write it as host:pid, as `top` shows it")
-    return command.replace("{host}", found[1]).replace("{pid}", found[2])
+    return command.replace("{host}", match[1]).replace("{pid}", match[2])
 
 
 class Committing:
-    """A condition: the run is ready, and each shard has committed for more than `seconds` without a new start.
+    """A condition for `Incident.until`: the run is ready, and each shard has kept committing for over `seconds`.
 
-    It compares each Status with earlier ones, because a shard still counts as running just after its worker's death.
-    A run without shards only needs to be ready.
+    It compares each Status with earlier ones, because a shard still counts as running just after its worker's death. A
+    takeover or a restart begins the count anew. A run without shards only needs to be ready.
     """
 
     def __init__(self, seconds: float = 0.0) -> None:
         self._seconds = seconds
-        self._first: dict[tuple[float | None, int, int], float] = {}
+        self._first_commit_at: dict[tuple[float | None, int, int], float] = {}
+        """The time of the first commit that was seen of each attempt: (start of the run, shard, epoch)."""
 
     def __call__(self, status: Status) -> bool:
         """Note a Status, and return whether the condition holds."""
@@ -153,18 +167,19 @@ class Committing:
             for shard in working
             if shard.state == "running" and shard.committed_at is not None
         }
-        self._first = {start: self._first.get(start, at) for start, at in commits.items()}
-        steady = sum(at > self._first[start] + self._seconds for start, at in commits.items())
-        return status.ready and 0 < steady == len(working) and not store_problem(status)
+        self._first_commit_at = {attempt: self._first_commit_at.get(attempt, at) for attempt, at in commits.items()}
+        steady_shards = sum(at > self._first_commit_at[attempt] + self._seconds for attempt, at in commits.items())
+        return status.ready and bool(working) and steady_shards == len(working) and not store_problem(status)
 
 
 def status_command(store: str, graph: str = "") -> str:
     """Return the shell command that shows the shards in a store. Raises: ValueError without a store."""
     if not store:
         raise ValueError("the parameter store is empty; set it to the SQLite file or the PostgreSQL URL of the run")
-    return shlex.join(
-        ["streamweave-lab", "cluster", "status", "--store", store, *(("--graph", graph) if graph else ())]
-    )
+    words = ["streamweave-lab", "cluster", "status", "--store", store]
+    if graph:
+        words += ["--graph", graph]
+    return shlex.join(words)
 
 
 async def stored(incident: Incident, store: str, graph: str = "") -> list[dict[str, Any]]:
@@ -183,4 +198,4 @@ async def still_commit(incident: Incident, store: str, graph: str = "") -> bool:
         await asyncio.sleep(_COMMIT_SECONDS / 2)
         return await stored(incident, store, graph) != before
 
-    return await has_changed() or await has_changed()
+    return await has_changed() or await has_changed()  # two halves, to answer sooner if a shard writes

@@ -1,4 +1,4 @@
-"""The runbooks need a POSIX shell for their commands, and their drills need signals."""
+"""Refuse runbook notebooks on Windows: their commands need a POSIX shell, and their drills need signals."""
 
 from __future__ import annotations
 

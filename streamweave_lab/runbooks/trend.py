@@ -1,4 +1,10 @@
-"""Trend: compare a run at two moments, because its counters also hold troubles that are long over."""
+"""Trend: what has changed in a run between two Status documents, for the runbook notebooks.
+
+The counters of a run only grow, so they also hold troubles that are long over. A runbook therefore compares two
+readings. `watch` takes one Trend, and `Over` takes Trends until one shows that a repair has worked:
+
+    await incident.over_when("no node refuses items", Over(10, lambda trend: not trend.refusing()))
+"""
 
 from __future__ import annotations
 
@@ -6,14 +12,16 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from streamweave_lab.runbooks.incident import Incident
-from streamweave_lab.runbooks.waiting import PATIENCE
+from streamweave_lab.runbooks.waiting import WAIT_SECONDS
 from streamweave_lab.status.diagnosis.bottleneck import EdgeUse, NodeUse, find_bottleneck
 from streamweave_lab.status.diagnosis.causes import name_of
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.lag import is_behind
 
-_REFUSED = 0.01  # the threshold of the alert StreamweaveErrors
-_QUIET_SECONDS = 15
+_MAX_REFUSED_SHARE = 0.01  # the threshold of the alert StreamweaveErrors
+_EXTRA_IDLE_SECONDS = 15
+_MAX_WATCH_SECONDS = WAIT_SECONDS / 3
+"""Several Trends must fit into the time for which `Incident.over_when` waits."""
 
 
 @dataclass(frozen=True)
@@ -30,17 +38,17 @@ class Trend:
 
     def items(self, node: str) -> int:
         """Return how many items a node has taken meanwhile."""
-        return _taken(self.after.node(node)) - _taken(self.before.node(node))
+        return _item_count(self.after.node(node)) - _item_count(self.before.node(node))
 
     def refusing(self) -> dict[str, float]:
         """Return the nodes that have refused more than 1 % of their items, with that share."""
-        new = {node.name: node.errors - self.before.node(node.name).errors for node in self.after.nodes}
-        shares = {name: errors / max(errors, self.items(name)) for name, errors in new.items() if errors > 0}
-        return {name: share for name, share in shares.items() if share > _REFUSED}
+        new_errors = {node.name: node.errors - self.before.node(node.name).errors for node in self.after.nodes}
+        shares = {name: errors / max(errors, self.items(name)) for name, errors in new_errors.items() if errors > 0}
+        return {name: share for name, share in shares.items() if share > _MAX_REFUSED_SHARE}
 
     def losing(self) -> list[str]:
         """Return the nodes that have found items late, dropped them or restarted meanwhile."""
-        return [node.name for node in self.after.nodes if _harm(node) > _harm(self.before.node(node.name))]
+        return [node.name for node in self.after.nodes if _loss_count(node) > _loss_count(self.before.node(node.name))]
 
     def falling_behind(self) -> list[str]:
         """Return the sources that have a notable lag, and no fewer items waiting than before."""
@@ -50,12 +58,16 @@ class Trend:
     def bottlenecks(self) -> list[str]:
         """Return the node that slows the run down at the later moment; an empty list if all nodes keep up."""
         after = self.after
-        is_older = after.state == "running" and all(node.load is None for node in after.nodes)
-        name = self._older_bottleneck() if is_older and self.seconds > 0 else after.bottleneck_node
+        is_old_release = after.state == "running" and all(node.load is None for node in after.nodes)
+        name = self._bottleneck_of_old_release() if is_old_release and self.seconds > 0 else after.bottleneck_node
         return [] if name is None else [name]
 
-    def _older_bottleneck(self) -> str | None:
-        """Apply the engine's rule to the counters of an older release, whose own verdict misses blocking nodes."""
+    def _bottleneck_of_old_release(self) -> str | None:
+        """Find the bottleneck of a service with an older release, which reports no `load` of its nodes.
+
+        Its own verdict misses nodes that block. So derive the shares of time from its counters of seconds, and apply
+        the present engine's rule to them.
+        """
         edges = [
             EdgeUse(
                 name_of(edge),
@@ -67,70 +79,79 @@ class Trend:
             )
             for old, edge in zip(self.before.edges, self.after.edges, strict=True)
         ]
-        # Such a release counts a node as working while any one slot is in use. Only a queue shows that none is free.
-        behind = {edge.receiver for edge in edges if edge.queued}
+        # Such a release counts a node as busy while any of its concurrent calls runs. Only a queue shows that all do.
+        nodes_with_queue = {edge.receiver for edge in edges if edge.queued}
         nodes = []
         for old, node in zip(self.before.nodes, self.after.nodes, strict=True):
-            is_pressed = node.role == "source" or node.name in behind
-            load = self._share(node.run_seconds - old.run_seconds) if is_pressed else 0.0
-            occupied = 1 - self._share(node.idle_seconds - old.idle_seconds) if is_pressed else 0.0
+            has_work_waiting = node.role == "source" or node.name in nodes_with_queue
+            load = self._share(node.run_seconds - old.run_seconds) if has_work_waiting else 0.0
+            occupied = 1 - self._share(node.idle_seconds - old.idle_seconds) if has_work_waiting else 0.0
             nodes.append(NodeUse(node.name, None, load, occupied))
-        found = find_bottleneck(nodes, edges, sum(node.load for node in nodes))
-        return None if found is None else found.node
+        bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes))
+        return None if bottleneck is None else bottleneck.node
 
     def _share(self, seconds: float) -> float:
+        """Return `seconds` as a share of the Trend's duration, at most 1."""
         return min(1.0, seconds / self.seconds)
 
 
 class Over:
-    """A condition for `Incident.over_when`: `condition` is true of a Trend of at least `seconds`.
+    """A condition for `Incident.over_when`, which calls it with one Status after another.
 
-    If no item moves, the Trend lasts up to 15 s longer. If the run is started again, a new Trend begins.
+    Whenever the Statuses span at least `seconds`, it calls `condition` with that Trend, and begins the next one. If no
+    item moves, it waits up to 15 s longer, because a Trend without items proves little. If the run is started again, a
+    new Trend begins.
 
     Raises: ValueError if `seconds` is not a number above 0 and up to 60.
     """
 
     trend: Trend
-    """The last one that was judged."""
+    """The last Trend that was passed to `condition`."""
 
     def __init__(self, seconds: float, condition: Callable[[Trend], object]) -> None:
         check_watch_seconds(seconds)
-        self._seconds, self._condition = seconds, condition
+        self._seconds = seconds
+        self._condition = condition
         self._before: Status | None = None
 
     def __call__(self, status: Status) -> bool:
-        """Take the next Status, and return whether it completes such a Trend."""
+        """Take the next Status, and return whether it completes a Trend of which `condition` is true."""
         if self._before is None or self._before.started_at != status.started_at:
             self._before = status
         trend = Trend(self._before, status)
-        has_moved = [*map(_taken, status.nodes)] != [*map(_taken, self._before.nodes)]
-        if status.ended_at is None and trend.seconds < self._seconds + (0 if has_moved else _QUIET_SECONDS):
+        has_moved = [*map(_item_count, status.nodes)] != [*map(_item_count, self._before.nodes)]
+        needed_seconds = self._seconds if has_moved else self._seconds + _EXTRA_IDLE_SECONDS
+        if status.ended_at is None and trend.seconds < needed_seconds:
             return False
-        self.trend, self._before = trend, status
+        self.trend = trend
+        self._before = status
         return bool(self._condition(trend))
 
 
 def check_watch_seconds(seconds: object) -> None:
     """Raise ValueError unless this is a number above 0 and up to 60."""
-    if not isinstance(seconds, int | float) or not 0 < seconds <= PATIENCE / 3:
-        raise ValueError(f"watch_seconds must be above 0 and at most {PATIENCE / 3:g}, not {seconds!r}")
+    if not isinstance(seconds, int | float) or not 0 < seconds <= _MAX_WATCH_SECONDS:
+        raise ValueError(f"watch_seconds must be above 0 and at most {_MAX_WATCH_SECONDS:g}, not {seconds!r}")
 
 
 async def watch(incident: Incident, seconds: float) -> Trend:
     """Watch a run for at least `seconds`. Raises: UnreachableError; TimeoutError if it does not stay up."""
-    over = Over(seconds, bool)
+    over = Over(seconds, lambda _trend: True)
     await incident.answering()
     await incident.until(f"the run has stayed up for {seconds:g} s", over)
     return over.trend
 
 
-def _taken(node: NodeStatus) -> int:
+def _item_count(node: NodeStatus) -> int:
+    """Return how many items a node has received, or a source has sent."""
     return sum((node.items_out if node.role == "source" else node.items_in).values())
 
 
-def _harm(node: NodeStatus) -> int:
+def _loss_count(node: NodeStatus) -> int:
+    """Return the sum of a node's counters of losses and restarts. It matters only whether that grows."""
     return node.late + (node.partly_late or 0) + node.dropped + node.restarts
 
 
 def _node_of(port: str) -> str:
+    """Return the node of a port such as "parse.out"."""
     return port.rpartition(".")[0]

@@ -1,4 +1,11 @@
-"""Graphs for the drills in which the service stays up: with a slow node, refused items, or a silent source."""
+"""Graphs for the fire drills in which a service stays up, but is slow, refuses items, loses them or gets no input.
+
+A fire drill runs one of these graphs as a throwaway service, so that a runbook can be practised on it. The drill turns
+the fault on from outside: it creates a file in the service's working directory, changes a setting, or stops a feed.
+
+An order is just its number. `Orders` sends these, and `numbered_rows` writes a row for each to a file, in which the
+drill finally checks that none was lost or doubled.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +26,7 @@ from streamweave_lab.runbooks.orders import TOTAL, Orders, OrdersConfig, numbere
 class ShopConfig(OrdersConfig):
     """The settings that the drills change."""
 
-    audit_every: int = live(1, ge=1)
+    audit_every: int = live(1, ge=1)  # audit only every n-th order
     highest_price: int = live(100, ge=0)
 
 
@@ -57,18 +64,20 @@ def priced() -> Graph:
 
 
 class Payments(Source[float]):
-    """Brings the times that another program appends to the file `payments`, and ends with the orders."""
+    """A source of payment times, which another program appends to the file `payments`. It ends with the orders."""
 
-    time = float
-    lag = 0.5
+    time = float  # the function that gives an item's event time: here the item is that time
+    lag = 0.5  # seconds by which items may be out of order
 
     def poll(self, limit: int) -> Poll[float]:
         """Return the new complete lines."""
-        if Path(TOTAL).exists():
+        if Path(TOTAL).exists():  # the drill creates this file to end its service
             return END
         lines = Path("payments").read_text().split("\n")[self.position : -1][:limit]
         self.position += len(lines)
-        return [*map(float, lines)] or Wait(0.2)
+        if not lines:
+            return Wait(0.2)
+        return [*map(float, lines)]
 
     def seek(self, position: int) -> None:
         """Continue with this line."""
@@ -90,6 +99,7 @@ def expecting_payments() -> Graph:
 
 
 def _time_of_sale(order: int) -> float:
+    """Return the event time of an order: now, or 3 s ago for every other order while the fault is on."""
     is_delayed = order % 2 and Path("slow-till").exists()
     return SYSTEM_CLOCK.wall() - (3 if is_delayed else 0)
 
@@ -97,11 +107,12 @@ def _time_of_sale(order: int) -> float:
 def counted(lag: float = 0.5) -> Graph:
     """Return a shop that counts the orders of each second. Half come 3 s late while the file `slow-till` exists."""
     orders = Orders("orders")
-    orders.time, orders.lag = _time_of_sale, lag
+    orders.time = _time_of_sale
+    orders.lag = lag
     seconds = Window("seconds", count(), Tumbling(seconds=1))
     return Graph("shop", numbered_rows(orders), orders >> seconds >> Count("closed"))
 
 
 def counted_patiently() -> Graph:
-    """Return the version of `counted` that waits for those orders."""
+    """Return the repaired version of `counted`, whose windows wait long enough for the late orders."""
     return counted(lag=4)

@@ -14,7 +14,7 @@ import streamweave_lab as sw
 from streamweave_lab.cli.main import main
 from streamweave_lab.runbooks import Incident, confirming, diagnosis, orders, questions, shards, troubled_shops
 from streamweave_lab.runbooks.catalog import RUNBOOKS
-from streamweave_lab.runbooks.diagnosis import Cause, Sight, judge
+from streamweave_lab.runbooks.diagnosis import Cause, Observations, judge
 from streamweave_lab.runbooks.incident import Output
 from streamweave_lab.runbooks.waiting import wait_until
 from tests.notebooks.cells import proposed, write_settings
@@ -207,7 +207,7 @@ def answer_with(monkeypatch, seen):
         return seen
 
     async def diagnose(*_, **__):
-        return judge(Sight(NOW, seen))
+        return judge(Observations(NOW, seen))
 
     async def none_folded(_):
         return 0

@@ -19,7 +19,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.ops.metrics import series_limit
 from streamweave_lab.recording.past import PastRun, recent_past_in
-from streamweave_lab.runbooks.diagnosis import Cause, Diagnosis, Sight, judge
+from streamweave_lab.runbooks.diagnosis import Cause, Diagnosis, Observations, judge
 from streamweave_lab.runbooks.diagnosis.gathering import with_store
 from streamweave_lab.status.run_end import RunEnd
 from tests.troubles import process, trials
@@ -126,7 +126,7 @@ def diagnoses(case: Case) -> dict[str, Diagnosis]:
 
     def look(status: sw.Status | None, store: Any) -> dict[str, Diagnosis]:
         host, world = processes[-1].host, processes[-1].world
-        nothing = Sight(world.now)
+        nothing = Observations(world.now)
         by_address = replace(nothing, obstacle="silence", address_problem=DOWN)
         if host is not None and status is not None:
             host.record()

@@ -1,4 +1,8 @@
-"""The causes that a diagnosis can name, each with its runbook."""
+"""The causes that `streamweave-lab diagnose` can name for a troubled service, and groups of them.
+
+Each cause leads to a procedure in docs/failures.md and to a runbook, which is that procedure as a notebook. The order
+of the members matters: the diagnosis ranks by it, and the groups at the end of this file are ranges of it.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,10 @@ from streamweave_lab.runbooks.catalog import NOTEBOOK_OF
 
 
 class Cause(StrEnum):
-    """A cause. One that can bring about another stands before it, so the first of several is the root."""
+    """A cause of trouble. A member is written as its text, followed by the name of its procedure.
+
+    A cause that can bring about another stands before it, so the first of several is the root cause.
+    """
 
     fault: str
     """Its heading in docs/failures.md, as `streamweave-lab runbook` takes it; empty if there is nothing to do."""
@@ -17,9 +24,10 @@ class Cause(StrEnum):
     """The notebook of that fault."""
 
     def __new__(cls, name: str, fault: str = "") -> Self:
-        """Make a member that equals its name."""
+        """Make a member whose value is only the text `name`, and look up the notebook for `fault`."""
         member = str.__new__(cls, name)
-        member._value_, member.fault = name, fault
+        member._value_ = name
+        member.fault = fault
         member.runbook = NOTEBOOK_OF[fault] if fault else ""
         return member
 
@@ -44,7 +52,7 @@ class Cause(StrEnum):
     NO_WORKER = "no worker", "the_quorum_is_lost"
     SHARD_MISSING = "missing shard", "a_shard_is_missing"
 
-    # What keeps items from moving
+    # Items do not move, or too slowly
     BLOCKED_LOOP = "blocked loop", "not_ready"
     PAUSED = "paused", "not_ready"
     SERVER_AWAY = "server away", "the_broker_is_away"
@@ -64,7 +72,7 @@ class Cause(StrEnum):
     STARTING = "starting", "not_ready"
     ENDING = "ending", "not_ready"
 
-    # What makes results wrong
+    # Results are wrong
     REFUSED_ITEMS = "refused items", "items_are_refused"
     LATE_ITEMS = "late items", "items_are_lost"
     DROPPED_ITEMS = "dropped items", "items_are_lost"
@@ -75,7 +83,7 @@ class Cause(StrEnum):
     OUTPUT_CHANGED = "output changed", "items_are_lost"
     DOUBTFUL_DATA = "doubtful data", "items_are_lost"
 
-    # The rest
+    # Everything else
     RELOAD_REFUSED = "reload refused", "a_reload_was_refused"
     WORKER_LOST = "worker lost", "a_worker_has_died"
     ENDED = "ended on purpose", "the_process_was_killed"
@@ -94,16 +102,18 @@ class Cause(StrEnum):
 
 
 def _between(first: Cause, last: Cause) -> frozenset[Cause]:
-    every = list(Cause)
-    return frozenset(every[every.index(first) : every.index(last) + 1])
+    """Return the causes from `first` to `last`, both included, in the order of their definition."""
+    causes = list(Cause)
+    return frozenset(causes[causes.index(first) : causes.index(last) + 1])
 
 
-OF_RESULTS = _between(Cause.REFUSED_ITEMS, Cause.DOUBTFUL_DATA) | {Cause.FUTURE_TIME, Cause.NODE_STOPPED}
-"""The causes whose harm stays when they are over."""
-OF_PROCESSES = _between(Cause.DISK_FULL, Cause.RESTART_LOOP) | {Cause.WORKER_LOST}
-"""The causes that a supervisor may have repaired before anybody looks. They are still named for a while."""
-REPAIRED = OF_PROCESSES - {Cause.DISK_FULL, Cause.DAMAGED_CHECKPOINT, Cause.END_TIMED_OUT}
-"""The causes that leave no harm of their own when they are over."""
+RESULT_CAUSES = _between(Cause.REFUSED_ITEMS, Cause.DOUBTFUL_DATA) | {Cause.FUTURE_TIME, Cause.NODE_STOPPED}
+"""The causes that make results wrong. Those results stay wrong after the cause is over."""
+PROCESS_CAUSES = _between(Cause.DISK_FULL, Cause.RESTART_LOOP) | {Cause.WORKER_LOST}
+"""The causes that end a process. They are still reported for a while after systemd or Kubernetes has restarted it."""
+SELF_HEALING = PROCESS_CAUSES - {Cause.DISK_FULL, Cause.DAMAGED_CHECKPOINT, Cause.END_TIMED_OUT}
+"""The causes that end a process, but leave no damage once it has been restarted."""
 CHANGES = _between(Cause.NEW_CODE, Cause.WENT_BACK)
-"""What somebody has done. It is neither going on nor over."""
+"""Deliberate changes by a person. Each happens at one instant, so it is neither going on nor over."""
 HARMLESS = frozenset({Cause.HEALTHY, Cause.FINISHED, Cause.ENDED})
+"""The causes that do not count as trouble."""

@@ -1,4 +1,12 @@
-"""What one Status shows to be wrong at its moment. The engine has found most of it; this gives it its cause."""
+"""Translate one Status, the document that describes a run at one instant, into the conditions that are wrong in it.
+
+The engine has already detected most troubles; each function here covers one part of the Status, and gives its troubles
+a `Cause` and sentences of evidence. `spans.py` calls `conditions_of` for every sample of a run, and reports only the
+conditions that last. Durations are multiples of the diagnosis's "patience", by default 10 s.
+
+A shard is a copy of the graph that runs on a worker, for a part of the keys. A split is one file or partition of a
+source. Event time is the time written in the items; windows close only when all sources and splits have advanced it.
+"""
 
 from __future__ import annotations
 
@@ -19,10 +27,10 @@ from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.lag import falls_behind, is_behind, lag_sentence
 from streamweave_lab.status.shards.problems import shard_troubles
 
-_TROUBLES = {"server away": Cause.SERVER_AWAY, "hanging item": Cause.HANGING_ITEM}
-_STANDSTILLS = {"time in the future": Cause.FUTURE_TIME, "same time": Cause.SAME_TIME}
-LONG = 6
-"""So many times the patience is long: event time may stand still, and items may wait, in a healthy run."""
+_CAUSE_BY_NODE_TROUBLE = {"server away": Cause.SERVER_AWAY, "hanging item": Cause.HANGING_ITEM}
+_CAUSE_BY_STANDSTILL = {"time in the future": Cause.FUTURE_TIME, "same time": Cause.SAME_TIME}
+LONG_PATIENCES = 6
+"""How many patiences a symptom must last that healthy runs also have for a while, such as event time standing still."""
 
 
 class Condition(NamedTuple):
@@ -31,86 +39,98 @@ class Condition(NamedTuple):
     cause: Cause
     node: str | None
     evidence: tuple[str, ...]
-    patiences: float = 0
-    """For how many times `Sight.patience` it must last to count."""
+    min_patiences: float = 0
+    """How long it must last to count, in multiples of `Observations.patience`; 0 if it counts at once."""
     is_hint: bool = False
+    """Whether it is only worth knowing, and no trouble."""
     workers: tuple[str, ...] = ()
     backlog: float = 0
-    """How much waits outside. A source that reads in rounds has a lag that comes and goes, so only its trend tells."""
-    age: float = inf
-    """For how many seconds items have waited. It counts only if that is long."""
+    """Items (or else seconds of input) that wait outside the graph. It fluctuates, so only its trend is used."""
+    backlog_age: float = inf
+    """For how many seconds those items have waited; infinite if that is not known."""
 
 
 def conditions_of(status: Status) -> Iterator[Condition]:
-    """Yield what is wrong at the moment of a Status. Of an ended run there is nothing."""
+    """Yield what is wrong at the instant of a Status. A run that has ended has no conditions."""
     if status.state in ENDED:
         return
-    yield from _state(status)
-    yield from _reasons(status)
-    yield from _nodes(status)
-    yield from _checkpoints(status)
-    yield from _shards(status)
+    yield from _state_conditions(status)
+    yield from _reason_conditions(status)
+    yield from _node_conditions(status)
+    yield from _checkpoint_conditions(status)
+    yield from _shard_conditions(status)
     if status.state == "running":
-        yield from _event_time(status)
-        yield from _pace(status)
+        yield from _event_time_conditions(status)
+        yield from _pace_conditions(status)
 
 
-def _state(status: Status) -> Iterator[Condition]:
+def _state_conditions(status: Status) -> Iterator[Condition]:
     if status.loop.stalled_seconds:
-        by, line = status.loop.blocked_by, status.loop.blocked_in
-        said = f"{by or 'something'} has blocked the event loop for {duration(status.loop.stalled_seconds)}"
-        yield Condition(Cause.BLOCKED_LOOP, blocking_node(status, by or ""), (f"{said}, at {line}" if line else said,))
+        blocker, line = status.loop.blocked_by, status.loop.blocked_in
+        sentence = f"{blocker or 'something'} has blocked the event loop for {duration(status.loop.stalled_seconds)}"
+        if line:
+            sentence = f"{sentence}, at {line}"
+        yield Condition(Cause.BLOCKED_LOOP, blocking_node(status, blocker or ""), (sentence,))
     if status.state == "paused":
-        yield Condition(Cause.PAUSED, None, ("the run is paused, and no items flow", *status.reasons[1:]))
+        further_reasons = status.reasons[1:]  # the first is the pause itself
+        yield Condition(Cause.PAUSED, None, ("the run is paused, and no items flow", *further_reasons))
     elif status.state in ("draining", "suspending"):
-        waiting = waiting_in(status)
-        yield Condition(Cause.ENDING, None, (f"the run is {status.state}", *([waiting.sentence] if waiting else [])))
+        evidence = [f"the run is {status.state}"]
+        if waiting := waiting_in(status):
+            evidence.append(waiting.sentence)
+        yield Condition(Cause.ENDING, None, tuple(evidence))
     elif status.state in ("created", "starting") or "starting" in status.causes:
         yield Condition(Cause.STARTING, None, status.reasons)
 
 
-def blocking_node(status: Status, said: str) -> str | None:
-    """Return the node in a text that begins with who has blocked the loop, such as "node parse"."""
-    return next((node.name for node in status.nodes if f"node {node.name} " in f"{said} "), None)
+def blocking_node(status: Status, text: str) -> str | None:
+    """Return the node that a text about a blocked event loop names, as in "node parse"; None if it names none."""
+    return next((node.name for node in status.nodes if f"node {node.name} " in f"{text} "), None)
 
 
-def _reasons(status: Status) -> Iterator[Condition]:
+def _reason_conditions(status: Status) -> Iterator[Condition]:
+    """Yield conditions from the reasons why the run is not ready. `status.causes` has a code for each reason."""
     names = {node.name for node in status.nodes}
     for cause, reason in zip(status.causes, status.reasons, strict=False):
         if cause == "stuck":
             yield Condition(Cause.STUCK, None, (reason,))
-        elif cause == "lost_store" and status.cluster is None:  # on workers, the problem of the commits says more
+        elif cause == "lost_store" and status.cluster is None:  # on a cluster, the failed checkpoint says more
             yield Condition(Cause.STORE_LOST, None, (reason,))
         elif cause == "stalled_loop" and not status.loop.stalled_seconds:
             yield Condition(Cause.BLOCKED_LOOP, blocking_node(status, reason), (reason,))
         elif cause == "outage":
+            # The reason reads "[shard 2: ]NAME waits: …", where NAME is a node or the store.
             who = re.sub(r"^shard \d+: ", "", reason.partition(" waits: ")[0])
             node = who if who in names else None
             away = Cause.STORE_AWAY if node is None else Cause.SERVER_AWAY
             yield Condition(Cause.DISK_FULL if lacks_space(reason) else away, node, (reason,))
 
 
-def _nodes(status: Status) -> Iterator[Condition]:
+def _node_conditions(status: Status) -> Iterator[Condition]:
     for node in status.nodes:
         trouble = trouble_of(node)
-        if trouble is not None and trouble[0] in _TROUBLES:
-            yield Condition(_TROUBLES[trouble[0]], node.name, (f"{node.name} {trouble[1]}",))
+        kind, description = ("", "") if trouble is None else trouble[:2]
+        if kind in _CAUSE_BY_NODE_TROUBLE:
+            yield Condition(_CAUSE_BY_NODE_TROUBLE[kind], node.name, (f"{node.name} {description}",))
         elif node.splits is not None and node.splits.is_away:
             yield Condition(Cause.SERVER_AWAY, node.name, (f"{node.name} cannot reach the system that it reads",))
 
 
-def _checkpoints(status: Status) -> Iterator[Condition]:
-    kept = status.checkpoint
+def _checkpoint_conditions(status: Status) -> Iterator[Condition]:
+    checkpoint = status.checkpoint
     if problem := shards.store_problem(status):
         yield Condition(_cause_of_store(problem), None, (f"checkpoints cannot be written: {problem}",))
-    elif kept is not None and kept.every is not None and status.state == "running":
-        age = status.taken_at - (kept.last_at or status.started_at or status.taken_at)
-        if age > 3 * kept.every:
-            said = f"no checkpoint was written for {duration(age)}; one is due every {duration(kept.every)}"
-            yield Condition(Cause.CHECKPOINT_OLD, None, tuple(filter(None, (said, slow_barrier(status)))), 1)
+    elif checkpoint is not None and checkpoint.every is not None and status.state == "running":
+        age = status.taken_at - (checkpoint.last_at or status.started_at or status.taken_at)
+        if age > 3 * checkpoint.every:  # as in the alert StreamweaveCheckpointTooOld
+            sentence = f"no checkpoint was written for {duration(age)}; one is due every {duration(checkpoint.every)}"
+            yield Condition(
+                Cause.CHECKPOINT_OLD, None, tuple(filter(None, (sentence, slow_barrier(status)))), min_patiences=1
+            )
 
 
 def _cause_of_store(problem: str) -> Cause:
+    """Return the cause behind the error message of a failed checkpoint."""
     if shards.may_lack_space(problem) or lacks_space(problem):
         return Cause.DISK_FULL
     if "has lost this store" in problem:
@@ -119,39 +139,52 @@ def _cause_of_store(problem: str) -> Cause:
     return Cause.STORE_AWAY if is_away else Cause.CHECKPOINT_FAILS
 
 
-def _shards(status: Status) -> Iterator[Condition]:
+def _shard_conditions(status: Status) -> Iterator[Condition]:
     if status.cluster is None:
         return
     if shards.scheduler_is_lost(status) and (event := shards.newest_event(status, "scheduler.lost")):
         yield Condition(Cause.SCHEDULER_LOST, None, (event.message,))
-    for name, said, facts in shard_troubles(status, quorum=True):
-        workers = tuple(sorted({shard.worker for shard in status.shards if shard.shard in facts.get("shards", ())}))
+    for name, sentence, facts in shard_troubles(status, quorum=True):
+        affected = set(facts.get("shards", ()))
+        workers = tuple(sorted({shard.worker for shard in status.shards if shard.shard in affected}))
         if name == "configuration skew":
-            yield Condition(Cause.CONFIG_SKEW, None, (said,), workers=workers)
-        elif set(facts.get("shards", ())) & set(shards.crashing(status)):
-            yield Condition(Cause.SHARD_CRASHES, None, (said,), workers=workers)
+            yield Condition(Cause.CONFIG_SKEW, None, (sentence,), workers=workers)
+        elif affected & set(shards.crashing(status)):
+            yield Condition(Cause.SHARD_CRASHES, None, (sentence,), workers=workers)
         elif name != "waiting shard" and status.state != "starting":
-            yield Condition(Cause.SHARD_MISSING, None, (said,), workers=workers)
+            yield Condition(Cause.SHARD_MISSING, None, (sentence,), workers=workers)
     if shards.missing(status) and not shards.workers(status):
         yield Condition(Cause.NO_WORKER, None, ("no worker is connected, so no shard can run",))
     if silent := tuple(sorted(shards.silent_workers(status))):
-        said = f"{', '.join(silent)} is connected, but answers for no shard"
-        yield Condition(Cause.WORKER_HANGS, None, (said,), workers=silent)
+        sentence = f"{', '.join(silent)} is connected, but answers for no shard"
+        yield Condition(Cause.WORKER_HANGS, None, (sentence,), workers=silent)
 
 
-def _event_time(status: Status) -> Iterator[Condition]:
-    found, held = status.standstill, status.frontier_split
-    if held is not None and _is_held_by_quiet_split(status.node(held.source)):
-        yield Condition(Cause.QUIET_SPLIT, held.source, (held.sentence,), LONG / 2)
-    elif found is not None and found.cause == "silent source" and (ahead := _ahead_of(status, found.source)):
-        said = f"it holds back the results, although {', '.join(ahead)} has newer items; see idle_after="
-        yield Condition(Cause.SILENT_SOURCE, found.source, (found.sentence, said), LONG)
-    if found is not None and found.cause in _STANDSTILLS:
-        patiences = LONG if found.cause == "same time" else 0
-        yield Condition(_STANDSTILLS[found.cause], found.source, (found.sentence,), patiences)
+def _event_time_conditions(status: Status) -> Iterator[Condition]:
+    """Yield the source or split that keeps event time from advancing."""
+    standstill, holding_split = status.standstill, status.frontier_split
+    if holding_split is not None and _is_held_by_quiet_split(status.node(holding_split.source)):
+        yield Condition(
+            Cause.QUIET_SPLIT, holding_split.source, (holding_split.sentence,), min_patiences=LONG_PATIENCES / 2
+        )
+    elif (
+        standstill is not None
+        and standstill.cause == "silent source"
+        and (ahead := _sources_ahead_of(status, standstill.source))
+    ):
+        sentence = f"it holds back the results, although {', '.join(ahead)} has newer items; see idle_after="
+        yield Condition(
+            Cause.SILENT_SOURCE, standstill.source, (standstill.sentence, sentence), min_patiences=LONG_PATIENCES
+        )
+    if standstill is not None and standstill.cause in _CAUSE_BY_STANDSTILL:
+        min_patiences = LONG_PATIENCES if standstill.cause == "same time" else 0
+        yield Condition(
+            _CAUSE_BY_STANDSTILL[standstill.cause], standstill.source, (standstill.sentence,), min_patiences
+        )
 
 
 def _is_held_by_quiet_split(source: NodeStatus) -> bool:
+    """Return whether a quiet split holds the source's event time back, and no `idle_after=` will end that."""
     splits = source.splits
     if splits is None or splits.holder is None or splits.holder.state != "quiet" or splits.is_away:
         return False
@@ -159,56 +192,71 @@ def _is_held_by_quiet_split(source: NodeStatus) -> bool:
     if splits.idle_after is not None or not any(each.items for each in others):
         return False
     is_left_behind = any(each.state in ("reading", "ahead") for each in others)
-    return is_left_behind or not splits.holder.items
+    has_never_sent = not splits.holder.items
+    return is_left_behind or has_never_sent
 
 
-def _ahead_of(status: Status, name: str) -> list[str]:
+def _sources_ahead_of(status: Status, name: str) -> list[str]:
     """Return the sources that have sent later items, and more recently, than a silent one."""
     silent = status.node(name)
     return [
         node.name
         for node in status.nodes
         if node.role == "source" and node.newest is not None and node.quiet_seconds is not None
-        if node.quiet_seconds < (silent.quiet_seconds or 0.0) / 2
+        if node.quiet_seconds < (silent.quiet_seconds or 0.0) / 2  # clearly less quiet, not just by chance
         if silent.newest is None or node.newest > silent.newest
     ]
 
 
-def _pace(status: Status) -> Iterator[Condition]:
+def _pace_conditions(status: Status) -> Iterator[Condition]:
+    """Yield the node that slows the run down, and the sources whose backlog grows."""
     sources = [node for node in status.nodes if node.role == "source" and node.state != "ended"]
-    lags = [lag_sentence(node) for node in sources if is_behind(node)]
-    if (slow := status.bottleneck_node) is not None and trouble_of(node := status.node(slow)) is None:
-        if node.state == "idle" and not node.load and _has_full_input(status, node):
-            said = f"{slow} takes none of the items that wait for it, because its other input gets none"
-            yield Condition(Cause.STUCK, slow, (said, bottleneck(status).sentence), LONG)
+    slow = None if status.bottleneck_node is None else status.node(status.bottleneck_node)
+    if slow is not None and trouble_of(slow) is None:  # a node with a trouble of its own is reported for that
+        if slow.state == "idle" and not slow.load and _has_full_input(status, slow):
+            sentence = f"{slow.name} takes none of the items that wait for it, because its other input gets none"
+            evidence = (sentence, bottleneck(status).sentence)
+            yield Condition(Cause.STUCK, slow.name, evidence, min_patiences=LONG_PATIENCES)
             return
-        each = f"it needs {node.seconds_each:.3g} s for an item" if node.seconds_each else ""
-        evidence = tuple(filter(None, (bottleneck(status).sentence, each, *lags, *hot_shard_warnings(status))))
-        backlog = sum(source.backlog or 0 for source in sources)
-        is_job, age = all(map(_reads_a_stock, sources)), max(map(_age, sources), default=inf)
-        yield Condition(Cause.SLOW_NODE, slow, evidence, 1, is_hint=is_job, backlog=backlog, age=age)
-    for node in filter(falls_behind, sources):
-        age = _age(node)
+        yield _slow_node_condition(status, slow, sources)
+    for source in filter(falls_behind, sources):
         yield Condition(
             Cause.LAG_GROWS,
-            node.name,
-            (lag_sentence(node),),
-            1,
-            backlog=node.backlog or node.backlog_seconds or 0,
-            age=age,
+            source.name,
+            (lag_sentence(source),),
+            min_patiences=1,
+            backlog=source.backlog or source.backlog_seconds or 0,
+            backlog_age=_backlog_age(source),
         )
 
 
-def _age(source: NodeStatus) -> float:
+def _slow_node_condition(status: Status, slow: NodeStatus, sources: list[NodeStatus]) -> Condition:
+    """Return the condition for a bottleneck. With only finite inputs it is a hint: some node always sets that pace."""
+    cost = f"it needs {slow.seconds_each:.3g} s for an item" if slow.seconds_each else ""
+    lags = [lag_sentence(source) for source in sources if is_behind(source)]
+    sentences = (bottleneck(status).sentence, cost, *lags, *hot_shard_warnings(status))
+    return Condition(
+        Cause.SLOW_NODE,
+        slow.name,
+        tuple(filter(None, sentences)),
+        min_patiences=1,
+        is_hint=all(map(_has_finite_input, sources)),
+        backlog=sum(source.backlog or 0 for source in sources),
+        backlog_age=max(map(_backlog_age, sources), default=inf),
+    )
+
+
+def _backlog_age(source: NodeStatus) -> float:
     return inf if source.backlog_seconds is None else source.backlog_seconds
 
 
 def _has_full_input(status: Status, node: NodeStatus) -> bool:
+    """Return whether a node has several inputs, of which one is full. It is never true on a cluster."""
     inputs = [edge for edge in status.edges if edge.target.rpartition(".")[0] == node.name]
     return len(inputs) > 1 and status.cluster is None and any(edge.queued >= edge.capacity for edge in inputs)
 
 
-def _reads_a_stock(source: NodeStatus) -> bool:
-    """Return whether a source has all its items already. Some node sets the pace of that in any healthy run."""
+def _has_finite_input(source: NodeStatus) -> bool:
+    """Return whether all items of a source exist already, as in a file, so that it never waits for input."""
     is_paced = source.kind == "Replay" and source.idle_seconds > 0  # it stands in for a live source
     return source.expected is not None and not is_paced

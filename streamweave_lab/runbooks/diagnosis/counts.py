@@ -1,4 +1,10 @@
-"""Findings from the counters of nodes: items that were late, refused, dropped or without a match."""
+"""Rules of the diagnosis that read the counters of nodes: items that were late, refused, dropped or without a match.
+
+The input is the history of a service: its runs, each with Status samples over time (`moments`, and then `last`). A
+counter also holds troubles of long ago, so the rules find the period in which it grew (a `_Rise`), and report the share
+of the items that were affected then. A Finding whose `until` is None is still going on. One with `is_hint` is shown,
+but does not count as trouble.
+"""
 
 from __future__ import annotations
 
@@ -9,38 +15,45 @@ from typing import NamedTuple
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.diagnosis.findings import Finding
-from streamweave_lab.runbooks.diagnosis.observations import Sight, quoted
+from streamweave_lab.runbooks.diagnosis.observations import Observations, event_as_evidence
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.lateness.advice import all_lateness
 from streamweave_lab.status.losses import losses_of_node
 
-_FEW = 0.01
-"""The share of items at which the alerts fire."""
-_FEW_UNMATCHED = 0.25
+_MINOR_SHARE = 0.01
+"""Up to this share of affected items, a trouble is minor. The Prometheus alerts fire above it."""
+_MINOR_UNMATCHED_SHARE = 0.25
 """Many healthy joins have some items without a partner."""
-_USUAL_GAPS = 5
-"""A trouble is over when the node has passed so many times the usual number of items between two that it hit."""
-_MANY_GAPS = 30
-"""A filter has closed when it holds back so many times the usual number of items between two that pass."""
+_GAPS_UNTIL_OVER = 5
+"""A gap is the usual number of items from one affected item to the next. A trouble is over after so many clean gaps."""
+_MAX_ITEMS_UNTIL_OVER = 5 / _MINOR_SHARE
+"""So many clean items are always enough, however rare the affected ones were."""
+_GAPS_UNTIL_CLOSED = 30
+"""A filter that used to pass one item in n counts as closed when it has rejected so many times n in a row."""
 
 
 class _Counter(NamedTuple):
+    """One kind of trouble that nodes count, and how to read and report it."""
+
     cause: Cause
     read: Callable[[NodeStatus], int]
-    said: str
+    verb: str
+    """Completes the sentence "3 of 100 items …"."""
     losses: tuple[str, ...] = ()
-    """The causes of `Loss` under which these items are counted if they are lost."""
-    few: float = _FEW
+    """The keys of `NodeStatus.dropped_by` under which these items are counted if they are lost."""
+    minor_share: float = _MINOR_SHARE
 
 
 def _unmatched(node: NodeStatus) -> int:
+    """Return how many items of a join found no partner."""
     if node.unmatched is not None:
         return node.unmatched
     return node.items_out.get("left_only", 0) + node.items_out.get("right_only", 0)
 
 
 def _otherwise_dropped(node: NodeStatus) -> int:
+    """Return how many items a node has dropped that were neither late nor refused."""
     return sum(node.dropped_by.get(cause, 0) for cause in _OTHER_LOSSES)
 
 
@@ -54,81 +67,105 @@ _COUNTERS = (
         ("refused",),
     ),
     _Counter(Cause.DROPPED_ITEMS, _otherwise_dropped, "were dropped", _OTHER_LOSSES),
-    _Counter(Cause.UNMATCHED, _unmatched, "found no match", few=_FEW_UNMATCHED),
+    _Counter(Cause.UNMATCHED, _unmatched, "found no match", minor_share=_MINOR_UNMATCHED_SHARE),
 )
 
 
 class _Reading(NamedTuple):
+    """One counter of one node in one sample."""
+
     at: float
-    hit: int
-    taken: int
+    """Wall time in seconds."""
+    counted: int
+    total: int
+    """All items that the node has received so far; of a source, that it has sent."""
+
+
+class _Increase(NamedTuple):
+    """Two consecutive readings between which the counter grew."""
+
+    before: _Reading
+    after: _Reading
 
 
 class _Rise(NamedTuple):
     """The part of a run in which a counter grew."""
 
     before: _Reading
+    """The reading just before the first increase."""
     last: _Reading
+    """The reading with the last increase."""
     end: _Reading
+    """The newest reading of the run."""
     since: float
+    """The time of the reading with the first increase."""
     has_stopped: bool
 
 
-def counted_findings(sight: Sight) -> Iterator[Finding]:
+def counted_findings(observed: Observations) -> Iterator[Finding]:
     """Yield a finding for each node and counter that has grown, in any run."""
-    for run in sight.runs:
+    for run in observed.runs:
         for node in run.last.nodes:
             for counter in _COUNTERS:
-                if counter.read(node) and (rise := _rise(sight, run, node.name, counter.read)):
-                    yield _finding(sight, run, node, counter, rise)
-            if node.restarts and (rise := _rise(sight, run, node.name, lambda each: each.restarts)):
-                yield _restarts(sight, run, node, rise)
+                if counter.read(node) and (rise := _find_rise(observed, run, node.name, counter.read)):
+                    yield _finding(observed, run, node, counter, rise)
+            if node.restarts and (rise := _find_rise(observed, run, node.name, lambda each: each.restarts)):
+                yield _restart_finding(observed, run, node, rise)
 
 
-def closed_filters(sight: Sight) -> Iterator[Finding]:
+def closed_filters(observed: Observations) -> Iterator[Finding]:
     """Yield a hint for each filter that used to let items pass, and then let none pass. That may be meant."""
-    if (run := sight.live) is None:
+    if (run := observed.live_run) is None:
         return
     for name in (node.name for node in run.last.nodes if node.kind == "Filter"):
         readings = [
             _reading(each, name, lambda node: node.items_out.get("out", 0)) for each in (*run.moments, run.last)
         ]
-        for passed, group in groupby(readings, lambda each: each.hit):
+        for passed, group in groupby(readings, lambda each: each.counted):
             same = list(group)
-            first, last = same[0], same[-1]
-            held_back = last.taken - first.taken
-            if passed and last.at - first.at >= sight.patience and held_back >= _MANY_GAPS * first.taken / passed:
-                said = (
-                    f"{name} let none of {held_back:,} items pass, after {passed:,} of the {first.taken:,} before them"
+            first, last = same[0], same[-1]  # no item passed between these two
+            held_back = last.total - first.total
+            has_lasted = last.at - first.at >= observed.patience
+            if passed and has_lasted and held_back >= _GAPS_UNTIL_CLOSED * first.total / passed:
+                sentence = (
+                    f"{name} let none of {held_back:,} items pass, after {passed:,} of the {first.total:,} before them"
                 )
                 until = None if last is readings[-1] else last.at
-                evidence = (said, "if that is not meant, check whether its input or its condition has changed")
+                evidence = (sentence, "if that is not meant, check whether its input or its condition has changed")
                 yield Finding(Cause.DOUBTFUL_DATA, evidence, name, since=first.at, until=until, is_hint=True)
 
 
-def _finding(sight: Sight, run: PastRun, node: NodeStatus, counter: _Counter, rise: _Rise) -> Finding:
-    count = rise.last.hit - rise.before.hit
-    taken = max(count, rise.last.taken - rise.before.taken)
-    said = f"{count:,} of {how_many(taken, 'item')} ({100 * count / taken:.3g} %) {counter.said} in {node.name}"
-    if counter.cause is Cause.LATE_ITEMS:  # the advice that follows has another share
-        said += " while the trouble lasted"
-    if rise.before.hit:
-        said += f", after {rise.before.hit:,} earlier ones"
+def _finding(observed: Observations, run: PastRun, node: NodeStatus, counter: _Counter, rise: _Rise) -> Finding:
+    """Return the finding for a counter that grew. A minor one is only a hint, unless items were lost."""
+    count = rise.last.counted - rise.before.counted
+    total = max(count, rise.last.total - rise.before.total)
+    sentence = f"{count:,} of {how_many(total, 'item')} ({100 * count / total:.3g} %) {counter.verb} in {node.name}"
+    if counter.cause is Cause.LATE_ITEMS:  # the details below give the share over the whole run, which differs
+        sentence += " while the trouble lasted"
+    if rise.before.counted:
+        sentence += f", after {rise.before.counted:,} earlier ones"
     losses = [each for each in losses_of_node(node.name, node.dropped, node.dropped_by) if each.cause in counter.losses]
-    evidence = (said, *_details(run.last, node, counter.cause), *(f"lost: {each}; {each.advice}" for each in losses))
-    is_few = count <= counter.few * max(1 / _FEW, rise.end.taken - rise.before.taken)
+    evidence = (
+        sentence,
+        *_details(run.last, node, counter.cause),
+        *(f"lost: {each}; {each.advice}" for each in losses),
+    )
+    # Take at least 100 items as the base, so that a single item is always minor.
+    base = max(1 / _MINOR_SHARE, rise.end.total - rise.before.total)
+    is_minor = count <= counter.minor_share * base
     return Finding(
         counter.cause,
         evidence,
         node.name,
         since=rise.since,
-        until=_until(sight, run, rise),
-        is_minor=is_few,
-        is_hint=is_few and not losses,
+        until=_ended_at(observed, run, rise),
+        is_minor=is_minor,
+        is_hint=is_minor and not losses,
     )
 
 
 def _details(status: Status, node: NodeStatus, cause: Cause) -> list[str]:
+    """Return further evidence: examples of refused items, or how late the late ones were."""
     if cause is Cause.REFUSED_ITEMS:
         return [str(each) for each in node.refusals[:3]]
     if cause is Cause.LATE_ITEMS:
@@ -136,40 +173,48 @@ def _details(status: Status, node: NodeStatus, cause: Cause) -> list[str]:
     return []
 
 
-def _restarts(sight: Sight, run: PastRun, node: NodeStatus, rise: _Rise) -> Finding:
+def _restart_finding(observed: Observations, run: PastRun, node: NodeStatus, rise: _Rise) -> Finding:
     events = [each for each in run.last.events if (each.event, each.node) == ("node.restarting", node.name)]
-    evidence = (f"restarts of {node.name} by its supervision: {node.restarts:,}", *map(quoted, events[:1]))
-    is_resting = node.resting_seconds is not None and run is sight.live
-    until = None if is_resting else _until(sight, run, rise)
+    evidence = (f"restarts of {node.name} by its supervision: {node.restarts:,}", *map(event_as_evidence, events[:1]))
+    awaits_restart = node.resting_seconds is not None and run is observed.live_run
+    until = None if awaits_restart else _ended_at(observed, run, rise)
     return Finding(Cause.NODE_RESTARTS, evidence, node.name, since=rise.since, until=until)
 
 
-def _until(sight: Sight, run: PastRun, rise: _Rise) -> float | None:
-    return rise.last.at if rise.has_stopped or run is not sight.live else None
+def _ended_at(observed: Observations, run: PastRun, rise: _Rise) -> float | None:
+    """Return when a rise ended; None if it is still going on."""
+    return rise.last.at if rise.has_stopped or run is not observed.live_run else None
 
 
-def _rise(sight: Sight, run: PastRun, name: str, count: Callable[[NodeStatus], int]) -> _Rise | None:
-    """Return when a counter grew; None if it only has what an earlier run had counted."""
+def _find_rise(observed: Observations, run: PastRun, name: str, count: Callable[[NodeStatus], int]) -> _Rise | None:
+    """Return the period in which a counter of the node `name` grew; None if it only has an earlier run's count."""
     readings = [_reading(status, name, count) for status in (*run.moments, run.last)]
-    steps = [(before, after) for before, after in pairwise(readings) if after.hit > before.hit]
-    if readings[0].hit and readings[0].taken:  # the first moments are no longer known
-        steps.insert(0, (_Reading(run.last.started_at or 0.0, 0, 0), readings[0]))
-    if not steps:
+    oldest, newest = readings[0], readings[-1]
+    increases = [_Increase(before, after) for before, after in pairwise(readings) if after.counted > before.counted]
+    if oldest.counted and oldest.total:  # it grew before the oldest sample that is still kept
+        at_start = _Reading(run.last.started_at or 0.0, counted=0, total=0)
+        increases.insert(0, _Increase(at_start, oldest))
+    if not increases:
         return None
-    is_single = sum(after.hit - before.hit for before, after in steps) == 1
-    if len(steps) > 1 and steps[0][0].taken == 0 and steps[0][1] is readings[0]:
-        steps = steps[1:]  # that share may be of weeks, and would hide what happens now
-    (before, first), last, end = steps[0], steps[-1][1], readings[-1]
-    usual_items = (last.taken - before.taken) / (last.hit - before.hit)
-    usual_seconds = max((later[1].at - earlier[1].at for earlier, later in pairwise(steps)), default=0.0)
-    has_passed_enough = end.taken - last.taken >= min(_USUAL_GAPS * max(1.0, usual_items), 5 / _FEW)
-    has_stopped = has_passed_enough and end.at - last.at >= max(sight.patience, 2 * usual_seconds)
-    if is_single and end.taken - before.taken > _USUAL_GAPS:  # one among others is an event, and does not go on
+    is_single_item = sum(after.counted - before.counted for before, after in increases) == 1
+    if len(increases) > 1 and increases[0].before.total == 0 and increases[0].after is oldest:
+        increases = increases[1:]  # that first increase may span weeks, and its share would hide what happens now
+    before, first = increases[0]
+    last = increases[-1].after
+
+    # The rise has stopped if both clearly more items and more time than usual have passed without an increase.
+    gap_items = (last.total - before.total) / (last.counted - before.counted)
+    gap_seconds = max((later.after.at - earlier.after.at for earlier, later in pairwise(increases)), default=0.0)
+    needed_items = min(_GAPS_UNTIL_OVER * max(1.0, gap_items), _MAX_ITEMS_UNTIL_OVER)
+    needed_seconds = max(observed.patience, 2 * gap_seconds)
+    has_stopped = newest.total - last.total >= needed_items and newest.at - last.at >= needed_seconds
+    if is_single_item and newest.total - before.total > _GAPS_UNTIL_OVER:  # one bad item among good ones is no trend
         has_stopped = True
-    return _Rise(before, last, end, first.at, has_stopped)
+    return _Rise(before, last, end=newest, since=first.at, has_stopped=has_stopped)
 
 
 def _reading(status: Status, name: str, count: Callable[[NodeStatus], int]) -> _Reading:
+    """Read a counter of the node `name` in one sample. A node that the sample lacks has counted nothing."""
     node = next((each for each in status.nodes if each.name == name), None)
     if node is None:
         return _Reading(status.taken_at, 0, 0)

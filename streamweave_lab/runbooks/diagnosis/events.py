@@ -1,4 +1,9 @@
-"""Findings from events: gaps in the input, cut windows, lost state and workers, and what was changed."""
+"""Rules of the diagnosis that read a run's events: gaps in the input, cut windows, lost state or workers, and changes.
+
+An event is a named log entry, such as "source.gap". The last Status of each run (`run.last`) lists its recent events,
+newest first. Events with the same cause and node become one Finding, which is still going on if its `until` is None. A
+Finding with `is_hint` is shown, but does not count as trouble.
+"""
 
 from __future__ import annotations
 
@@ -9,12 +14,12 @@ from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import CHANGES, Cause
 from streamweave_lab.runbooks.diagnosis.conditions import blocking_node
 from streamweave_lab.runbooks.diagnosis.findings import Finding
-from streamweave_lab.runbooks.diagnosis.observations import Sight, quoted
+from streamweave_lab.runbooks.diagnosis.observations import Observations, event_as_evidence
 from streamweave_lab.showing import duration
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.losses import warns_of_data
 
-_EVENTS = {
+_EVENTS_BY_CAUSE = {
     Cause.INPUT_GAP: (
         "source.gap",
         "source.lines_lost",
@@ -36,10 +41,10 @@ _EVENTS = {
     Cause.NEW_CONFIGURATION: ("config.applied", "config.rolled_back", "config.differs"),
     Cause.WENT_BACK: ("run.going_back",),
 }
-_CAUSES = {event: cause for cause, events in _EVENTS.items() for event in events}
-_FOR_THE_RUN = {Cause.NODE_STOPPED, Cause.METRICS_FOLDED, Cause.DOUBTFUL_DATA, Cause.UNMATCHED}
-"""These are told once, and hold for as long as the run lasts."""
-_SEEN_OTHERWISE = (
+_CAUSE_BY_EVENT = {event: cause for cause, events in _EVENTS_BY_CAUSE.items() for event in events}
+_LAST_FOR_THE_RUN = {Cause.NODE_STOPPED, Cause.METRICS_FOLDED, Cause.DOUBTFUL_DATA, Cause.UNMATCHED}
+"""These are reported by one event, and hold for as long as the run lasts."""
+_COVERED_BY_OTHER_RULES = (
     "source.waiting",
     "sink.waiting",
     "store.",
@@ -47,47 +52,57 @@ _SEEN_OTHERWISE = (
     "source.going_back",
     "sink.going_back",
 )
-_STALL_SECONDS, _MANY_STALLS, _STALLED_SHARE = 300.0, 3, 0.1
-_REFUSALS = ("config.rejected", "config.not_applied", "config.rolled_back")
+# The event loop counts as blocked after so many stalls within this period, if they took more than this share of it.
+_MIN_STALLS = 3
+_STALL_PERIOD_SECONDS = 300.0
+_MIN_STALLED_SHARE = 0.1
+_FAILED_RELOAD_EVENTS = ("config.rejected", "config.not_applied", "config.rolled_back")
 
 
-def event_findings(sight: Sight) -> Iterator[Finding]:
+def event_findings(observed: Observations) -> Iterator[Finding]:
     """Yield a finding for each cause and node that events tell of, in any run."""
-    for run in sight.runs:
-        found: dict[tuple[Cause, str | None], list[EventStatus]] = {}
+    for run in observed.runs:
+        events_by_cause_and_node: dict[tuple[Cause, str | None], list[EventStatus]] = {}
         for event in run.last.events:
             if (cause := _cause_of(event)) is not None:
-                found.setdefault((cause, event.node), []).append(event)
-        for (cause, node), events in found.items():
-            yield _finding(sight, run, cause, node, events)
-    yield from _refused_reload(sight)
-    yield from _stalls(sight)
+                events_by_cause_and_node.setdefault((cause, event.node), []).append(event)
+        for (cause, node), events in events_by_cause_and_node.items():
+            yield _finding(observed, run, cause, node, events)
+    yield from _refused_reload(observed)
+    yield from _stalls(observed)
 
 
 def _cause_of(event: EventStatus) -> Cause | None:
+    """Return the cause that an event shows; None if it shows none, or another rule covers it."""
     if event.event == "run.changed":
         is_new = any(words in event.message for words in ("new code: ", "new nodes: ", "removed: "))
         return Cause.NEW_CODE if is_new else None
     if event.event == "run.started" and " is damaged" in event.message:
         return Cause.DAMAGED_CHECKPOINT
-    if event.event in _CAUSES:
-        return _CAUSES[event.event]
-    if warns_of_data(event.event, event.level) and not event.event.startswith(_SEEN_OTHERWISE):
+    if event.event in _CAUSE_BY_EVENT:
+        return _CAUSE_BY_EVENT[event.event]
+    if warns_of_data(event.event, event.level) and not event.event.startswith(_COVERED_BY_OTHER_RULES):
         return Cause.OUTPUT_CHANGED if event.event.startswith("sink.") else Cause.DOUBTFUL_DATA
     return None
 
 
-def _finding(sight: Sight, run: PastRun, cause: Cause, node: str | None, events: list[EventStatus]) -> Finding:
+def _finding(
+    observed: Observations, run: PastRun, cause: Cause, node: str | None, events: list[EventStatus]
+) -> Finding:
     """Return the finding for these events, which are newest first."""
     newest, oldest = events[0], events[-1]
-    is_repeated = len(events) > 1 and sight.now - newest.at < 2 * (newest.at - oldest.at) / (len(events) - 1)
-    is_going_on = run is sight.live and cause not in CHANGES and (cause in _FOR_THE_RUN or is_repeated)
-    is_going_on |= cause is Cause.NODE_STOPPED and run is sight.runs[-1]  # it may be why that run has ended
-    # The windows of a job may have been complete. The engine tells when later items prove that they were not.
+    if cause is Cause.NODE_STOPPED and run is observed.runs[-1]:
+        is_going_on = True  # also if that run has ended, because this may be why
+    elif run is not observed.live_run or cause in CHANGES:
+        is_going_on = False
+    else:
+        is_going_on = cause in _LAST_FOR_THE_RUN or _still_repeats(events, observed.now)
+    # Windows that were closed because the input ended, and not by a drain, may have been complete. If later items
+    # prove that they were not, the engine reports another event.
     may_be_whole = all(each.event == "run.windows_closed" and "draining" not in each.message for each in events)
     return Finding(
         cause,
-        tuple(map(quoted, events[:3])),
+        tuple(map(event_as_evidence, events[:3])),
         node,
         since=oldest.at,
         until=None if is_going_on else newest.at,
@@ -96,25 +111,42 @@ def _finding(sight: Sight, run: PastRun, cause: Cause, node: str | None, events:
     )
 
 
-def _stalls(sight: Sight) -> Iterator[Finding]:
+def _still_repeats(events: list[EventStatus], now: float) -> bool:
+    """Return whether the newest of these events is younger than twice the mean interval between them."""
+    if len(events) == 1:
+        return False
+    newest, oldest = events[0], events[-1]
+    return now - newest.at < 2 * (newest.at - oldest.at) / (len(events) - 1)
+
+
+def _stalls(observed: Observations) -> Iterator[Finding]:
     """Yield a finding if the event loop is blocked again and again, although it may answer just now."""
-    if sight.live is None:
+    if observed.live_run is None:
         return
-    status = sight.live.last
-    stalls = [each for each in status.events if each.event == "loop.stalled" and sight.now - each.at < _STALL_SECONDS]
-    seconds = sum(float(found[1]) for each in stalls if (found := re.search(r"loop for ([\d.]+) s", each.message)))
-    watched = min(_STALL_SECONDS, status.uptime)
-    if len(stalls) >= _MANY_STALLS and seconds > _STALLED_SHARE * watched:
-        said = (
-            f"the event loop was blocked {len(stalls)} times, for {duration(seconds)} of the last {duration(watched)}"
+    status = observed.live_run.last
+    stalls = [
+        each
+        for each in status.events
+        if each.event == "loop.stalled" and observed.now - each.at < _STALL_PERIOD_SECONDS
+    ]
+    seconds = sum(float(match[1]) for each in stalls if (match := re.search(r"loop for ([\d.]+) s", each.message)))
+    period = min(_STALL_PERIOD_SECONDS, status.uptime)
+    if len(stalls) >= _MIN_STALLS and seconds > _MIN_STALLED_SHARE * period:
+        sentence = (
+            f"the event loop was blocked {len(stalls)} times, for {duration(seconds)} of the last {duration(period)}"
         )
         node = blocking_node(status, stalls[0].message)
-        yield Finding(Cause.BLOCKED_LOOP, (said, quoted(stalls[0])), node, since=stalls[-1].at)
+        yield Finding(Cause.BLOCKED_LOOP, (sentence, event_as_evidence(stalls[0])), node, since=stalls[-1].at)
 
 
-def _refused_reload(sight: Sight) -> Iterator[Finding]:
-    status = sight.live and sight.live.last
-    if status and status.config is not None and status.config.last_reload_successful is False:
-        events = [each for each in status.events if each.event in _REFUSALS][:1]
-        said = f"the last change of the configuration has failed, and version {status.config.version} is in force"
-        yield Finding(Cause.RELOAD_REFUSED, (said, *map(quoted, events)), since=events[0].at if events else None)
+def _refused_reload(observed: Observations) -> Iterator[Finding]:
+    """Yield a finding if the last change to the configuration of the running run has failed."""
+    if observed.live_run is None:
+        return
+    status = observed.live_run.last
+    if status.config is not None and status.config.last_reload_successful is False:
+        events = [each for each in status.events if each.event in _FAILED_RELOAD_EVENTS][:1]
+        sentence = f"the last change of the configuration has failed, and version {status.config.version} is in force"
+        yield Finding(
+            Cause.RELOAD_REFUSED, (sentence, *map(event_as_evidence, events)), since=events[0].at if events else None
+        )

@@ -1,4 +1,8 @@
-"""What a diagnosis says, for programs and as text."""
+"""The result of diagnosing a service: a `Diagnosis` with its `Finding`s, as objects, as text and as JSON.
+
+`streamweave-lab diagnose` prints it, and the runbooks (notebooks with the procedure for a fault) ask it whether their
+cause is confirmed. A hint is a finding that is worth knowing, but does not count as trouble.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +10,13 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from streamweave_lab.runbooks.diagnosis.causes import CHANGES, HARMLESS, OF_RESULTS, Cause
+from streamweave_lab.runbooks.diagnosis.causes import CHANGES, HARMLESS, RESULT_CAUSES, Cause
 from streamweave_lab.showing import instant, printable, printable_line
 
 
 @dataclass(frozen=True)
 class Finding:
-    """One cause, and what shows it. Times are wall time in seconds."""
+    """One cause of trouble, with its evidence. Times are wall time in seconds."""
 
     cause: Cause
     evidence: tuple[str, ...]
@@ -29,7 +33,7 @@ class Finding:
     is_hint: bool = False
     """Whether it is only worth knowing: a healthy run may have it too."""
     explains: Cause | None = None
-    """The end of a process that it has brought about."""
+    """The cause of a process's end that follows from this one, as a drain times out because a call hangs."""
 
     @property
     def runbook(self) -> str:
@@ -47,6 +51,7 @@ class Finding:
         return "\n".join(map(printable_line, lines))
 
     def _when(self) -> str:
+        """Return the time of the finding in words, such as "going on, seen since …"."""
         since = "" if self.since is None else instant(int(self.since))
         if self.until is None:
             return f"going on, seen since {since}" if since else "going on"
@@ -61,15 +66,16 @@ class Diagnosis:
     """The cause of a trouble, further findings, and what was looked at. `print` shows all of it."""
 
     cause: Cause
-    """That of the first finding. Without findings it is "healthy" or "unknown"."""
+    """The cause of the first finding. Without findings it is "healthy" or "unknown"."""
     graph: str
     findings: tuple[Finding, ...]
     """The root cause first. What is going on comes before what is over."""
     hints: tuple[Finding, ...]
     """Recent changes, and troubles that are small, or over without harm. Newest first."""
     looked_at: tuple[str, ...]
+    """One line for each place that was read: the address, the store or the log."""
     doubts: tuple[str, ...] = ()
-    """What could not be seen or explained."""
+    """One line for each thing that could not be read or explained."""
 
     @property
     def runbook(self) -> str:
@@ -80,15 +86,18 @@ class Diagnosis:
     def is_trouble(self) -> bool:
         """Whether something is wrong now, or has made results wrong."""
         troubles = (each for each in self.findings if each.cause not in HARMLESS)
-        return any(not each.is_over or each.cause in OF_RESULTS for each in troubles)
+        return any(not each.is_over or each.cause in RESULT_CAUSES for each in troubles)
 
     def confirms(self, *causes: str) -> Finding | None:
-        """Return the first finding with one of these causes that is still going on. Raises: ValueError."""
+        """Return the first finding with one of these causes that is still going on; None if there is none.
+
+        Raises: ValueError for a text that is not a `Cause`.
+        """
         wanted = {Cause(cause) for cause in causes}
         return next((each for each in self.findings if each.cause in wanted and not each.is_over), None)
 
     def as_json(self) -> dict[str, Any]:
-        """Return all of it as plain values."""
+        """Return the whole diagnosis as values that `json.dumps` takes."""
         return {
             "cause": self.cause,
             "fault": self.cause.fault or None,
@@ -106,9 +115,10 @@ class Diagnosis:
 
     def _lines(self) -> Iterator[str]:
         name = f"{self.graph}: " if self.graph else ""
-        yield f"{name}{self.findings[0] if self.findings else self.cause}"
+        headline = self.findings[0] if self.findings else self.cause
+        yield f"{name}{headline}"
         if self.runbook:
-            yield f"Next runbook: {_runbook_of(self.cause)}"
+            yield f"Next runbook: {_runbook_label(self.cause)}"
         sections = {
             "Further findings": [*map(_with_runbook, self.findings[1:])],
             "Hints": [*map(_with_runbook, self.hints)],
@@ -122,10 +132,11 @@ class Diagnosis:
 
 
 def _with_runbook(finding: Finding) -> str:
-    return f"{finding}\n  runbook: {_runbook_of(finding.cause)}" if finding.runbook else str(finding)
+    return f"{finding}\n  runbook: {_runbook_label(finding.cause)}" if finding.runbook else str(finding)
 
 
-def _runbook_of(cause: Cause) -> str:
+def _runbook_label(cause: Cause) -> str:
+    """Return the name of a cause's procedure, and that of its notebook if one notebook covers several procedures."""
     return cause.fault if cause.fault == cause.runbook else f"{cause.fault} (in the notebook {cause.runbook})"
 
 

@@ -1,4 +1,10 @@
-"""Look at the address and the store of a service. This changes nothing."""
+"""`diagnose`: gather the facts about a service from its address, store and log, and have `judge` name the cause.
+
+All I/O of a diagnosis is here, and it only reads. Each step returns a copy of the `Observations` with more facts. The
+HTTP address gives the present Status (the document that describes a run) and recent samples of it, called moments. The
+checkpoint store has the record, in which runs keep such samples and how they ended, so it also serves when the service
+is down. A place that cannot be read is noted in the result, as an obstacle or a "doubt".
+"""
 
 from __future__ import annotations
 
@@ -16,7 +22,7 @@ from streamweave_lab.recording.past import PastRun, recent_past_in
 from streamweave_lab.recording.reading import Record, holder_of, read_record
 from streamweave_lab.recording.recorder import BEHIND_SECONDS
 from streamweave_lab.runbooks.diagnosis.findings import Diagnosis
-from streamweave_lab.runbooks.diagnosis.observations import PATIENCE, Sight
+from streamweave_lab.runbooks.diagnosis.observations import PATIENCE, Observations
 from streamweave_lab.runbooks.diagnosis.obstacles import obstacle_of
 from streamweave_lab.runbooks.diagnosis.ranking import judge
 from streamweave_lab.showing import how_many, instant
@@ -50,11 +56,11 @@ async def diagnose(
 
     What counts as a cause:
 
-    - A bottleneck counts after 10 s, unless the run keeps up or works off a stock. A lag counts if it grows and is a
+    - A bottleneck counts after 10 s, unless the run keeps up or its input is finite. A lag counts if it grows and is a
       minute long.
     - A source is silent after the time that `quiet=` allows, or after a minute if it holds other sources back.
-    - One lost item counts. Late or refused items that a port keeps count above 1 %, and items without a match above 25
-      %.
+    - One lost item counts. Late or refused items that a port keeps count above 1 %, and items without a match
+      above 25 %.
     - Suspends and drains are a `restart loop` only at the sixth new start within 30 minutes.
     - A call that hung until a drain or suspend timed out is the root cause until a later run works.
 
@@ -65,36 +71,41 @@ async def diagnose(
 
     Raises: ValueError if `url` is not an address, or `ca_file` cannot be used.
     """
-    sight = Sight(SYSTEM_CLOCK.wall(), log=log, patience=patience)
+    observed = Observations(SYSTEM_CLOCK.wall(), log=log, patience=patience)
     if url:
-        sight = await _with_address(sight, client.address(url), token_file, client.trusted(ca_file or True))
+        observed = await _with_address(observed, client.address(url), token_file, client.trusted(ca_file or True))
     if store:
-        name = graph or (sight.status.graph if sight.status else None)
-        sight = await asyncio.to_thread(with_store, sight, os.fspath(store), name)
+        graph_name = graph or (observed.status.graph if observed.status else None)
+        observed = await asyncio.to_thread(with_store, observed, os.fspath(store), graph_name)
     if log:
-        sight = _noted(sight, f"the log: {how_many(len(log.splitlines()), 'line')}")
-    return judge(sight if sight.status else replace(sight, now=SYSTEM_CLOCK.wall()))
+        observed = _note_as_read(observed, f"the log: {how_many(len(log.splitlines()), 'line')}")
+    if observed.status is None:  # otherwise `now` is the time of the Status, by the service's clock
+        observed = replace(observed, now=SYSTEM_CLOCK.wall())
+    return judge(observed)
 
 
-async def _with_address(sight: Sight, url: str, token_file: Place, trusted: client.Trusted) -> Sight:
+async def _with_address(observed: Observations, url: str, token_file: Place, trusted: client.Trusted) -> Observations:
+    """Return the observations with the Status and the recent past from `url`, or with the reason why it gave none."""
     try:
         bearer = client.bearer(None, token_file or None)
         status = await read_status(url, bearer, trusted, _ANSWER_SECONDS)
-        past = await _past(HttpClient(url, bearer, trusted))
-        if status.ended_at is None and (not past or status.uptime < sight.patience):
-            await asyncio.sleep(sight.patience - (status.uptime if past else 0.0))
-            past = await _past(HttpClient(url, bearer, trusted)) or _alone(status)
+        past = await _fetch_past(HttpClient(url, bearer, trusted))
+        if status.ended_at is None and (not past or status.uptime < observed.patience):
+            # There is too little history to tell what lasts, so watch the run for the rest of `patience`.
+            known_seconds = status.uptime if past else 0.0
+            await asyncio.sleep(observed.patience - known_seconds)
+            past = await _fetch_past(HttpClient(url, bearer, trusted)) or _history_of_one(status)
         # The Status is asked for last, so that no moment of the past is newer.
         status = await read_status(url, bearer, trusted, _ANSWER_SECONDS)
     except RemoteError as error:
-        sight = replace(sight, obstacle=obstacle_of(error), address_problem=str(error))
-        return _noted(sight, f"{url}: no Status")
-    sight = replace(sight, now=status.taken_at, status=status, past=past)
-    return _noted(sight, f"{url}: the Status, and {_extent(sight.runs)}")
+        observed = replace(observed, obstacle=obstacle_of(error), address_problem=str(error))
+        return _note_as_read(observed, f"{url}: no Status")
+    observed = replace(observed, now=status.taken_at, status=status, past=past)
+    return _note_as_read(observed, f"{url}: the Status, and {_describe_history(observed.runs)}")
 
 
-async def _past(http: HttpClient) -> tuple[PastRun, ...]:
-    """Return the last minutes and the earlier runs; nothing if the process does not tell them, as an older release."""
+async def _fetch_past(http: HttpClient) -> tuple[PastRun, ...]:
+    """Return the samples of the last minutes and of earlier runs; nothing from an old release without /past."""
     try:
         return decoding.past(await http.get("/past", seconds=_ANSWER_SECONDS)).runs
     except (RemoteError, RefusedRequest):
@@ -103,41 +114,44 @@ async def _past(http: HttpClient) -> tuple[PastRun, ...]:
         await http.close()
 
 
-def _alone(status: Status) -> tuple[PastRun, ...]:
+def _history_of_one(status: Status) -> tuple[PastRun, ...]:
+    """Return a history that has only this Status, for a service that does not tell its past."""
     return (PastRun(RunEnd("running"), status),)
 
 
-def with_store(sight: Sight, place: str, graph: str | None) -> Sight:
-    """Return a sight with what the store at a path or URL tells. This blocks."""
+def with_store(observed: Observations, place: str, graph: str | None) -> Observations:
+    """Return the observations with the facts from the store at a path or URL. This blocks."""
     try:
         record = read_record(place, graph)
     except (StateError, MissingExtraError) as error:
         if "://" in place and is_outage(error):
-            sight = replace(sight, store_problem=str(error))
-        return replace(sight, doubts=(*sight.doubts, f"the store tells nothing: {error}"))
-    if sight.status is not None and (other := _other_run(sight.status, record)):
-        said = f"the store is left out, because the address and the store are of different runs: {other}"
-        return replace(sight, doubts=(*sight.doubts, said))
+            observed = replace(observed, store_problem=str(error))
+        return replace(observed, doubts=(*observed.doubts, f"the store tells nothing: {error}"))
+    if observed.status is not None and (mismatch := _mismatch(observed.status, record)):
+        doubt = f"the store is left out, because the address and the store are of different runs: {mismatch}"
+        return replace(observed, doubts=(*observed.doubts, doubt))
     past = recent_past_in(record).runs
-    sight = _noted(sight, f"the record in {record.where}: {_extent(past)}")
+    observed = _note_as_read(observed, f"the record in {record.where}: {_describe_history(past)}")
     # The process that answers has the same earlier runs, and more of its own last minutes.
-    sight = replace(sight, past=sight.past or past, recorded_ends=record.ends, doubts=(*sight.doubts, *record.problems))
-    with suppress(StateError, OSError), closing(as_store(place, must_exist=True)) as opened:
-        sight = replace(sight, is_held=holder_of(opened, record.graph) is not None)
+    observed = replace(
+        observed, past=observed.past or past, recorded_ends=record.ends, doubts=(*observed.doubts, *record.problems)
+    )
+    with suppress(StateError, OSError), closing(as_store(place, must_exist=True)) as store:
+        observed = replace(observed, is_held=holder_of(store, record.graph) is not None)
         if record.ends[-1].how != "running":
-            sight = replace(sight, damage=_damage(opened, record.graph))
-        if (shelf := record_storage_of(opened)) is not None:
-            with closing(shelf):
-                sight = replace(sight, free_bytes=shelf.free_bytes())
-    return sight
+            observed = replace(observed, damage=_damage_message(store, record.graph))
+        if (record_storage := record_storage_of(store)) is not None:
+            with closing(record_storage):
+                observed = replace(observed, free_bytes=record_storage.free_bytes())
+    return observed
 
 
-def _other_run(status: Status, record: Record) -> str:
-    """Return what shows that a record is not that of the run with this Status; nothing if it may be."""
+def _mismatch(status: Status, record: Record) -> str:
+    """Return why a record cannot be that of the run with this Status; an empty text if it may be."""
     if record.graph != status.graph:
         return f"the address has the graph {status.graph!r}, and {record.where} has {record.graph!r}"
     if status.started_at is None or status.uptime < BEHIND_SECONDS or record.problems:
-        return ""
+        return ""  # the run may be too young to be in the record, or its part may be unreadable
     if any(end.started_at == status.started_at for end in record.ends):
         return ""
     return (
@@ -146,7 +160,8 @@ def _other_run(status: Status, record: Record) -> str:
     )
 
 
-def _damage(store: Store, graph: str) -> str:
+def _damage_message(store: Store, graph: str) -> str:
+    """Return the error message if damage keeps a run from resuming from the store; otherwise an empty text."""
     try:
         store.latest(graph)
     except StateError as error:
@@ -154,7 +169,8 @@ def _damage(store: Store, graph: str) -> str:
     return ""
 
 
-def _extent(runs: tuple[PastRun, ...]) -> str:
+def _describe_history(runs: tuple[PastRun, ...]) -> str:
+    """Return how much history there is, such as "40 moments of 2 runs since …"."""
     if not runs:
         return "no figures"
     first = (*runs[0].moments, runs[0].last)[0]
@@ -162,5 +178,6 @@ def _extent(runs: tuple[PastRun, ...]) -> str:
     return f"{how_many(moments, 'moment')} of {how_many(len(runs), 'run')} since {instant(int(first.taken_at))}"
 
 
-def _noted(sight: Sight, what: str) -> Sight:
-    return replace(sight, looked_at=(*sight.looked_at, what))
+def _note_as_read(observed: Observations, line: str) -> Observations:
+    """Return the observations with one more line in their list of what was read."""
+    return replace(observed, looked_at=(*observed.looked_at, line))

@@ -1,4 +1,8 @@
-"""Link from a diagnosis to its runbook, with the parameters filled in that are known already."""
+"""Give the notebook "Start here" a link to the runbook, the notebook with the procedure, for the cause that it found.
+
+The linked notebook should already have the service's address and store in its cell of parameters. If the copy beside
+"Start here" has other values, a fresh copy of all runbooks is made, so that nobody's notes are overwritten.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +15,10 @@ from pathlib import Path
 from tempfile import mkdtemp
 
 from streamweave_lab.jupyter.lab.copies import copy_all, read
-from streamweave_lab.jupyter.lab.quickstart import find
+from streamweave_lab.jupyter.lab.quickstart import find as find_quickstart_notebook
 from streamweave_lab.runbooks.diagnosis.findings import Diagnosis
 
-_PATHS = ("token_file", "ca_file", "store")
+_PATH_PARAMETERS = ("token_file", "ca_file", "store")
 
 
 @dataclass(frozen=True, repr=False)
@@ -39,25 +43,34 @@ def next_runbook(found: Diagnosis, **parameters: str) -> Link | None:
     if not found.runbook:
         print("No runbook is needed." if found.cause != "unknown" else "Fill in more parameters, and look again.")
         return None
-    given = {name: _absolute(value) if name in _PATHS else value for name, value in parameters.items() if value}
+    wanted = {
+        name: _absolute(value) if name in _PATH_PARAMETERS else value for name, value in parameters.items() if value
+    }
     neighbour = Path(f"{found.runbook}.ipynb")
-    if not given or (neighbour.exists() and _has(neighbour, given)):
+    if not wanted or (neighbour.exists() and _has_parameters(neighbour, wanted)):
         return Link(neighbour)
-    folder = Path(Path(mkdtemp(prefix=f"incident-{datetime.now(UTC):%Y%m%d-%H%M}-", dir=".")).name)
-    copy_all(find().parents[2], folder, given)
+    created = mkdtemp(prefix=f"incident-{datetime.now(UTC):%Y%m%d-%H%M}-", dir=".")
+    folder = Path(Path(created).name)  # a link in a notebook needs a relative path
+    shipped_root = find_quickstart_notebook().parents[2]  # the folder that holds notebooks/
+    copy_all(shipped_root, folder, wanted)
     return Link(folder / "notebooks" / "runbooks" / neighbour)
 
 
 def _absolute(place: str) -> str:
+    """Return a path as an absolute one, and a URL as it is."""
     return place if "://" in place else str(Path(place).expanduser().absolute())
 
 
-def _has(notebook: Path, given: Mapping[str, str]) -> bool:
-    """Return whether each of these that is a parameter of a notebook has that value there."""
+def _has_parameters(notebook: Path, wanted: Mapping[str, str]) -> bool:
+    """Return whether a notebook's parameters already have these values. Names that it does not define are ignored."""
     cells = (cell for cell in read(notebook)["cells"] if "parameters" in cell["metadata"].get("tags", ()))
     try:
-        lines = [line for cell in cells for line in ast.parse("".join(cell["source"])).body]
+        statements = [statement for cell in cells for statement in ast.parse("".join(cell["source"])).body]
     except SyntaxError:  # somebody is editing it
         return False
-    values = {ast.unparse(line.targets[0]): ast.unparse(line.value) for line in lines if isinstance(line, ast.Assign)}
-    return all(values[name] == repr(given[name]) for name in values.keys() & given.keys())
+    values = {
+        ast.unparse(statement.targets[0]): ast.unparse(statement.value)
+        for statement in statements
+        if isinstance(statement, ast.Assign)
+    }
+    return all(values[name] == repr(wanted[name]) for name in values.keys() & wanted.keys())

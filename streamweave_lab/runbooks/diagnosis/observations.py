@@ -1,4 +1,13 @@
-"""Sight: all that was seen of a service, as plain values."""
+"""Observations: the facts about a service from which it is diagnosed, as plain values.
+
+`diagnose` collects them from up to three places, and the rules of the diagnosis read nothing else:
+
+- the service's HTTP address, which gives the present Status (the document that describes a run) and recent ones;
+- its checkpoint store, where runs keep a record: Status samples over time ("moments"), and how each run ended;
+- the text of its log.
+
+A service has one run for each start of its process. The properties merge the three places into one history.
+"""
 
 from __future__ import annotations
 
@@ -13,47 +22,52 @@ from streamweave_lab.status.ending import ended_text, failure_of, how_ended
 from streamweave_lab.status.run_end import RunEnd
 
 PATIENCE = 10.0
+"""The default of `Observations.patience`, in seconds."""
 
 
 @dataclass(frozen=True)
-class Sight:
-    """What the address, the store and the log have told. Any of them may be missing."""
+class Observations:
+    """The facts from the address, the store and the log of a service. Any of the three may be missing."""
 
     now: float
     """Wall time in seconds."""
     status: Status | None = None
-    """What the address has answered."""
+    """The present Status; None if the address was not asked, or did not give one."""
     past: tuple[PastRun, ...] = ()
     """The recorded runs with their moments, oldest first."""
     recorded_ends: tuple[RunEnd, ...] = ()
-    """As `Record.ends`. By default, those of `past`."""
+    """How the runs in the store's record ended, oldest first. If empty, the ends of `past` are used."""
     log: str = ""
     obstacle: str = ""
     """Why the address gave no Status, as an `Obstacle`; empty if it did, or was not asked."""
     address_problem: str = ""
+    """The error message that goes with `obstacle`."""
     store_problem: str = ""
     """Why the server of the store cannot be reached."""
     damage: str = ""
     """Why no run can resume from the store."""
     is_held: bool = False
-    """Whether a process has the lease on the store."""
+    """Whether a process has the lease on the store, which is the lock that a run holds while it uses it."""
     free_bytes: int | None = None
-    """The room on the disk of the store."""
+    """The free space on the disk of the store; None if it is not known."""
     patience: float = PATIENCE
-    """Seconds for which something must last that a healthy run has now and then, such as a bottleneck."""
+    """Seconds that a symptom must last to count, if healthy runs have it now and then too, such as a bottleneck."""
     looked_at: tuple[str, ...] = ()
+    """One line for each place that was read. The diagnosis prints them under "Looked at"."""
     doubts: tuple[str, ...] = ()
+    """One line for each thing that could not be read. The diagnosis prints them under "Not known"."""
 
     @cached_property
     def runs(self) -> tuple[PastRun, ...]:
         """The recorded runs, and the Status from the address as the last moment of its run."""
-        status, runs = self.status, list(self.past)
+        status = self.status
         if status is None:
             return self.past
+        runs = list(self.past)
         moments: tuple[Status, ...] = ()
         if runs and runs[-1].last.started_at == status.started_at:
-            same = runs.pop()
-            moments = tuple(each for each in (*same.moments, same.last) if each.taken_at < status.taken_at)
+            recorded = runs.pop()  # the present run, as it was recorded a little earlier
+            moments = tuple(each for each in (*recorded.moments, recorded.last) if each.taken_at < status.taken_at)
         return (*runs, PastRun(_end_of(status), status, moments))
 
     @cached_property
@@ -61,28 +75,31 @@ class Sight:
         """How each process ended, oldest first. The last may be "running"."""
         recorded = self.recorded_ends or tuple(run.end for run in self.past)
         if (status := self.status) is None:
+            # If nothing answers at the address, the last process in the log is taken to be gone.
             return tuple(process_ends(self.log, recorded, has_ended=self.obstacle == "silence"))
         earlier = list(recorded) or process_ends(self.log)
-        began = status.started_at or self.now
-        earlier = [end for end in earlier if end.how != "running" and (end.heard_at or 0.0) < began]
+        # Keep the processes that ended before the present run began. `heard_at` is their last sign of life.
+        started_at = status.started_at or self.now
+        earlier = [end for end in earlier if end.how != "running" and (end.heard_at or 0.0) < started_at]
         if not earlier and status.previous_run is not None:
             earlier = [status.previous_run]
         return (*earlier, _end_of(status))
 
     @property
     def is_alive(self) -> bool:
-        """Whether a process is known to be there. The last process of a log alone may have been killed."""
+        """Whether a process is known to be running. A log alone cannot show that: a kill leaves no line in it."""
         return bool(self.ends) and self.ends[-1].how == "running" and (self.status is not None or bool(self.past))
 
     @cached_property
-    def live(self) -> PastRun | None:
-        """The run that works now, if its figures are known."""
+    def live_run(self) -> PastRun | None:
+        """The run that is running now; None if there is none, or no Status of it is known."""
         if not self.runs or self.runs[-1].end.how != "running":
             return None
         return self.runs[-1] if self.ends[-1].how == "running" else None
 
 
 def _end_of(status: Status) -> RunEnd:
+    """Return the end of the run with this Status. Its `how` is "running" if the run has not ended."""
     how = how_ended(status)
     failure = failure_of(status) if how == "failed" else None
     return RunEnd(
@@ -97,6 +114,6 @@ def _end_of(status: Status) -> RunEnd:
     )
 
 
-def quoted(event: EventStatus) -> str:
+def event_as_evidence(event: EventStatus) -> str:
     """Return an event as a line of evidence."""
     return f"{instant(int(event.at))} {event.event}: {event.message}"

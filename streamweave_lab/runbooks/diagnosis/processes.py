@@ -1,4 +1,12 @@
-"""Findings about the process: it is down, starts again and again, or cannot be reached."""
+"""Rules of the diagnosis about a service's process: it is down, starts again and again, or cannot be reached.
+
+They read `Observations.ends`, which has one `RunEnd` for each process, oldest first. The last one has `how="running"`
+if it has not ended. `heard_at` is when a process ended, or else when it last wrote to its record, the history that a
+run keeps in its checkpoint store. A series is a row of processes that ended in the same way; a long one is a loop.
+
+`Observations.is_held` says that some process has the store's lock, so it exists even if it does not answer. A Finding
+whose `until` is None is still going on.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +18,7 @@ from streamweave_lab.recording.recorder import BEHIND_SECONDS, IDLE_SECONDS
 from streamweave_lab.recording.writer import SETTLED_SECONDS, SPARE_BYTES
 from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.diagnosis.findings import Finding
-from streamweave_lab.runbooks.diagnosis.observations import Sight
+from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.runbooks.endings import Kind, kind_of
 from streamweave_lab.runbooks.recovery import lacks_space
 from streamweave_lab.showing import byte_size, instant
@@ -18,9 +26,13 @@ from streamweave_lab.status.run_end import RunEnd
 
 LOOP_SECONDS = 1800.0
 """Ends within this time are one loop, as for the alert StreamweaveRestarting."""
-_LOOP_ENDS, _PLANNED_LOOP_ENDS = 3, 6
-"""So many orderly ends are a loop. As for that alert, a few suspends and drains are only upgrades."""
-_CAUSES: dict[Kind, Cause] = {
+_LOOP_ENDS = 3
+"""So many orderly ends in a row are a restart loop."""
+_PLANNED_LOOP_ENDS = 6
+"""The same if all were suspends or drains. As for that alert, a few of those are only upgrades."""
+_FULL_DISK_BYTES = SPARE_BYTES / 100
+"""With less free space than this, the disk counts as full."""
+_CAUSE_BY_KIND: dict[Kind, Cause] = {
     "killed": Cause.KILLED,
     "node_failed": Cause.NODE_FAILED,
     "failed": Cause.RUN_FAILED,
@@ -30,94 +42,101 @@ _CAUSES: dict[Kind, Cause] = {
 }
 
 
-def process_findings(sight: Sight) -> Iterator[Finding]:
+def process_findings(observed: Observations) -> Iterator[Finding]:
     """Yield why the service is down or was, and what keeps commands from it."""
-    yield from _access(sight)
-    if sight.status is None and sight.free_bytes is not None and sight.free_bytes < SPARE_BYTES / 100:
-        yield Finding(Cause.DISK_FULL, (f"the disk of the store has only {byte_size(sight.free_bytes)} free",))
-    if sight.damage:
-        yield Finding(Cause.DAMAGED_CHECKPOINT, (sight.damage,))
-    if not sight.ends:
+    yield from _access_findings(observed)
+    if observed.status is None and observed.free_bytes is not None and observed.free_bytes < _FULL_DISK_BYTES:
+        yield Finding(Cause.DISK_FULL, (f"the disk of the store has only {byte_size(observed.free_bytes)} free",))
+    if observed.damage:
+        yield Finding(Cause.DAMAGED_CHECKPOINT, (observed.damage,))
+    if not observed.ends:
         return
-    last = sight.ends[-1]
+    last = observed.ends[-1]
     if last.how == "running":
-        yield from _before_this_run(sight, last)
-    elif last.how == "killed" and sight.is_held:
-        yield from _silent_but_alive(sight, last)
-    elif sight.is_held and sight.status is None:
+        yield from _before_this_run(observed, last)
+    elif last.how == "killed" and observed.is_held:  # "killed" only means that its record breaks off
+        yield from _silent_but_alive(observed, last)
+    elif observed.is_held and observed.status is None:
         return  # a later process has the store, and its run has not begun
     else:
-        yield from _down(sight)
+        yield from _why_down(observed)
 
 
-def _down(sight: Sight) -> Iterator[Finding]:
-    """Yield why no run works now."""
-    series = _series(sight.ends)
-    stays_down = sight.now - (series[-1].heard_at or sight.now) > SETTLED_SECONDS
-    # The alert counts starts, and none has followed the last end.
-    is_no_loop = stays_down or (_are_planned(series) and len(series) <= _PLANNED_LOOP_ENDS)
+def _why_down(observed: Observations) -> Iterator[Finding]:
+    """Yield why the service is down now."""
+    series = _latest_series(observed.ends)
+    stays_down = observed.now - (series[-1].heard_at or observed.now) > SETTLED_SECONDS
+    # The alert counts starts, and none has followed the last end. So here a loop needs one end more.
+    is_no_loop = stays_down or (_are_like_upgrades(series) and len(series) <= _PLANNED_LOOP_ENDS)
     if is_no_loop and kind_of(series[-1]) == "planned":
         series = series[-1:]
-    if (finding := _ended(series, until=None)) is None:
+    if (finding := _series_finding(series, until=None)) is None:
         return
     if finding.cause in (Cause.KILL_LOOP, Cause.RESTART_LOOP):
         finding = replace(finding, evidence=("the service is down now", *finding.evidence))
     yield finding
 
 
-def _are_planned(series: Sequence[RunEnd]) -> bool:
+def _are_like_upgrades(series: Sequence[RunEnd]) -> bool:
+    """Return whether all these processes were suspended or drained, as in upgrades."""
     return all(end.how in ("suspended", "drained") for end in series)
 
 
-def _access(sight: Sight) -> Iterator[Finding]:
-    if sight.store_problem and sight.status is None:
-        yield Finding(Cause.STORE_AWAY, (sight.store_problem,))
-    last = sight.ends[-1] if sight.is_alive else None
-    if last is not None and last.state == "starting" and sight.live is None:
+def _access_findings(observed: Observations) -> Iterator[Finding]:
+    """Yield why the store or the address could not be reached."""
+    if observed.store_problem and observed.status is None:
+        yield Finding(Cause.STORE_AWAY, (observed.store_problem,))
+    last = observed.ends[-1] if observed.is_alive else None
+    if last is not None and last.state == "starting" and observed.live_run is None:
         yield Finding(Cause.STARTING, (f"the run {last}",), since=last.started_at)
-    elif sight.obstacle == "token":
-        yield Finding(Cause.TOKEN_REFUSED, (sight.address_problem,))
-    elif sight.obstacle == "silence" and last is not None:
-        yield from _alive_but_no_answer(sight, last)
-    elif sight.obstacle not in ("", "silence"):
-        yield Finding(Cause.UNREACHABLE, (sight.address_problem,))
+    elif observed.obstacle == "token":
+        yield Finding(Cause.TOKEN_REFUSED, (observed.address_problem,))
+    elif observed.obstacle == "silence" and last is not None:
+        yield from _alive_but_no_answer(observed, last)
+    elif observed.obstacle not in ("", "silence"):
+        yield Finding(Cause.UNREACHABLE, (observed.address_problem,))
 
 
-def _alive_but_no_answer(sight: Sight, last: RunEnd) -> Iterator[Finding]:
-    """Tell a wrong address from a process that stands still. An idle run writes so seldom that it may be neither."""
-    evidence = (sight.address_problem, f"by its record, the run {last}")
-    age = sight.now - (last.heard_at or 0.0)
-    if age > 2 * last.silent_seconds:
+def _alive_but_no_answer(observed: Observations, last: RunEnd) -> Iterator[Finding]:
+    """Tell a wrong address from a frozen process, by how long ago the process wrote its record.
+
+    An idle run writes so seldom that neither may be certain. Then nothing is yielded.
+    """
+    evidence = (observed.address_problem, f"by its record, the run {last}")
+    age = observed.now - (last.heard_at or 0.0)
+    if age > 2 * last.silent_seconds:  # it has missed two writes
         yield Finding(Cause.FROZEN, evidence, since=last.heard_at)
-    elif age < 2 * BEHIND_SECONDS or "no process listens" in sight.address_problem:
+    elif age < 2 * BEHIND_SECONDS or "no process listens" in observed.address_problem:
         yield Finding(Cause.UNREACHABLE, evidence)
 
 
-def _silent_but_alive(sight: Sight, last: RunEnd) -> Iterator[Finding]:
-    """Yield a finding for a process that has its lease, but has not written its record for minutes."""
-    has_room = sight.free_bytes is None or sight.free_bytes >= SPARE_BYTES
-    if has_room and sight.now - (last.heard_at or 0.0) > 2 * IDLE_SECONDS:
-        said = f"a process has the store, but was last heard of at {instant(int(last.heard_at or 0))}"
-        evidence = (said, sight.address_problem) if sight.address_problem else (said,)
+def _silent_but_alive(observed: Observations, last: RunEnd) -> Iterator[Finding]:
+    """Yield a finding for a process that holds the store, but has not written its record for minutes."""
+    has_room = observed.free_bytes is None or observed.free_bytes >= SPARE_BYTES
+    # On a nearly full disk a healthy run stops writing its record too.
+    if has_room and observed.now - (last.heard_at or 0.0) > 2 * IDLE_SECONDS:
+        sentence = f"a process has the store, but was last heard of at {instant(int(last.heard_at or 0))}"
+        evidence = (sentence, observed.address_problem) if observed.address_problem else (sentence,)
         yield Finding(Cause.FROZEN, evidence, since=last.heard_at)
 
 
-def _before_this_run(sight: Sight, running: RunEnd) -> Iterator[Finding]:
-    """Yield how the processes before a live one ended. A loop is over when this one has clearly outlived them."""
-    series = _series(sight.ends[:-1])
+def _before_this_run(observed: Observations, running: RunEnd) -> Iterator[Finding]:
+    """Yield how the processes before the running one ended. A loop is over when that one has clearly outlived them."""
+    series = _latest_series(observed.ends[:-1])
     if not series:
         return
-    lives = [(end.heard_at or 0.0) - (end.started_at or 0.0) for end in series[1:]]
-    seen_at = sight.now if sight.is_alive else running.heard_at or 0.0
+    lifetimes = [(end.heard_at or 0.0) - (end.started_at or 0.0) for end in series[1:]]
+    seen_at = observed.now if observed.is_alive else running.heard_at or 0.0
     age = 0.0 if running.started_at is None else seen_at - running.started_at
-    is_looping = bool(lives) and age < min(SETTLED_SECONDS, 2 * max(lives) + sight.patience)
-    finding = _ended(series, until=None if is_looping else series[-1].heard_at or sight.now)
+    is_looping = bool(lifetimes) and age < min(SETTLED_SECONDS, 2 * max(lifetimes) + observed.patience)
+    ended_at = series[-1].heard_at or observed.now
+    finding = _series_finding(series, until=None if is_looping else ended_at)
     if finding is not None and finding.cause not in (Cause.ENDED, Cause.FINISHED):
         yield finding
 
 
-def _series(ends: Sequence[RunEnd]) -> list[RunEnd]:
-    """Return the last end, after those of its kind that came just before it."""
+def _latest_series(ends: Sequence[RunEnd]) -> list[RunEnd]:
+    """Return the latest ends, oldest first, that are of the same kind as the last and within `LOOP_SECONDS` of it."""
     if not ends:
         return []
     last = ends[-1]
@@ -128,7 +147,8 @@ def _series(ends: Sequence[RunEnd]) -> list[RunEnd]:
     return [*takewhile(belongs, reversed(ends))][::-1]
 
 
-def _ended(series: Sequence[RunEnd], until: float | None) -> Finding | None:
+def _series_finding(series: Sequence[RunEnd], until: float | None) -> Finding | None:
+    """Return the finding for a series of ends; None if it is not known how they ended."""
     first, last = series[0], series[-1]
     if (cause := _cause_of(series)) is None:
         return None
@@ -141,8 +161,9 @@ def _ended(series: Sequence[RunEnd], until: float | None) -> Finding | None:
 
 
 def _cause_of(series: Sequence[RunEnd]) -> Cause | None:
+    """Return the cause of a series of ends: one that the last error message names, a loop, or the kind of end."""
     last = series[-1]
-    cause = _CAUSES.get(kind_of(last))
+    cause = _CAUSE_BY_KIND.get(kind_of(last))
     if cause in (Cause.NODE_FAILED, Cause.RUN_FAILED, Cause.START_REFUSED):
         if lacks_space(last.summary):
             return Cause.DISK_FULL
@@ -152,6 +173,9 @@ def _cause_of(series: Sequence[RunEnd]) -> Cause | None:
             return Cause.DAMAGED_CHECKPOINT
     if cause is Cause.KILLED and len(series) > 1:
         return Cause.KILL_LOOP
-    if cause is Cause.ENDED and len(series) >= (_PLANNED_LOOP_ENDS if _are_planned(series) else _LOOP_ENDS):
+    if cause is not Cause.ENDED:
+        return cause
+    ends_of_a_loop = _PLANNED_LOOP_ENDS if _are_like_upgrades(series) else _LOOP_ENDS
+    if len(series) >= ends_of_a_loop:
         return Cause.RESTART_LOOP
-    return Cause.FINISHED if cause is Cause.ENDED and last.how == "finished" else cause
+    return Cause.FINISHED if last.how == "finished" else Cause.ENDED

@@ -1,4 +1,9 @@
-"""Find the runs that went back to an earlier checkpoint, and the troubles whose work they have done again."""
+"""Take rewinds into account in a diagnosis. A rewind is a run that resumed from an older checkpoint than the newest.
+
+Such a run processes everything after that checkpoint again. So wrong results from that period, such as from late or
+dropped items, have been replaced, and their findings are demoted to hints, which do not count as trouble. The input is
+the history of a service: its runs, each with Status samples over time (`moments`, and then `last`).
+"""
 
 from __future__ import annotations
 
@@ -7,65 +12,71 @@ from dataclasses import replace
 from itertools import takewhile
 from typing import NamedTuple
 
-from streamweave_lab.runbooks.diagnosis.causes import OF_RESULTS, Cause
+from streamweave_lab.runbooks.diagnosis.causes import RESULT_CAUSES, Cause
 from streamweave_lab.runbooks.diagnosis.findings import Finding
-from streamweave_lab.runbooks.diagnosis.observations import Sight
+from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.status.document import Status
 
-_UNDONE = OF_RESULTS - {Cause.INPUT_GAP, Cause.OUTPUT_CHANGED}
-"""These two have happened outside the run, so no checkpoint brings the items back."""
+_UNDOABLE = RESULT_CAUSES - {Cause.INPUT_GAP, Cause.OUTPUT_CHANGED}
+"""The causes that a rewind can undo. The two exceptions happen outside the run, so no checkpoint brings items back."""
 
 
-class _Return(NamedTuple):
+class _Rewind(NamedTuple):
     checkpoint: int
-    since: float
-    """All that was first seen after this time is not in the checkpoint."""
-    at: float
+    """The id of the checkpoint from which the run resumed."""
+    checkpoint_seen_at: float
+    """Wall time at which that checkpoint was first seen. Anything later is not in it."""
+    resumed_at: float
     is_exact: bool
-    """Whether no sink may lose or repeat rows at a resume."""
+    """Whether all nodes guarantee that a resume neither loses nor repeats rows."""
 
 
-def with_returns(sight: Sight, findings: Iterable[Finding]) -> Iterator[Finding]:
-    """Yield a hint for each return, and the findings. Those whose work was given up and done again become hints."""
-    returns = list(_returns(sight))
-    for back in returns:
-        said = f"a run resumed from checkpoint {back.checkpoint}, and gave up the work of later ones"
-        yield Finding(Cause.WENT_BACK, (said,), since=back.at, until=back.at, is_hint=True)
+def with_rewinds(observed: Observations, findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield a hint for each rewind, and then all `findings`. Those that a rewind has undone become hints."""
+    rewinds = list(_find_rewinds(observed))
+    for rewind in rewinds:
+        sentence = f"a run resumed from checkpoint {rewind.checkpoint}, and gave up the work of later ones"
+        yield Finding(Cause.WENT_BACK, (sentence,), since=rewind.resumed_at, until=rewind.resumed_at, is_hint=True)
     for finding in findings:
-        if (undoing := next((each for each in returns if _undoes(each, finding)), None)) is None:
+        undoing = next((rewind for rewind in rewinds if _undoes(rewind, finding)), None)
+        if undoing is None:
             yield finding
             continue
-        said = (
+        sentence = (
             f"a later run went back to checkpoint {undoing.checkpoint}, which is from before this; results stay wrong "
             f"only in copies, and in sinks that cannot take rows back"
         )
-        yield replace(finding, evidence=(finding.evidence[0], said), is_hint=True)
+        yield replace(finding, evidence=(finding.evidence[0], sentence), is_hint=True)
 
 
-def _undoes(back: _Return, finding: Finding) -> bool:
-    if finding.cause not in _UNDONE or finding.since is None or finding.until is None:
+def _undoes(rewind: _Rewind, finding: Finding) -> bool:
+    """Return whether all of a finding's harm lies in the work that a rewind discarded and did again."""
+    if finding.cause not in _UNDOABLE or finding.since is None or finding.until is None:
         return False
-    return back.is_exact and back.since < finding.since and finding.until <= back.at
+    return rewind.is_exact and rewind.checkpoint_seen_at < finding.since and finding.until <= rewind.resumed_at
 
 
-def _returns(sight: Sight) -> Iterator[_Return]:
-    earlier: list[Status] = []
-    for run in sight.runs:
-        resumed = run.last.checkpoint.resumed_from if run.last.checkpoint else None
-        if resumed is not None and earlier and _newest_checkpoint(earlier[-1]) > resumed:
+def _find_rewinds(observed: Observations) -> Iterator[_Rewind]:
+    """Yield a rewind for each run that resumed from an older checkpoint than its predecessor had reached."""
+    earlier_samples: list[Status] = []
+    for run in observed.runs:
+        resumed_from = run.last.checkpoint.resumed_from if run.last.checkpoint else None
+        if resumed_from is not None and earlier_samples and _newest_checkpoint_id(earlier_samples[-1]) > resumed_from:
             is_exact = all(node.guarantee in (None, "effectively once", "exactly once") for node in run.last.nodes)
-            at = run.last.started_at or run.last.taken_at
-            yield _Return(resumed, _first_seen(resumed, earlier), at, is_exact)
-        earlier += (*run.moments, run.last)
+            resumed_at = run.last.started_at or run.last.taken_at
+            yield _Rewind(resumed_from, _first_seen_at(resumed_from, earlier_samples), resumed_at, is_exact)
+        earlier_samples += (*run.moments, run.last)
 
 
-def _first_seen(checkpoint: int, moments: list[Status]) -> float:
-    """Return the time of the first moment at which a checkpoint had been written."""
-    return min(
-        each.taken_at for each in takewhile(lambda one: _newest_checkpoint(one) >= checkpoint, reversed(moments))
-    )
+def _first_seen_at(checkpoint: int, moments: list[Status]) -> float:
+    """Return the time of the first sample in the latest unbroken series that has this checkpoint or a newer one."""
+    series = takewhile(lambda sample: _newest_checkpoint_id(sample) >= checkpoint, reversed(moments))
+    return min(sample.taken_at for sample in series)
 
 
-def _newest_checkpoint(status: Status) -> int:
-    kept = status.checkpoint
-    return 0 if kept is None else kept.last_id or kept.resumed_from or 0
+def _newest_checkpoint_id(status: Status) -> int:
+    """Return the id of the checkpoint that a run last wrote, or else resumed from; 0 if there is none."""
+    checkpoint = status.checkpoint
+    if checkpoint is None:
+        return 0
+    return checkpoint.last_id or checkpoint.resumed_from or 0

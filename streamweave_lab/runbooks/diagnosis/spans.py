@@ -1,137 +1,185 @@
-"""Follow the conditions of a run through its moments, to tell what lasts from what passes, and what is over."""
+"""Rules of the diagnosis that need time: which troubles have lasted long enough to count, and which are over.
+
+The input is the history of a service: its runs, each with Status samples over time (`moments`, and then `last`).
+`conditions_of` says what is wrong in one sample. Consecutive samples with the same cause and node form a span, and a
+span that is long enough becomes a Finding. "Long enough" is a multiple of `Observations.patience`, by default 10 s.
+
+A Finding whose `until` is None is still going on. One with `is_hint` is shown, but does not count as trouble.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import pairwise
+from typing import NamedTuple
 
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.diagnosis.causes import Cause
-from streamweave_lab.runbooks.diagnosis.conditions import LONG, Condition, conditions_of
+from streamweave_lab.runbooks.diagnosis.conditions import LONG_PATIENCES, Condition, conditions_of
 from streamweave_lab.runbooks.diagnosis.findings import Finding
-from streamweave_lab.runbooks.diagnosis.observations import Sight
+from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.showing import duration, instant
 from streamweave_lab.status.document import NodeStatus, Status
 
-_WAVERING = {Cause.SLOW_NODE, Cause.LAG_GROWS}
-"""These are measured over a few seconds, so a moment without them does not end them."""
+_FLICKERING = {Cause.SLOW_NODE, Cause.LAG_GROWS}
+"""These are measured over a few seconds, so one sample without them does not end their span."""
 _RECURRING = {Cause.SERVER_AWAY, Cause.STORE_AWAY, Cause.CHECKPOINT_FAILS, Cause.SHARD_CRASHES, Cause.HANGING_ITEM}
-_TIMES = 3
+"""These may come and go. After `_MIN_RECURRENCES` spans they count as going on between spans too."""
+_MIN_RECURRENCES = 3
 _TREND_SECONDS = 300.0
+"""The period over which a backlog is compared, and the longest pause of a recurring trouble."""
 _ROUTINE = {Cause.STARTING, Cause.ENDING}
-"""These are not worth a word once they are over."""
+"""Every run has these, so they are not reported once they are over."""
+
+
+_Key = tuple[Cause, str | None]
+"""A cause, and the name of the node that it concerns, if any."""
+
+
+class _Sample(NamedTuple):
+    at: float
+    condition: Condition
 
 
 @dataclass
 class _Span:
-    """The moments in a row that have one condition."""
+    """Consecutive samples of a run that have the same cause in the same node."""
 
-    seen: list[tuple[float, Condition]]
+    samples: list[_Sample]
     missed: int = 0
-    """How many moments have not had it since."""
+    """How many samples without the condition have followed."""
+
+    @property
+    def first(self) -> _Sample:
+        return self.samples[0]
+
+    @property
+    def last(self) -> _Sample:
+        return self.samples[-1]
 
     @property
     def is_open(self) -> bool:
-        return self.missed <= (self.seen[-1][1].cause in _WAVERING)
+        """Whether the condition still holds, so that a further sample would continue this span."""
+        allowed_misses = 1 if self.last.condition.cause in _FLICKERING else 0
+        return self.missed <= allowed_misses
 
     @property
-    def growth(self) -> float:
-        """By how much the backlog has grown in its last minutes."""
-        until, last = self.seen[-1]
-        earlier = next((each for at, each in reversed(self.seen) if until - at >= _TREND_SECONDS), self.seen[0][1])
-        return last.backlog - earlier.backlog
+    def backlog_growth(self) -> float:
+        """By how much the backlog has grown in the last `_TREND_SECONDS`, or in the whole span if that is shorter."""
+        old_enough = (sample for sample in reversed(self.samples) if self.last.at - sample.at >= _TREND_SECONDS)
+        earlier = next(old_enough, self.first)
+        return self.last.condition.backlog - earlier.condition.backlog
 
 
-def lasting_findings(sight: Sight) -> Iterator[Finding]:
+def lasting_findings(observed: Observations) -> Iterator[Finding]:
     """Yield the conditions that have lasted long enough, in any run."""
-    for run in sight.runs:
+    for run in observed.runs:
         spans = _spans(run)
-        yield from filter(None, (_finding(sight, run, span) for span in spans))
-        if run is sight.live:
-            yield from _recurring(sight, spans)
+        yield from filter(None, (_finding(observed, run, span) for span in spans))
+        if run is observed.live_run:
+            yield from _recurring(observed, spans)
 
 
-def _recurring(sight: Sight, spans: list[_Span]) -> Iterator[Finding]:
-    """Yield the troubles that come and go. They are not over before they have stayed away for longer than usual."""
-    alike: dict[tuple[Cause, str | None], list[_Span]] = {}
+def _recurring(observed: Observations, spans: list[_Span]) -> Iterator[Finding]:
+    """Yield the troubles that come and go. One is over when it has stayed away for twice its longest recent pause."""
+    spans_by_key: dict[_Key, list[_Span]] = {}
     for span in spans:
-        alike.setdefault(span.seen[0][1][:2], []).append(span)
-    for (cause, node), every in alike.items():
-        each = every[-_TIMES:]
-        if cause not in _RECURRING or len(each) < _TIMES or each[-1].is_open:
+        condition = span.first.condition
+        spans_by_key.setdefault((condition.cause, condition.node), []).append(span)
+    for (cause, node), same_spans in spans_by_key.items():
+        recent = same_spans[-_MIN_RECURRENCES:]
+        if cause not in _RECURRING or len(recent) < _MIN_RECURRENCES or recent[-1].is_open:
             continue
-        pauses = [later.seen[0][0] - earlier.seen[-1][0] for earlier, later in pairwise(each)]
-        last_at, last = each[-1].seen[-1]
-        if sight.now - last_at <= min(2 * max(pauses), _TREND_SECONDS):
-            said = f"it comes and goes, and was last seen at {instant(int(last_at))}"
-            yield Finding(cause, (*last.evidence, said), node, last.workers, since=each[0].seen[0][0])
+        pauses = [later.first.at - earlier.last.at for earlier, later in pairwise(recent)]
+        last_at, condition = recent[-1].last
+        if observed.now - last_at <= min(2 * max(pauses), _TREND_SECONDS):
+            sentence = f"it comes and goes, and was last seen at {instant(int(last_at))}"
+            yield Finding(cause, (*condition.evidence, sentence), node, condition.workers, since=recent[0].first.at)
 
 
-def _finding(sight: Sight, run: PastRun, span: _Span) -> Finding | None:
-    since, (until, condition) = span.seen[0][0], span.seen[-1]
-    if not span.missed:  # an idle run records no moments, so its last one holds until it was last heard of
+def _finding(observed: Observations, run: PastRun, span: _Span) -> Finding | None:
+    """Return the finding for a span; None if the span is too short or too harmless to report."""
+    since = span.first.at
+    until, condition = span.last
+    if not span.missed:  # an idle run records no samples, so its last one holds until its last sign of life
         until = max(until, run.end.heard_at or 0.0)
-    cause, is_going_on = condition.cause, run is sight.live and span.is_open
-    patiences = condition.patiences if is_going_on else max(1, condition.patiences)
-    if until - since < patiences * sight.patience or (cause in _ROUTINE and not is_going_on):
+    cause = condition.cause
+    is_going_on = run is observed.live_run and span.is_open
+    # A trouble that is over must have lasted for at least one patience, even if it counts at once while it goes on.
+    min_patiences = condition.min_patiences if is_going_on else max(1, condition.min_patiences)
+    if until - since < min_patiences * observed.patience:
         return None
-    if cause is Cause.LAG_GROWS and (span.growth <= 0 or condition.age < LONG * sight.patience):
+    if cause in _ROUTINE and not is_going_on:
         return None
-    keeps_up = span.growth < 0 or condition.age < 2 * sight.patience
+    has_long_lag = condition.backlog_age >= LONG_PATIENCES * observed.patience
+    if cause is Cause.LAG_GROWS and (span.backlog_growth <= 0 or not has_long_lag):
+        return None
+    keeps_up = span.backlog_growth < 0 or condition.backlog_age < 2 * observed.patience
     is_hint = condition.is_hint or (cause is Cause.SLOW_NODE and keeps_up)
-    ended = None if is_going_on else until
-    return Finding(cause, condition.evidence, condition.node, condition.workers, since, ended, is_hint=is_hint)
+    ended_at = None if is_going_on else until
+    return Finding(cause, condition.evidence, condition.node, condition.workers, since, ended_at, is_hint=is_hint)
 
 
 def _spans(run: PastRun) -> list[_Span]:
+    """Return the spans of a run, in the order in which they began."""
     spans: list[_Span] = []
-    newest: dict[tuple[Cause, str | None], _Span] = {}
+    newest_span: dict[_Key, _Span] = {}
     for status in (*run.moments, run.last):
         present = {(each.cause, each.node): each for each in conditions_of(status)}
         for key, condition in present.items():
-            if key not in newest or not newest[key].is_open:
-                newest[key] = _Span([])
-                spans.append(newest[key])
-            newest[key].seen.append((status.taken_at, condition))
-            newest[key].missed = 0
-        for key in newest.keys() - present.keys():
-            newest[key].missed += 1
+            if key not in newest_span or not newest_span[key].is_open:
+                newest_span[key] = _Span([])
+                spans.append(newest_span[key])
+            newest_span[key].samples.append(_Sample(status.taken_at, condition))
+            newest_span[key].missed = 0
+        for key in newest_span.keys() - present.keys():
+            newest_span[key].missed += 1
     return spans
 
 
-def silent_sources(sight: Sight) -> Iterator[Finding]:
-    """Yield the sources that have been silent for longer than the graph allows, and as hints those that may be."""
-    run = sight.live
+def silent_sources(observed: Observations) -> Iterator[Finding]:
+    """Yield the sources that have sent nothing for longer than the graph allows with `quiet=`.
+
+    A source that has been silent for long, but is still within that limit, is only a hint.
+    """
+    run = observed.live_run
     if run is None or run.last.state != "running" or run.last.loop.stalled_seconds:
         return
     for node in run.last.nodes:
         if node.quiet_seconds is None or node.quiet_limit is None or node.state == "blocked" or node.is_away:
             continue
-        since = _last_item_at(sight, node)
+        since = _last_item_at(observed, node)
         seconds = max(run.last.taken_at, run.end.heard_at or 0.0) - since
-        if seconds > min(node.quiet_limit, LONG * sight.patience):
-            said = f"{node.name} has sent nothing for {duration(seconds)}, since {instant(int(since))}"
+        if seconds > min(node.quiet_limit, LONG_PATIENCES * observed.patience):
+            sentence = f"{node.name} has sent nothing for {duration(seconds)}, since {instant(int(since))}"
             allowed = f"the graph allows it to be quiet for {duration(node.quiet_limit)}; see quiet="
             yield Finding(
-                Cause.SILENT_SOURCE, (said, allowed), node.name, since=since, is_hint=seconds <= node.quiet_limit
+                Cause.SILENT_SOURCE, (sentence, allowed), node.name, since=since, is_hint=seconds <= node.quiet_limit
             )
 
 
-def _last_item_at(sight: Sight, source: NodeStatus) -> float:
-    """Return since when a source has had no item. Its own clock begins anew with each run, but not its position."""
-    since = sight.runs[-1].last.taken_at - (source.quiet_seconds or 0.0)
-    if source.position is None or source.position < source.sent or sight.now - since < LONG * sight.patience:
-        return since  # a run that has just begun has not had the time to get an item
-    for run in reversed(sight.runs[:-1]):
-        if _source_in(run.last, source.name, source.position) is None:
+def _last_item_at(observed: Observations, source: NodeStatus) -> float:
+    """Return the wall time since which a source has had no item, also across restarts.
+
+    `quiet_seconds` starts at 0 in each run. But if the source had the same position (its count of items) in earlier
+    runs, the silence began there.
+    """
+    since = observed.runs[-1].last.taken_at - (source.quiet_seconds or 0.0)
+    if source.position is None or source.position < source.sent:
+        return since  # its position cannot be compared with those of earlier runs
+    if observed.now - since < LONG_PATIENCES * observed.patience:  # a young run has not had the time to get an item
+        return since
+    for run in reversed(observed.runs[:-1]):
+        if _source_at_position(run.last, source.name, source.position) is None:
             break
         for status in (*run.moments, run.last):
-            node = _source_in(status, source.name, source.position)
+            node = _source_at_position(status, source.name, source.position)
             if node is not None and node.quiet_seconds is not None:
                 since = min(since, status.taken_at - node.quiet_seconds)
     return since
 
 
-def _source_in(status: Status, name: str, position: int) -> NodeStatus | None:
+def _source_at_position(status: Status, name: str, position: int) -> NodeStatus | None:
+    """Return the source with this name in a sample; None unless it stands at `position` there."""
     return next((node for node in status.nodes if (node.name, node.position) == (name, position)), None)

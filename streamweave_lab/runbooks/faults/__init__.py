@@ -1,6 +1,8 @@
-"""The faults of the fire drills. Each is a function that starts a drill, causes the fault, and waits for its alert.
+"""The faults of the fire drills, in which a runbook notebook is practised on a throwaway service.
 
-It has the name under which the catalog lists it, and its docstring is shown to the person who practises.
+Each fault is a function that starts a drill, breaks its service, and waits for the Prometheus alert. `start_drill`
+finds it by the name under which `catalog.RUNBOOKS` lists it, and prints its docstring for the person who practises.
+Read `processes.py` first.
 """
 
 from __future__ import annotations
@@ -13,12 +15,15 @@ from streamweave_lab.runbooks.faults import flow, processes, stores, workers
 
 
 async def start_drill(runbook: str, fault: str = "") -> FireDrill:
-    """Start the drill of a runbook, and return it when its fault lasts. Raises: ValueError for another's fault."""
+    """Start the drill for a fault of a runbook, by default its first. Return when the service is broken.
+
+    Raises: ValueError if the runbook has no such fault.
+    """
     faults = RUNBOOKS[runbook]
     if fault and fault not in faults:
         raise ValueError(f"the runbook {runbook} has no drill {fault!r}; set `fault` to one of {', '.join(faults)}")
     name = fault or faults[0]
-    (cause,) = (getattr(module, name) for module in (flow, processes, stores, workers) if hasattr(module, name))
-    print(f"The fault: {getdoc(cause)}\n")
-    drill: FireDrill = await cause()
+    (cause_fault,) = (getattr(module, name) for module in (flow, processes, stores, workers) if hasattr(module, name))
+    print(f"The fault: {getdoc(cause_fault)}\n")
+    drill: FireDrill = await cause_fault()
     return drill

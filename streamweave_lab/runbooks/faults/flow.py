@@ -1,4 +1,12 @@
-"""Faults in which a service stays up, but its items wait, are refused or get lost."""
+"""Faults in which a service stays up, but its items wait, are refused or get lost.
+
+Each public function starts a fire drill (a throwaway service), breaks it, and waits until Prometheus shows the effect.
+It returns the drill with the parameters that the runbook notebook needs for the repair. `start_drill` finds the
+function by its name, and prints its docstring as the story for the person who practises.
+
+`drill.write` creates a file in the service's folder; the drills' graphs turn their faults on when they see it.
+`drill.command` only returns a shell command, and `drill.do` runs one.
+"""
 
 from __future__ import annotations
 
@@ -49,6 +57,7 @@ async def a_source_is_silent() -> FireDrill:
 
 
 async def _end_the_feed(graph: str, alert: str) -> FireDrill:
+    """Start a graph of `troubled_shops` with a program that feeds it payments, and then stop that program."""
     drill = FireDrill()
     drill.write("payments", "")
     drill.define("feed", "sh", "-c", "while date +%s >> payments; do sleep 0.5; done")
@@ -56,7 +65,7 @@ async def _end_the_feed(graph: str, alert: str) -> FireDrill:
     await drill.start(f"{_GRAPHS}:{graph}")
     await drill.do(drill.command("stop", "feed"))
     await drill.alert(alert)
-    await _until_it_has_lasted(drill, Cause.SILENT_SOURCE, 0.5)
+    await _until_diagnosed(drill, Cause.SILENT_SOURCE, watch_seconds=0.5)
     return drill.with_parameters(watch_seconds=0.5, repair_command=drill.command("start", "feed"))
 
 
@@ -83,11 +92,11 @@ async def the_lag_grows() -> FireDrill:
 async def _slow_down_audits(drill: FireDrill, alert: str) -> FireDrill:
     drill.write("audits-are-slow", "")
     await drill.alert(alert)
-    await _until_it_has_lasted(drill, Cause.SLOW_NODE, 2)
+    await _until_diagnosed(drill, Cause.SLOW_NODE, watch_seconds=2)
     return drill.with_parameters(watch_seconds=2, edit_command=drill.edit_command("audit_every = 1000"))
 
 
-async def _until_it_has_lasted(drill: FireDrill, cause: Cause, watch_seconds: float) -> None:
+async def _until_diagnosed(drill: FireDrill, cause: Cause, watch_seconds: float) -> None:
     """Wait for the diagnosis, because the drill's alerts can be quicker."""
 
     async def is_confirmed() -> object:
@@ -123,6 +132,6 @@ async def a_reload_was_refused() -> FireDrill:
     drill = FireDrill()
     await drill.start()
     await drill.do(drill.edit_command("per_second = -80"))
-    await drill.do("streamweave-lab reload --why 'a faster pace'; test $? = 78")
+    await drill.do("streamweave-lab reload --why 'a faster pace'; test $? = 78")  # the exit code of a refusal
     await drill.alert("StreamweaveReloadFailed")
     return drill.with_parameters(edit_command=drill.edit_command("per_second = 80"))

@@ -1,4 +1,13 @@
-"""Faults in which the process of a service ends, does not start, or cannot be reached."""
+"""Faults in which the process of a service ends, does not start, or cannot be reached.
+
+Each public function starts a fire drill (a throwaway service), breaks it, and waits until Prometheus shows the effect.
+It returns the drill with the parameters that the runbook notebook needs for the repair. `start_drill` finds the
+function by its name, and prints its docstring as the story for the person who practises.
+
+`drill.write` creates a file in the service's folder, where service.sh is its start script, and where some files turn a
+fault on. `drill.command` only returns a shell command, and `drill.do` runs one. `drill.keep_up` restarts a program
+whenever it ends.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +37,9 @@ async def a_drain_timed_out() -> FireDrill:
     drill = FireDrill()
     await drill.start(f"{_GRAPHS}:slow_payments", "--drain-timeout", "1")
     drill.write("outage", "")
-    await drill.incident.until("a drain would take too long", lambda now: now.to_drain and now.to_drain.seconds > 3)
+    await drill.incident.until(
+        "a drain would take too long", lambda status: status.to_drain and status.to_drain.seconds > 3
+    )
     await drill.do(f"{drill.command('stop')} && rm outage")
     print("exit code", await drill.exit_code())
     await drill.alert("StreamweaveUnreachable")
@@ -122,6 +133,7 @@ async def commands_cannot_reach_the_run() -> FireDrill:
     await drill.start()
     drill.incident.token_file = drill.write("my-token", (drill.folder / "token").read_text())
     drill.write("token", secrets.token_urlsafe())
+    # Wait for a scrape from well after the change of the token, with no alert at that time.
     later = (drill.folder / "token").stat().st_mtime + 3
     await drill.series(f"streamweave_ready == 1 and timestamp(streamweave_ready) > {later} unless on () ALERTS")
     print("Prometheus still reaches the service, and no alert fires.")

@@ -1,4 +1,12 @@
-"""Faults in which checkpoints cannot be written or read."""
+"""Faults in which the checkpoints of a service cannot be written to their store, or read from it.
+
+Each public function starts a fire drill (a throwaway service), breaks it, and waits until Prometheus shows the effect.
+It returns the drill with the parameters that the runbook notebook needs for the repair. `start_drill` finds the
+function by its name, and prints its docstring as the story for the person who practises.
+
+`drill.command` only returns a shell command. `drill.do` runs one in the service's folder, which has the store in
+checkpoints/.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +26,7 @@ async def a_damaged_checkpoint() -> FireDrill:
     backup = drill.folder / "backup"
     shutil.copytree(drill.store, backup, ignore=shutil.ignore_patterns(".*"))  # without the lock and unfinished ones
     await drill.do(f"streamweave-lab checkpoint && {drill.command('stop')}")
-    for file in drill.folder.glob("checkpoints/*/count.bin"):
+    for file in drill.folder.glob("checkpoints/*/count.bin"):  # the saved state of the node "count"
         file.write_bytes(bytes(file.stat().st_size))
     await drill.do(drill.command("start"))
     print("exit code", await drill.exit_code())
@@ -36,7 +44,7 @@ async def the_checkpoint_is_too_old_or_fails() -> FireDrill:
     drill = FireDrill()
     await drill.start()
     await drill.do("rm checkpoints/.held-shop")
-    await drill.incident.until("the run notices it", lambda now: "lost_store" in now.causes)
+    await drill.incident.until("the run notices it", lambda status: "lost_store" in status.causes)
     await drill.alert("StreamweaveCheckpointTooOld")
     return drill.with_parameters(
         stop_command=drill.command("stop"), start_command=drill.command("start"), should_continue=True
@@ -62,7 +70,7 @@ async def the_disk_is_full() -> FireDrill:
     drill = FireDrill()
     await drill.start("streamweave_lab.runbooks.process_faults:short_of_space", "--keep", "3")
     drill.write("old-export.csv", "order\n")
-    await drill.incident.until("a checkpoint fails", lambda now: now.checkpoint and now.checkpoint.problem)
+    await drill.incident.until("a checkpoint fails", lambda status: status.checkpoint and status.checkpoint.problem)
     await drill.alert("StreamweaveCheckpointTooOld")
     return drill.with_parameters(
         space_command=drill.in_folder("du -sh checkpoints rows.jsonl *.csv"),
@@ -79,7 +87,9 @@ async def the_disk_of_the_shards_is_full() -> FireDrill:
     """
     drill = ClusterDrill(workers=1)
     await drill.start()
-    lift = await drill.limit_file_size()
+    lift_limit_command = await drill.limit_file_size()
     await drill.event("checkpoint.failed")
     await drill.alert("StreamweaveNotReady")
-    return drill.with_parameters(space_command=f"prlimit --pid {drill.pid('worker-1')} --fsize", free_command=lift)
+    return drill.with_parameters(
+        space_command=f"prlimit --pid {drill.pid('worker-1')} --fsize", free_command=lift_limit_command
+    )

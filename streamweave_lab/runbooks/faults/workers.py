@@ -1,4 +1,11 @@
-"""Faults of the scheduler, the workers and the shards of a run on a cluster."""
+"""Faults of a service on a Dask cluster, whose graph runs as shards (copies for a part of the keys) on workers.
+
+Each public function starts a fire drill (a throwaway service), breaks it, and waits until the effect shows. It returns
+the drill with the parameters that the runbook notebook needs for the repair. `start_drill` finds the function by its
+name, and prints its docstring as the story for the person who practises.
+
+`drill.end` kills programs. `drill.command` only returns a shell command, and `drill.do` runs one.
+"""
 
 from __future__ import annotations
 
@@ -59,11 +66,11 @@ async def a_shard_crashes_in_a_loop() -> FireDrill:
     drill = ClusterDrill()
     await drill.start()
     drill.keep_up(*drill.workers)
-    repair = drill.crash_a_shard()
+    repair_command = drill.crash_a_shard()
     await drill.event("shard.waiting")
     await drill.alert("StreamweaveWorkerLost", outlasts_drill=True)
     return drill.with_parameters(
-        watch_seconds=10, repair_command=repair, log_command=drill.in_folder("grep -v INFO worker-*.log | tail")
+        watch_seconds=10, repair_command=repair_command, log_command=drill.in_folder("grep -v INFO worker-*.log | tail")
     )
 
 
@@ -98,10 +105,10 @@ async def shards_have_different_configurations() -> FireDrill:
     """
     drill = ClusterDrill(workers=1)
     await drill.start()
-    repair = await drill.hold_up_a_shard()
+    repair_command = await drill.hold_up_a_shard()
     drill.reload("per_second = 60")
     await drill.alert("StreamweaveConfigSkew")
-    return drill.with_parameters(repair_command=repair)
+    return drill.with_parameters(repair_command=repair_command)
 
 
 async def the_new_version_is_wrong() -> FireDrill:
@@ -110,15 +117,17 @@ async def the_new_version_is_wrong() -> FireDrill:
     The run is healthy, but orders are missing in its files.
     """
     drill = ClusterDrill()
-    old, new, savepoint = f"{orders.__name__}:graph", f"{orders.__name__}:wrong_version", "before-1.5"
-    await drill.start(old, "--on-term", "suspend")
+    old_graph = f"{orders.__name__}:graph"
+    new_graph = f"{orders.__name__}:wrong_version"
+    savepoint = "before-1.5"
+    await drill.start(old_graph, "--on-term", "suspend")
     await drill.do(f"streamweave-lab savepoint {savepoint}")
-    await drill.do(drill.deploy_command("new", new, "--on-term", "suspend", "--allow-changed"))
+    await drill.do(drill.deploy_command("new", new_graph, "--on-term", "suspend", "--allow-changed"))
     await wait_until("orders are missing", lambda: orders.missing_orders(drill.folder))
     print("Orders are missing.")
     return drill.with_parameters(
         savepoint=savepoint,
-        old_graph=old,
+        old_graph=old_graph,
         config_file=drill.config_file,
-        go_back_command=drill.deploy_command("old", old, "--resume", savepoint),
+        go_back_command=drill.deploy_command("old", old_graph, "--resume", savepoint),
     )

@@ -1,4 +1,7 @@
-"""The Prometheus of a fire drill: its files, and its answers."""
+"""Find, configure and query the Prometheus that watches a fire drill, a runbook's throwaway service.
+
+It gets the same alert rules as a real deployment, but with times of seconds, so that nobody waits minutes for an alert.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +20,8 @@ from streamweave_lab.ops.deploy.alerts import rules
 
 def find_prometheus() -> str:
     """Return the path of the program. Raises: FileNotFoundError."""
-    if found := shutil.which(os.environ.get("PROMETHEUS", "prometheus")):
-        return found
+    if path := shutil.which(os.environ.get("PROMETHEUS", "prometheus")):
+        return path
     raise FileNotFoundError(
         "a fire drill needs the program Prometheus; install it, such as with `apt install prometheus` or "
         "`brew install prometheus`, or set the variable PROMETHEUS to its path"
@@ -28,7 +31,8 @@ def find_prometheus() -> str:
 def shortened_rules() -> str:
     """Return the package's rules with short times: alerts wait 2 s, a lag of 2 s counts, and rates cover 5 s."""
     text = re.sub(r"(?m)^( +for:) \w+", r"\1 2s", rules())
-    text = re.sub(r"(?m)^ +keep_firing_for: \w+\n", "", text).replace("offset 10m", "offset 5s")
+    text = re.sub(r"(?m)^ +keep_firing_for: \w+\n", "", text)  # an alert ends as soon as its cause does
+    text = text.replace("offset 10m", "offset 5s")
     text = re.sub(r"(streamweave_backlog_age_seconds >) \d+", r"\1 2", text)
     return re.sub(r"((?:rate|deriv)\(\w+|streamweave_progress_\w+)\[\d+m\]", r"\1[5s]", text)
 

@@ -1,7 +1,8 @@
-"""Stands in for systemd in a fire drill. It runs as a script, and needs only the standard library.
+"""A stand-in for systemd, which starts and stops the programs of a fire drill (a runbook's throwaway service).
 
-`supervisor.py FOLDER` runs until its standard input closes, which also happens when the kernel is killed. It then kills
-the programs that it has started, and deletes the folder. A program NAME has these files there:
+`supervisor.py FOLDER` needs only the standard library. It runs until its standard input closes, which also happens when
+the notebook's kernel is killed. It then kills the programs that it has started, and deletes the folder.
+A program NAME has these files there:
 
 - `NAME.sh`: its command; `NAME.always`: if this exists, it is started again whenever it ends.
 - `NAME.request`: "start", "stop" or "restart". The file is removed when that is done.
@@ -26,11 +27,13 @@ while [ -e "$2.request" ]; do sleep 0.1; done
 """
 """The script that makes a request and waits for it."""
 
-_GRACE = 60
+_GRACE_SECONDS = 60
+"""The time between SIGTERM and SIGKILL when a program is asked to stop."""
 _running: dict[str, subprocess.Popen[bytes]] = {}
 
 
-def _write(name: str, number: int) -> None:
+def _write_number(name: str, number: int) -> None:
+    """Write a number to a file in one step, so that no reader sees it half written."""
     Path("unfinished").write_text(str(number))
     Path("unfinished").replace(name)
 
@@ -42,7 +45,7 @@ def _start(name: str) -> None:
             _running[name] = subprocess.Popen(  # noqa: S603 - the drill has written the script
                 ["/bin/sh", f"{name}.sh"], stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
             )
-        _write(f"{name}.pid", _running[name].pid)
+        _write_number(f"{name}.pid", _running[name].pid)
 
 
 def _stop(name: str, grace: float) -> None:
@@ -53,18 +56,19 @@ def _stop(name: str, grace: float) -> None:
         with suppress(ProcessLookupError, PermissionError):
             os.killpg(process.pid, signal.SIGKILL)  # its children too
         Path(f"{name}.pid").unlink()
-        _write(f"{name}.exit", process.wait())
+        _write_number(f"{name}.exit", process.wait())
 
 
-def _look() -> None:
+def _poll() -> None:
+    """Clean up after programs that have ended, restart those that ask for it, and carry out new requests."""
     for name in [name for name, process in _running.items() if process.poll() is not None]:
-        _stop(name, 0)
+        _stop(name, grace=0)
         if Path(f"{name}.always").exists():
             _start(name)
     for request in Path().glob("*.request"):
         verb = request.read_text().strip()
-        if verb != "start":
-            _stop(request.stem, _GRACE)
+        if verb != "start":  # "restart" does both
+            _stop(request.stem, _GRACE_SECONDS)
         if verb != "stop":
             _start(request.stem)
         request.unlink()
@@ -74,11 +78,11 @@ def _supervise(folder: str) -> None:
     os.chdir(folder)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     try:
-        while not select.select([sys.stdin], [], [], 0.1)[0]:
-            _look()
+        while not select.select([sys.stdin], [], [], 0.1)[0]:  # stdin becomes readable when it closes
+            _poll()
     finally:
         for name in reversed([*_running]):
-            _stop(name, 0)
+            _stop(name, grace=0)
         shutil.rmtree(folder, ignore_errors=True)
 
 

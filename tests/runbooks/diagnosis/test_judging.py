@@ -15,7 +15,7 @@ from streamweave_lab.engine.resuming.resume import closed_early
 from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.catalog import RUNBOOKS
 from streamweave_lab.runbooks.confirming import Examination
-from streamweave_lab.runbooks.diagnosis import Cause, Sight, judge
+from streamweave_lab.runbooks.diagnosis import Cause, Observations, judge
 from streamweave_lab.runbooks.diagnosis.gathering import with_store
 from streamweave_lab.runbooks.diagnosis.spans import lasting_findings
 from streamweave_lab.runbooks.endings import last_ending, process_ends
@@ -26,7 +26,7 @@ from streamweave_lab.testing.loop import run_virtual
 from tests.recording.shop import ended, shop
 
 NOW = 1_800_000_000.0
-DOWN = Sight(NOW, obstacle="silence", address_problem="nothing answers")
+DOWN = Observations(NOW, obstacle="silence", address_problem="nothing answers")
 
 
 def watched(*paths, seconds=120, **options):
@@ -39,7 +39,7 @@ def watched(*paths, seconds=120, **options):
             await asyncio.sleep(5)
         status = run.status()
         await run.stop()
-        return Sight(status.taken_at, status, (PastRun(RunEnd("running"), status, tuple(moments)),))
+        return Observations(status.taken_at, status, (PastRun(RunEnd("running"), status, tuple(moments)),))
 
     return run_virtual(main())
 
@@ -75,7 +75,9 @@ def test_each_cause_has_a_runbook_that_exists():
 def test_a_healthy_run_is_healthy_and_nothing_seen_is_unknown(healthy):
     found = judge(healthy)
     assert (found.cause, found.findings, found.hints, found.is_trouble) == ("healthy", (), (), False)
-    assert [judge(sight).cause for sight in (Sight(NOW), DOWN, Sight(NOW, log="{nonsense"))] == ["unknown"] * 3
+    assert [judge(sight).cause for sight in (Observations(NOW), DOWN, Observations(NOW, log="{nonsense"))] == [
+        "unknown"
+    ] * 3
 
 
 def test_a_run_that_is_not_ready_for_a_reason_of_a_later_release_is_unknown(healthy):
@@ -172,7 +174,7 @@ def test_the_record_tells_a_wrong_address_from_a_process_that_stands_still(healt
     [({}, "killed"), ({"is_held": True}, "frozen process"), ({"is_held": True, "free_bytes": 0}, "disk full")],
 )
 def test_a_record_that_has_stopped_is_a_kill_only_if_nobody_has_the_store(seen, cause):
-    assert judge(Sight(NOW, recorded_ends=(RunEnd("killed", heard_at=NOW - 600),), **seen)).cause == cause
+    assert judge(Observations(NOW, recorded_ends=(RunEnd("killed", heard_at=NOW - 600),), **seen)).cause == cause
 
 
 @pytest.mark.parametrize(
@@ -182,24 +184,29 @@ def test_a_kill_loop_is_over_when_a_process_has_outlived_the_others(healthy, upt
     began = healthy.now - uptime
     ends = tuple(RunEnd("killed", started_at=began - ago, heard_at=began - ago + 30) for ago in (120, 80, 40))
     status = healthy.status.model_copy(update={"started_at": began, "uptime": uptime})
-    found = judge(Sight(healthy.now, status, recorded_ends=ends))
+    found = judge(Observations(healthy.now, status, recorded_ends=ends))
     assert (found.cause, found.findings[0].is_over if found.findings else None) == (cause, is_over)
 
 
 def test_the_last_end_is_not_the_cause_while_a_later_process_has_the_store():
-    assert judge(Sight(NOW, recorded_ends=(RunEnd("drained", heard_at=NOW - 60),), is_held=True)).cause == "unknown"
+    assert (
+        judge(Observations(NOW, recorded_ends=(RunEnd("drained", heard_at=NOW - 60),), is_held=True)).cause == "unknown"
+    )
 
 
 def test_a_job_that_is_started_again_each_time_it_has_finished_is_a_restart_loop():
     ends = tuple(RunEnd("finished", started_at=NOW - ago, heard_at=NOW - ago + 5) for ago in (60, 40, 20))
-    assert [judge(Sight(NOW, recorded_ends=some)).cause for some in (ends, ends[:1])] == ["restart loop", "finished"]
+    assert [judge(Observations(NOW, recorded_ends=some)).cause for some in (ends, ends[:1])] == [
+        "restart loop",
+        "finished",
+    ]
 
 
 @pytest.mark.usefixtures("patient_record")
 def test_the_store_of_a_finished_job_tells_what_it_lost_and_is_left_as_it_was(tmp_path: Path):
     ended(shop({"price": 1}, {}, supervise={"read": "skip"}), sw.FolderStore(tmp_path))
     before = {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()}
-    found = judge(with_store(Sight(NOW), str(tmp_path), None))
+    found = judge(with_store(Observations(NOW), str(tmp_path), None))
     assert [each.cause for each in found.findings] == ["refused items", "finished"]
     assert {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()} == before
 
@@ -211,22 +218,22 @@ def orderly(how, count):
 def after(sight, ends):
     """Return the sight of a run that has begun just after these ends."""
     status = sight.status.model_copy(update={"started_at": NOW - 15, "taken_at": NOW, "uptime": 15})
-    return Sight(NOW, status, recorded_ends=ends)
+    return Observations(NOW, status, recorded_ends=ends)
 
 
 @pytest.mark.parametrize("how", ["suspended", "drained"])
 def test_planned_ends_are_a_loop_only_at_the_sixth_new_start_as_for_the_alert(healthy, how):
     up = [judge(after(healthy, orderly(how, count))).cause for count in (3, 5, 6)]
-    down = [judge(Sight(NOW, recorded_ends=orderly(how, count))).cause for count in (3, 6, 7)]
+    down = [judge(Observations(NOW, recorded_ends=orderly(how, count))).cause for count in (3, 6, 7)]
     assert (up, down) == (["healthy", "healthy", "restart loop"], [*["ended on purpose"] * 2, "restart loop"])
 
 
 @pytest.mark.parametrize(("how", "later"), [("killed", "kill loop"), ("suspended", "ended on purpose")])
 def test_a_loop_says_that_the_service_is_down_now(healthy, how, later):
     ends = orderly(how, 7)
-    assert judge(Sight(NOW, recorded_ends=ends)).findings[0].evidence[0] == "the service is down now"
+    assert judge(Observations(NOW, recorded_ends=ends)).findings[0].evidence[0] == "the service is down now"
     assert "is down" not in str(judge(after(healthy, ends)))
-    assert judge(Sight(NOW + 3600, recorded_ends=ends)).cause == later
+    assert judge(Observations(NOW + 3600, recorded_ends=ends)).cause == later
 
 
 def test_wrong_results_come_before_a_kill_that_is_over_and_two_shares_are_told_apart():
@@ -282,7 +289,7 @@ def test_a_trouble_is_only_a_hint_after_going_back_to_a_checkpoint_from_before_i
         return first, await life(float, resume=back_to)
 
     runs = run_virtual(main())
-    found = judge(Sight(runs[1].last.taken_at, runs[1].last, runs))
+    found = judge(Observations(runs[1].last.taken_at, runs[1].last, runs))
     assert (found.cause, found.is_trouble) == (cause, cause != "healthy")
     assert "went back" in {each.cause for each in found.hints}
     assert ("which is from before this" in str(found)) == (cause == "healthy")
@@ -319,7 +326,7 @@ def test_a_hang_that_made_a_suspend_time_out_is_the_root_and_is_over_only_if_the
         return judge(replace(sight, past=(hung,), status=sight.status.model_copy(update={"started_at": 1.0})))
 
     hung = run_virtual(main())
-    down = judge(Sight(100, past=(hung,)))
+    down = judge(Observations(100, past=(hung,)))
     assert [(each.cause, each.is_over) for each in down.findings] == [
         ("hanging item", False),
         (Cause.END_TIMED_OUT, False),
