@@ -99,7 +99,7 @@ def _reason_conditions(status: Status) -> Iterator[Condition]:
         elif cause == "stalled_loop" and not status.loop.stalled_seconds:
             yield Condition(Cause.BLOCKED_LOOP, blocking_node(status, reason), (reason,))
         elif cause == "outage":
-            # The reason reads "[shard 2: ]NAME waits: …", where NAME is a node or the store.
+            # The reason reads "[shard 2: ]NAME waits: …", where NAME is a node, or "the run" for its store.
             who = re.sub(r"^shard \d+: ", "", reason.partition(" waits: ")[0])
             node = who if who in names else None
             away = Cause.STORE_AWAY if node is None else Cause.SERVER_AWAY
