@@ -21,7 +21,7 @@ class Pending(NamedTuple):
     """The numbered rows for one `write`. Some or all of them may have been written before."""
 
     writer: str
-    """A name for the run, which runs that resume from it keep. Any other run is a new writer, with its own numbers."""
+    """A name for the run. A resumed run keeps the name; any other run is a new writer, with its own row numbers."""
     begun: bool
     """Whether an earlier `write` of this writer is known to have succeeded."""
     first: int
@@ -58,7 +58,7 @@ class Destination(Protocol):
     `sw.testing.check_destination` finds out whether that works.
 
     `write`, `check` and `close` are called in one thread that belongs to the sink, and may wait. The others are called
-    on the event loop, and must not. A class may also define:
+    on the event loop, and must not wait. A class may also define:
 
     - `check()`: raise an exception if a run that is not resumed must not write here. It must change nothing.
     - `rows(items)`: return the rows of a whole batch, or None to have `row` called for each item.
@@ -114,7 +114,7 @@ def check_methods(sink: object, destination: Destination) -> None:
 
 
 def checked_answer(destination: Destination, pending: Pending, answer: object) -> Written:
-    """Return what `write` has returned as a Written. Raises: TypeError or ValueError if it makes no sense."""
+    """Return the `answer` of a `write` as a Written. Raises: TypeError or ValueError if it makes no sense."""
     if answer is None:
         return Written()
     write = f"{type(destination).__name__}.write"

@@ -33,7 +33,7 @@ class OwnThread:
     def submit(self, call: Callable[[], T]) -> Future[T]:
         """Queue a call and return its future. This starts the thread if there is none, also after `release`."""
         future: Future[T] = Future()
-        future.set_running_or_notify_cancel()
+        future.set_running_or_notify_cancel()  # so that nobody can cancel it
         with self._changed:
             self._calls.append((call, future))
             self._changed.notify()

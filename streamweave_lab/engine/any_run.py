@@ -21,7 +21,7 @@ class AnyRun(Asking):
     """The base of every kind of run in this package. Asking adds the public questions, such as `state_of`."""
 
     def _tell(self, event: str, message: str, level: str = "info") -> None:
-        """Add an event to a run of this process. From any thread."""
+        """Add an event, if this is a run of this process. Any thread may call this."""
 
     def _keep_recent(self) -> None:
         """Keep the run's last ten minutes in memory from now on, because a console may attach later."""
@@ -35,7 +35,10 @@ class AnyRun(Asking):
         return Past()
 
     def _next_process(self, last: Status) -> Awaitable[Run | None] | None:
-        """For an attached run that has ended with `last`: return the wait for the next run at the same address."""
+        """Return an awaitable for the next run at the same address; None unless this is an attached run.
+
+        `last` is the Status with which this run has ended.
+        """
         return None
 
 

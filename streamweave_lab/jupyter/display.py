@@ -33,7 +33,7 @@ _CONSOLES: WeakKeyDictionary[Run, Console] = WeakKeyDictionary()
 
 
 def console(run: Run) -> Console:
-    """Return the live console of `run`. Each call returns the same one, unless that has moved on to a resumed run.
+    """Return the live console of `run`. Each call returns the same console, unless it now shows a resumed run.
 
     Raises: TypeError if `run` is not a run but, for example, a graph; MissingExtraError without anywidget.
     """
@@ -49,7 +49,7 @@ def console(run: Run) -> Console:
 def run_bundle(run: Run) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return the data and metadata by MIME type with which Jupyter shows a run.
 
-    The text never changes. The HTML has numbers only once the run has ended.
+    The plain text is the same at any time. The HTML has numbers only once the run has ended.
     """
     status = run.status()
     elsewhere = hasattr(run, "url")  # only a run in another process has an address
@@ -72,7 +72,7 @@ def keep_picture(widget: W, draw: Callable[[W], str]) -> dict[str, Any]:
 
     hook_this_kernel()
     add_widget(widget, draw)
-    return {MARK: {}}  # by this entry the extension knows the output
+    return {MARK: {}}  # the extension recognises the output by this entry
 
 
 def run_text(status: Status, *, elsewhere: bool = False) -> str:

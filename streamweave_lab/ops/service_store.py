@@ -53,7 +53,7 @@ def _has_checkpoints(file: Path) -> bool:
     from streamweave_lab.state.stores.sqlite import SqliteStore
 
     with closing(SqliteStore(file)) as store:
-        return file.is_file() and bool(store._stored_names())
+        return file.is_file() and bool(store._stored_names())  # those of its graphs and savepoints
 
 
 def _copy_newest_checkpoints(folder: Path, file: Path) -> None:
@@ -69,7 +69,7 @@ def _copy_newest_checkpoints(folder: Path, file: Path) -> None:
         checkpoints = [checkpoint for checkpoint in latest_by_name if checkpoint is not None]
         with new.transaction() as db:
             for checkpoint in sorted(checkpoints, key=lambda each: each.id):
-                # `passed_over` lists damaged checkpoints of the folder, which the new store does not have.
+                # `passed_over` lists the damaged checkpoints that `latest` skipped. The new store does not have them.
                 new.write_in(db, replace(checkpoint, passed_over=()))
 
 

@@ -22,7 +22,7 @@ from streamweave_lab.errors import StateError
 PIECE_BYTES = 4_000_000
 """About the largest size of a piece."""
 _UNSHARED_PREFIX = "whole-"
-"""Begins the name of a log that only one checkpoint uses: a database has cut up a state too large for one cell."""
+"""Begins the name of a log that only one checkpoint uses. `cut_up` makes these, of states too large for a database."""
 
 
 class LostPiecesError(StateError):
@@ -76,7 +76,8 @@ def takes_pieces(store: object) -> bool:
 
     The answer turns to False when a PostgresStore finds that its user may not use the tables for pieces.
     """
-    # Ask the class, because a user's wrapper may pass on every attribute of one of our stores.
+    # Our stores have the flag `_takes_pieces`. Look for it on the class, because a user's wrapper may forward every
+    # attribute to one of our stores.
     if not hasattr(type(store), "_takes_pieces"):
         return False
     if any(overrides(store, method) for method in ("write", "write_in", "hold")):  # a user's code expects whole states

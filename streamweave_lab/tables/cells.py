@@ -26,7 +26,7 @@ from streamweave_lab.operators.windows.window_state import Pane
 from streamweave_lab.showing import LONGEST, LONGEST_ERROR, instant, printable_line, show, show_text
 
 MOST_COLUMNS = 40
-"""The most columns that a table shows. A wider item is split into one more, so that the table can say it was cut."""
+"""The most columns that a table shows. Of a wider item one extra column is kept, to tell that it was cut."""
 
 Values = dict[str, Any]
 """The values of one row, by the name of their column."""
@@ -85,7 +85,7 @@ def _splitter(kind: Any) -> Callable[[Any], Values]:
         return lambda item: {str(place): value for place, value in enumerate(item[: MOST_COLUMNS + 1])}
     if kind.__repr__ is BaseModel.__repr__:
         return lambda item: {str(name): value for name, value in item.__repr_args__()}
-    if is_dataclass(kind) and hasattr(kind.__repr__, "__wrapped__"):  # the one that @dataclass writes is wrapped
+    if is_dataclass(kind) and hasattr(kind.__repr__, "__wrapped__"):  # as the `__repr__` from @dataclass has
         names = [field.name for field in fields(kind) if field.repr]
         return lambda item: {name: getattr(item, name) for name in names}
     return _as_one_column
@@ -144,11 +144,11 @@ def order_of(value: Any) -> tuple[int, Any] | None:
     if value is None or is_number(value):
         number = amount(value)
         return None if number is None else (_NUMBER, number)
-    return _TEXT, text_of(value, hide=str)  # a sort key is never shown, so nothing is hidden
+    return _TEXT, text_of(value, hide=str)  # `str` hides nothing, as a sort key is never shown
 
 
 def text_of(value: Any, hide: Callable[[str], str]) -> str:
-    """Return a value as one short line. `hide` takes out secrets before the line is cut, so that no half remains."""
+    """Return a value as one short line. `hide` takes out secrets before the line is cut, so no part of one stays."""
     if isinstance(value, EventTime):
         text = instant(value)
     elif type(value) is str:
@@ -162,7 +162,7 @@ def text_of(value: Any, hide: Callable[[str], str]) -> str:
 
 
 def rounded(column: Sequence[Any]) -> list[str | None]:
-    """Return the numbers of a column with the same decimals, and None for other values."""
+    """Format the numbers of a column, all with the same number of decimals. Other values give None."""
     amounts = [amount(value) for value in column]
     greatest = max((abs(each) for each in amounts if each is not None), default=0.0)
     comma = "," if greatest >= 10_000 else ""  # smaller numbers may be years, which have no thousands separator

@@ -50,6 +50,7 @@ class _Sender:
         self.items = 0
         """How many items of the entry after those were read."""
         self.waiting: deque[Block] = deque()
+        """The blocks that were fetched, and not yet read whole."""
         self.promised = -inf
         """The sender's newest watermark."""
         self.over = False
@@ -68,6 +69,7 @@ class _Sender:
         return self.waiting[-1].number if self.waiting else self.number
 
     def finish_entry(self) -> None:
+        """Move on to the next entry, which may be in the next block."""
         self.entries = self.entries + 1
         self.items = 0
         if self.entries == len(self.waiting[0].entries):
@@ -84,7 +86,7 @@ class Receive(Source[Any]):
     gives_marks = True  # `poll` returns batches and watermarks, not single items
     makes_lists = True  # the engine need not copy the list that `poll` returns
     join_input: In[Any] | None = None
-    """Where the edge ends, if that is at a join."""
+    """The input port at which the edge ends, if that belongs to a join."""
 
     def __init__(
         self, edge: str, blocks: Blocks, senders: Sequence[int], receiver: int, run: int = 1, marks: Marks = "own"
@@ -102,6 +104,7 @@ class Receive(Source[Any]):
         """Begin before the first block of each sender."""
         self._senders = {number: _Sender() for number in self._sender_shards}
         self._rotation = deque(self._senders.values())
+        """All senders, beginning with the one whose turn it is."""
         self._frontier = -inf
         """The last watermark that this node has sent."""
         self._is_idle = self._is_stopped = False
@@ -109,7 +112,7 @@ class Receive(Source[Any]):
     def stop(self) -> None:
         """Note that no node after this one needs more items."""
         self._is_stopped = True
-        for sender in self._senders.values():  # the blocks that were begun will be deleted
+        for sender in self._senders.values():  # no position may point into a block, as the blocks will be deleted
             sender.entries = sender.items = 0
 
     def poll(self, limit: int) -> Poll[Any]:
@@ -126,7 +129,8 @@ class Receive(Source[Any]):
             sender = self._rotation[0]
             if sender.waiting and self._take_entry(sender, output, end_position - self.position):
                 skipped_senders = 0
-                if sender.entries or sender.items:  # only whole blocks make room for their sender
+                # Stay with a sender until its block is read, because only then does it get room to send more.
+                if sender.entries or sender.items:
                     continue
             else:
                 skipped_senders += 1
@@ -163,7 +167,10 @@ class Receive(Source[Any]):
         self._is_stopped = state["stopped"] and is_same_run
 
     def _take_entry(self, sender: _Sender, output: list[Any], room: int) -> bool:
-        """Add the next entry of a sender to `answer`, or a part of it. Return False if it must wait for others."""
+        """Add a sender's next entry to `output`; of a batch at most `room` items.
+
+        Return False if the entry must wait for the watermarks of other senders.
+        """
         entry = sender.waiting[0].entries[sender.entries]
         if isinstance(entry, Batch):
             part = slice(sender.items, sender.items + room)
@@ -194,7 +201,10 @@ class Receive(Source[Any]):
         return True
 
     def _give_example_to_join(self, item: Any) -> None:
-        """Give an example straight to the join, because on the edge it would count as an item."""
+        """Show the join a sample item, from which it learns the shape of this input on every shard.
+
+        The sample bypasses the edge, because there it would count as an item.
+        """
         if (port := self.join_input) is not None:
             runner: Any = self._outbox  # the engine's runner of this node, which leads to the other nodes
             runner.core.by_name[port.node.name].node._learn_from_example(port.name, item)
@@ -210,11 +220,13 @@ class Receive(Source[Any]):
                 output.append(Watermark(newest))
             return
         is_idle = all(sender.is_idle for sender in counting)
-        # Senders that get the same watermarks wake up together, so the first must not leave the others behind.
+        # Idle senders are passed over only if each has its own watermarks. Otherwise they all wake up together, and the
+        # first to do so must not leave the others behind.
         if self._marks == "own":
             counting = [sender for sender in counting if not sender.is_idle]
         lowest = min((sender.promised for sender in counting), default=-inf)
-        if lowest > self._frontier or (self._is_idle and not is_idle):
+        has_woken = self._is_idle and not is_idle  # any watermark with a time tells the receivers so
+        if lowest > self._frontier or has_woken:
             self._frontier = max(lowest, self._frontier)
             self._is_idle = False
             output.append(Watermark(self._frontier))

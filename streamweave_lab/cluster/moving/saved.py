@@ -45,7 +45,7 @@ class SavedRun:
     """A consistent state of a whole run. A run on one event loop has the single shard 0."""
 
     layout: dict[str, list[int]] | None
-    """None for one loop."""
+    """None for a run on one event loop."""
     shards: int
     snapshots: Mapping[int, Mapping[str, NodeSnapshot]]
     """By shard and node, with the hidden nodes at the ends of edges between shards. New nodes may be missing."""
@@ -69,15 +69,16 @@ class SavedRun:
         entries = [entry for entry in self.layout or () if entry.startswith(prefix)]
         if entries:
             return not entries[0].startswith(_describe_key_functions(node))
-        # Layouts of earlier releases lack the digest. But each snapshot describes the arguments of its node.
+        # Layouts of earlier releases lack the digest. But the `marks` of each snapshot describe, under the key MARK,
+        # the arguments that its node was made with. `marks_of` describes the present ones.
         arguments = marks_of(node).get(MARK)
         return any(snapshot.marks.get(MARK) != arguments for snapshot in self.snapshots_of(node.name).values())
 
 
 def layout_of(plan: SpreadPlan) -> dict[str, list[int]]:
     """Return the layout of a run that follows `plan`."""
-    layout = {name: sorted(shards) for name, shards in plan.places.items()}
-    for exchanged in plan.exchanged:
+    layout = {name: sorted(shards) for name, shards in plan.places.items()}  # the shards of each node
+    for exchanged in plan.exchanged:  # the edges between shards
         layout[repr(exchanged.edge)] = []
     divided_nodes = [node for node in plan.graph if len(plan.places[node.name]) > 1]
     for node in divided_nodes:
@@ -90,10 +91,11 @@ def layout_of(plan: SpreadPlan) -> dict[str, list[int]]:
 
 
 def has_keys(node: Node) -> bool:
-    """Return whether a node keeps its state by the keys of its items."""
+    """Return whether a node keeps its state by the keys of its items: each input has a key function."""
     return bool(node.inputs) and all(node.key_for(port) for port in node.inputs)
 
 
 def _describe_key_functions(node: Node) -> str:
+    """Return the layout entry for a node's key functions, without the version: "count: keys 5f0c…"."""
     fingerprints = [fingerprint_of_function(node.key_for(port)) for port in node.inputs]
     return _KEYS_PREFIX.format(node.name) + sha256(repr(fingerprints).encode()).hexdigest()[:16]

@@ -1,14 +1,18 @@
 """Decide what happens to the rows that sinks have written after the state from which a run resumes.
 
-This matters when a run resumes from a savepoint or a backup, and workers are involved before or afterwards. Their
-shards (copies of the graph that each handle some of the keys) send rows in another order each time. So a sink must not
-simply skip as many rows as it has written, as it may on one event loop. It removes the later rows if it can. Otherwise
-it continues after them, and the run warns that they may be there twice.
+This matters when a run resumes from a savepoint or a backup, and the earlier or the new run has shards: copies of the
+graph that each handle some of the keys. Shards send rows in another order each time. So a sink must not simply skip as
+many rows as it has written, as it may on "one loop" (in a run without shards). It removes the later rows if it can.
+Otherwise it continues after them, and the run warns that they may be there twice.
 
 Nothing is removed here. The decision goes into the state that the sink gets, and the sink acts on it at its start.
-The states that `taken_back` and `cut_back_to` make order the removal, and those of `handed_over` keep all rows. A
-sink's state names its "writers": the ids under which its copies have written, and by which its journal finds rows.
-A sink `_can_undo` if it keeps such a journal, and `_removes_rows` if it also has no key by which rows replace others.
+`taken_back` and `cut_back_to` make states that tell it to remove rows; `handed_over` makes states that keep them all.
+
+A sink's state names its "writers": the ids under which its copies have written. A sink may keep a journal of the rows
+of each writer (`_can_undo`). It then removes later rows (`_removes_rows`), unless rows replace each other by a key.
+
+A saved state is a `WholeState`. Its `parts` are the checkpoints by shard. Its `head` has the number of `shards` (0 for
+one loop), the `layout` (the shards of each node), and the `commits` (the id of each shard's checkpoint).
 """
 
 from __future__ import annotations
@@ -50,8 +54,8 @@ def settle_later_output(
     newest = newest_state_of_nodes(store, graph.name, [sink.name for sink in sinks])
     if newest is None or not _may_be_later(newest, resumed):
         return moved, ()
-    either_is_of_shards = resumed.head.shards > 0 or newest.head.shards > 0
-    shards_wrote = either_is_of_shards or shards_saved_after(store, graph.name, resumed.first.id)
+    either_state_has_shards = resumed.head.shards > 0 or newest.head.shards > 0
+    shards_wrote = either_state_has_shards or shards_saved_after(store, graph.name, resumed.first.id)
 
     snapshots = {shard: dict(by_node) for shard, by_node in moved.snapshots.items()}
     effects = []
@@ -87,10 +91,12 @@ def _decide_for_sink(
 ) -> tuple[_StateByShard, str]:
     """Return the states that replace a sink's moved ones, if any, and a sentence on the fate of its later rows.
 
-    `next_shards` are those on which the sink will run; none for one loop.
+    `next_shards` are those on which the sink will run; none for one loop. `shards_wrote` says whether shards may have
+    written any of the rows.
     """
     rows = f"the rows that it has written since {resumed.label}"
     removes = f"removes {rows}, and writes them again; copies that others have taken stay"
+    # Rows may be removed only if all sources before the sink can send their items again.
     rows_come_again = not sources_without_replay(graph, sink, resumed.head.layout)
     resumed_states = _readable_states(sink, resumed)
     newest_states = _readable_states(sink, newest)
@@ -104,6 +110,7 @@ def _decide_for_sink(
     if rows_come_again and sink._removes_rows() and _can_take_back(sink, resumed_states, resumed):
         old_shards = _shards_of_sink(sink, resumed)
         states = taken_back(resumed_states, before=old_shards, after=next_shards, newest=newest_states.values())
+        # Only the rows of these writers and their successors are removed, so those of unrelated writers stay.
         if not _first_writers(newest_states) <= _first_writers(resumed_states):
             removes += "; so do the rows of a run that began anew, which may be there twice"
         return states, removes
@@ -111,7 +118,7 @@ def _decide_for_sink(
     states = _states_after_all_rows(sink, newest, newest_states, next_shards)
     if not states:
         return {}, f"keeps {rows}, and skips as many of the next ones, whatever they are"
-    if key := sink._replaces_by():
+    if key := sink._replaces_by():  # the names of the key's columns
         return states, f"keeps {rows}, and replaces each when its key ({', '.join(key)}) comes again; the others stay"
     return states, f"keeps {rows}; those that come again are there twice"
 
@@ -143,7 +150,7 @@ def _first_writers(states: _StateByShard) -> set[str]:
 def _can_take_back(sink: DestinationSink, states: _StateByShard, resumed: WholeState) -> bool:
     """Return whether the resumed states name all writers of the sink, so that it can tell their later rows."""
     is_complete = len(states) == len(resumed.head.layout[sink.name])
-    user_handles_shards = users_hook(sink, ("on_shard", "on_epoch")) is not None  # a subclass overrides one of these
+    user_handles_shards = users_hook(sink, ("on_shard", "on_epoch")) is not None  # the user has defined one of these
     return is_complete and bool(writers_in(states.values())) and not user_handles_shards
 
 

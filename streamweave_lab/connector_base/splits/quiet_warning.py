@@ -5,7 +5,8 @@ A split is one timeline of a source, such as a partition. The source's event tim
 error. `SplitSource` calls `QuietSplitWatch.warning` after each read, and reports the text as an event.
 
 Of a `Split`, this uses `first` and `newest` (the first and the newest event time that it has sent), the count `sent`,
-and `backlog`. Of `Splits` and of its `peers`, the other shards, `low` is the slowest event time and `high` the newest.
+and `backlog` (the items that wait on the server). `Splits` has all splits of this copy of the source. On workers, its
+`peers` stand for the copies on other shards. In both, `low` is the slowest event time and `high` the newest.
 """
 
 from __future__ import annotations

@@ -30,13 +30,14 @@ def _walk(root: Path, folder: str, rule: FolderRule, walked_roots: tuple[Path, .
     for entry in _visible_in(root / folder):
         name = folder + entry.name
         is_link = entry.is_symlink()
-        is_folder = Path(entry).is_dir() if is_link else entry.is_dir()  # Path's method tolerates a loop of links
+        is_folder = Path(entry).is_dir() if is_link else entry.is_dir()  # unlike DirEntry, Path tolerates a link loop
         if not is_folder:
             yield name, rule.reason(name, root)
             continue
         name += "/"
         if why := rule.reason(name):
-            # A folder that is empty, or has only this graph's output, counts as bookkeeping, which is not reported.
+            # The user is told of folders that are left out, unless the reason is BOOKKEEPING. So give that reason to
+            # a folder that is empty, or has only this graph's output.
             reasons = (rule.reason(name + each.name, root) for each in _visible_in(Path(entry)))
             has_other_files = any(each is not LeftOut.OUTPUT for each in reasons)
             yield name, why if has_other_files else LeftOut.BOOKKEEPING

@@ -32,7 +32,8 @@ class Decoder:
     """Decodes each payload to one item, or to a `Refused`.
 
     `format_` is "json", "text", "bytes" or a user's function. `context` makes the second argument for a function that
-    takes one. `types` is the class to convert each value to, or None. With `envelope`, each item is a `Message`.
+    takes one. `types` is the class to convert each value to, or None. With `envelope`, each item is a `Message`; for
+    JSON's null it is a `NullMessage`, to tell it from a message without a value.
     """
 
     def __init__(
@@ -43,7 +44,7 @@ class Decoder:
         self._envelope = envelope
         self._max_bytes = max_bytes
         self._make_context = context if callable(format_) and takes_context(format_) else None
-        self._json = JSONRows(types, {})
+        self._json = JSONRows(types, added={})
         self.has_refused = False
         """Whether any payload so far has become a `Refused`."""
         self.is_format_server_away = False
@@ -52,7 +53,10 @@ class Decoder:
         """About how large the recent messages were. The source asks for fewer messages at once if they are large."""
 
     def items(self, payloads: Sequence[Any], origin_of: OriginOf) -> list[Any]:
-        """Return the items for payloads. Raises: AwayError or ServerError, for the server of a user's function."""
+        """Return the items for payloads.
+
+        Raises: AwayError or ServerError if a user's function cannot use its server, such as a schema registry.
+        """
         sizes = list(map(len, filter(None, payloads)))
         if sizes:
             self.usual_bytes = max(1, sum(sizes) // len(sizes), self.usual_bytes // 8)  # it falls only gradually
@@ -77,11 +81,13 @@ class Decoder:
 
     @cached_property
     def _json_converter(self) -> TypedRows:
-        return TypedRows(self._types, {}, lambda value: value)
+        """Converts parsed JSON to `types`. Giving a `spelling` for numbers selects the stricter rules for JSON."""
+        return TypedRows(self._types, added={}, spelling=lambda value: value)
 
     @cached_property
     def _object_converter(self) -> TypedRows:
-        return TypedRows(self._types, {})
+        """Converts the results of a user's function to `types`."""
+        return TypedRows(self._types, added={})
 
     def wrapped(self, values: list[Any], origin_of: OriginOf) -> list[Any]:
         """Return the items for values that are decoded and converted: with `envelope`, each in a Message."""
@@ -93,14 +99,14 @@ class Decoder:
         """Return the values the fast way; None if the payloads must be decoded one by one."""
         if not payloads or callable(self._format):
             return None
-        with suppress(TypeError, *ERRORS):
+        with suppress(TypeError, *ERRORS):  # TypeError: a payload is None, or of another type than the first
             is_text = isinstance(payloads[0], str)
             if self._format == "json":
                 # With `types`, the choice of a decoder depends on what is in the payloads.
                 separator = " " if is_text else b" "
                 sample = b"" if self._types is None else separator.join(payloads)
                 return list(map(self._json.fast_decoder(sample), payloads))
-            if self._format == "text":
+            if self._format == "text":  # `str.__str__` returns a text as it is, and refuses other types
                 return list(map(str.__str__ if is_text else bytes.decode, payloads))
             return list(map(str.encode if is_text else bytes, payloads))
         return None
@@ -149,7 +155,7 @@ class Decoder:
 
     @cached_property
     def _final_class(self) -> Any:
-        """The class whose instances need no conversion. For a TypedDict there is none: any dict must be checked."""
+        """The class whose instances need no conversion. For a TypedDict it is (), which `isinstance` never matches."""
         return () if issubclass(self._types, dict) else self._types
 
     def _from_json(self, payload: bytes | str) -> Any:

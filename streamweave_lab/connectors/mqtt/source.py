@@ -61,6 +61,7 @@ class MQTT(MessageSource[T, MQTTServer]):
     _server_type = MQTTServer  # the base class turns an address into this
     guarantee = "at least once"
 
+    # What outlasts a connection and its SessionReader.
     _saved_client_id: str | None = None
     """The client id that the last durable checkpoint has."""
     _earlier_position: dict[str, Any] | None = None
@@ -132,7 +133,7 @@ class MQTT(MessageSource[T, MQTTServer]):
         return SessionReader(self)
 
     def opened(self) -> None:
-        """Begin without a connection."""
+        """Begin without a connection, and watch for another client that connects with our id."""
         self._takeovers = TakeoverDetector(partial(self._warn, "source.client_id_shared"))
         super().opened()
 
@@ -145,8 +146,8 @@ class MQTT(MessageSource[T, MQTTServer]):
     def _follow_earlier_runs(self, states: Iterator[Any]) -> None:
         """Find the session of an earlier run that this run, which does not resume it, must continue or end.
 
-        That is one with our client id, or one that would go on taking its share of a shared subscription. The engine
-        gives the source's snapshots from the store, the newest first.
+        A session matters if it has our client id, or would go on taking its share of a shared subscription. `states`
+        are the source's snapshots from the store, the newest first.
         """
         own_shard, shard_count = self._part or (0, 1)  # `_part` is None unless the run is on workers
         if self.shard_of(_SPLIT, shard_count) != own_shard:  # only one copy of the source connects
@@ -168,16 +169,18 @@ class MQTT(MessageSource[T, MQTTServer]):
 
     def _loses_unread(self) -> bool:
         """Return whether messages that have arrived and not entered the graph are lost if the run ends now."""
-        # `_outbox` takes the source's items. They are no longer needed if a later node, such as Take, has had enough.
+        # `_outbox` is the engine's runner of this source. Its `_is_needed` turns False when the later nodes, such as
+        # a Take, have had enough.
         is_wanted = getattr(self._outbox, "_is_needed", True)
         link = self._link  # what the source knows of its run
         return is_wanted and link is not None and not link.has_store
 
     def _goes_far_back(self) -> bool:
-        """Return False: an older checkpoint brings no message back, as the broker forgets what was acknowledged."""
+        """Return whether an older checkpoint brings messages back. No: the broker forgets acknowledged ones."""
         return False
 
     def _warn_of_qos_0(self, topic: str) -> None:
+        """Warn once that messages, such as one on `topic`, come with QoS 0."""
         if not self._has_warned_of_qos_0:
             self._has_warned_of_qos_0 = True
             sentence = f"{self.name} gets messages that were published with QoS 0, such as on {show(topic)}"

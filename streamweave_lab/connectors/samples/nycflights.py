@@ -93,7 +93,7 @@ class NYCFlights(Recorded[FlightRow]):
     """
 
     # The base class `Recorded` does the pacing. It keeps the result of `_find` in `_path`, and replays `_in_order`.
-    rows_there = TOTAL
+    rows_there = TOTAL  # the size of the whole table
 
     def __init__(
         self,
@@ -193,7 +193,7 @@ def actual_time(row: FlightRow) -> float:
 _COLUMN_COUNT = len(FlightRow._fields)
 _READ_BYTES = 32_768
 _AUTUMN = date(2013, 10, 1)
-"""The file has its months in the order of their names: 1, 10, 11, 12, 2 … 9. So the days from here on come early."""
+"""The file has its months sorted as text: 1, 10, 11, 12, 2 … 9. So the days from this one on come too early in it."""
 _EARLIEST_DEPARTURE = 3 * 3600.0
 """Seconds after midnight UTC. No flight of a New York day leaves before 03:00 UTC.
 
@@ -202,10 +202,10 @@ Midnight there is 04:00 or 05:00 UTC, and the earliest departure in the table is
 
 
 def read_in_order(path: Path, start: date | None = None) -> Iterator[Timed[FlightRow]]:
-    """Yield actual departures and their rows, earliest first, without the days before `start`.
+    """Yield two parallel lists, of actual departure times and of rows, earliest first, from the day `start` on.
 
     Each step does a limited amount of work, and yields empty lists if that was not enough to know the next row. Rows
-    wait in a buffer until a new day begins. Then those that left before that day's earliest departure are in order.
+    wait in a buffer until a new day begins. Those that left before that day's earliest departure are then yielded.
     """
     times: list[float] = []
     rows: list[FlightRow] = []
@@ -219,15 +219,16 @@ def read_in_order(path: Path, start: date | None = None) -> Iterator[Timed[Fligh
             continue
         year, month, day = rows[-1][:3]
         times, rows = _sorted_by_time(times, rows)
-        complete = bisect_right(times, _midnight(year, month, day) + _EARLIEST_DEPARTURE)
-        yield times[:complete], rows[:complete]
-        del times[:complete], rows[:complete]
+        ready_count = bisect_right(times, _midnight(year, month, day) + _EARLIEST_DEPARTURE)
+        yield times[:ready_count], rows[:ready_count]
+        del times[:ready_count], rows[:ready_count]
     yield _sorted_by_time(times, rows)
 
 
 def _actual_times(cells: list[str]) -> list[float]:
     """Return the `actual_time` of each row in these cells, without a call for each."""
     times = []
+    # These are the columns time_hour, minute and dep_delay.
     hours, minutes, dep_delays = cells[18::_COLUMN_COUNT], cells[17::_COLUMN_COUNT], cells[5::_COLUMN_COUNT]
     for hour, minute, dep_delay in zip(hours, minutes, dep_delays, strict=True):
         try:

@@ -20,7 +20,8 @@ class Channel:
     """Batches, watermarks and barriers on their way from an output port to an input port.
 
     `capacity` limits the items in `queue`; watermarks and barriers take no room. What does not fit waits in `waiting`,
-    in order. That is the output of one turn at most, because the sender gets no other turn before.
+    in order. That is the output of at most one turn (one call of the sending node), because the sender does no more
+    work until `waiting` is empty.
     """
 
     __slots__ = (
@@ -73,7 +74,8 @@ class Channel:
         self.peak = 0
         """The most that `queued` has ever been."""
         self.sent = 0
-        """Items so far. This is always `received + queued + dropped`."""
+        """The items that were put on this edge, without those in `waiting`. This is always
+        `received + queued + dropped`."""
         self.received = 0
         self.dropped = 0
         self.held = False
@@ -90,9 +92,9 @@ class Channel:
         self.is_sized = False
         """Whether the user has given this edge a capacity."""
         self.holds_up = 0
-        """How many sources wait because the receiver has enough work on its way."""
+        """How many sources are made to wait because enough items are on their way to this edge's receiver."""
         self.expected = inf
-        """The most queued items that admission, which rations the sources, has planned for."""
+        """The most queued items that `Admission`, which limits how many items the sources bring in, has planned for."""
         self.on_flood: Callable[[Channel], object] = lambda _: None
         """Is called when more than `expected` are queued."""
         self._owns_head = False
@@ -105,7 +107,7 @@ class Channel:
 
     @property
     def left(self) -> int:
-        """Items that have not reached the receiver, queued or waiting for room. From any thread."""
+        """Items that have not reached the receiver, queued or waiting for room. Any thread may read this."""
         return self.queued + sum(len(entry) for entry in tuple(self.waiting) if isinstance(entry, Batch))
 
     def account_blocked(self, now: float, *, is_sender_blocked: bool) -> None:
@@ -118,7 +120,7 @@ class Channel:
             self.blocked_since = None
 
     def seconds_blocked(self, now: float) -> float:
-        """Return `blocked_seconds` with the present wait. From any thread."""
+        """Return `blocked_seconds` plus the present wait. Any thread may call this."""
         since = self.blocked_since  # read only once, because the run may change it in another thread
         return self.blocked_seconds if since is None else self.blocked_seconds + max(0.0, now - since)
 
@@ -164,7 +166,7 @@ class Channel:
         return True
 
     def take(self, limit: int) -> Batch:
-        """Take at most `limit` items of the batch at the head, which may shrink. The head must be a batch."""
+        """Take at most `limit` items of the first entry, which must be a batch. Its other items stay in the queue."""
         batch: Batch = self.queue[0]  # type: ignore[assignment]  # the caller has checked that it is a batch
         n = len(batch.items)
         if n > limit:
@@ -177,7 +179,11 @@ class Channel:
         return batch
 
     def _take_part(self, head: Batch, n: int) -> Batch:
-        """Take the first `n` items of `head`. The rest is copied only once, as a slow node takes many parts."""
+        """Take the first `n` items of `head`.
+
+        Other edges may share the lists of a batch, so the first call copies the rest. Later calls shorten that copy in
+        place, because a slow node takes many parts.
+        """
         items, times = head.items, head.times
         if not self._owns_head:
             part, self.queue[0] = head.split(n)
@@ -220,7 +226,7 @@ class Channel:
     def drop_all(self) -> int:
         """Remove everything that is left. Return how many items were dropped."""
         waiting = self.left - self.queued
-        self.sent += waiting
+        self.sent += waiting  # `sent` must include all that is dropped
         left = self.queued + waiting
         self.dropped += left
         self.queued = 0

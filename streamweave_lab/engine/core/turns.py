@@ -8,7 +8,11 @@ node's channels sets its bit in `changed`. The core then assesses that node agai
 has input and room for output. The node furthest downstream runs first, so items leave before new ones come in. Sources
 also need credit, which `Admission` grants so that few items are in flight.
 
-The base classes add barriers with their snapshots, and the collecting of facts.
+The base classes add barriers with their snapshots, and the collecting of facts. They also have `runnable`, `halted`,
+and `_in_turn`, which is set while turns are being given.
+
+A runner's `gate`, if it has one, takes the turn in its place. Its `chain` is a row of quick nodes that share one turn.
+A *drill* is a fault that a user causes on purpose.
 """
 
 from __future__ import annotations
@@ -93,23 +97,25 @@ class Core(BarrierTracker):
         self.withheld = 0
         """Bits of nodes that get no turn now because of a drill, or because the run is starting."""
         self.deferrable = 0
-        """Bits of sinks that get no turn for a mere watermark while others have work; 0 outside `take_turns`."""
+        """Bits of sinks that get no turn for a mere watermark while other nodes have work; 0 outside `take_turns`."""
         self.deferred = 0
         """Bits of those sinks for which a watermark waits."""
         self._yielding = 0
         """Bits of nodes that let the others work first: to collect a larger batch, or to keep calls going."""
         self._yielding_seconds = 0.0
-        """For how long they still do. Only turns of this run count, because others may have the loop for long."""
+        """For how long they still yield. Only this run's turns count, as other tasks may hold the loop for long."""
         self._last_source = 0
         """The index of the source that had the latest turn."""
 
-        # Most windows need a watermark at each of their ends. Others see from each row's time whether it is late.
+        # Most windows need the sources to send a watermark at each window end. Those named in `by_row` do not, because
+        # they see from each row's time whether it is late.
         by_row = judge_by_row(nodes, graph.edges)
         self.granularity = granularity(*(node.window_granularity or 0.0 for node in nodes if node.name not in by_row))
-        """Seconds. All windows of the first kind end at multiples of this; None if there are none."""
+        """Seconds. All windows that need watermarks end at multiples of this; None if there are no such windows."""
         self.row_granularity = granularity(*(node.window_granularity or 0.0 for node in nodes if node.name in by_row))
-        """The same for the windows of the second kind."""
+        """The same for the windows in `row_judging_windows`."""
         self.grid = None if self.granularity is None else grid_of(self.granularity)
+        """The multiples of `granularity`."""
 
         ordered = sorted(nodes, key=lambda node: not isinstance(node, Source))
         self.runners = [create_runner(self, index, node) for index, node in enumerate(ordered)]
@@ -119,8 +125,9 @@ class Core(BarrierTracker):
         self.row_judging_windows = [self.by_name[name] for name in sorted(by_row)]
         self.progress = Frontier(self.sinks)
         """The frontier of the run: the event time that all sinks have reached."""
-        tell_of_uses(nodes, graph._field_uses)
+        tell_of_uses(nodes, graph._field_uses)  # sources of texts learn which fields to convert
         self.columns = ColumnPlan(ordered, graph.edges)
+        """Says which nodes get whole columns instead of rows."""
         self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]
         self._finish_wiring()
 
@@ -130,6 +137,7 @@ class Core(BarrierTracker):
         self._deferrable_sinks = sum(runner.bit for runner in self.runners if runner.can_defer_watermarks)
         self.admission = Admission(self)
         self.recent = Recent(self)
+        """Takes regular readings of the counters, from which the Status computes rates."""
         self.failing: list[Failing] = []
         """Nodes that failed in this turn. Supervision decides about them when the turn is over."""
         self.clean_ups: CleanUps = CleanUps(graph.error_shown)
@@ -152,13 +160,13 @@ class Core(BarrierTracker):
         """Let the sources bring in items, and give all nodes turns."""
         if self.halted:
             return
-        downtime.postpone_deadlines(self)
+        downtime.postpone_deadlines(self)  # those that came near or passed while the run was down
         self.sources_open = True
         self.withheld = 0
         for source in self.sources:
             if not source.finished:
                 source.opened()
-        code_at_the_start(self)  # a cell may edit a function before the first snapshot
+        code_at_the_start(self)  # take its fingerprints now, before a notebook cell can edit a function
         self.admission.begin()
         self.recent.begin()
         self.mark_changed((1 << len(self.runners)) - 1)
@@ -168,7 +176,7 @@ class Core(BarrierTracker):
     def take_turns(self, now: float, until: float) -> Sequence[Fact]:
         """Give turns, downstream first, until no node can run or the clock passes `until`. Return what happened."""
         # This is the engine's innermost loop, so it uses local names and avoids calls.
-        clock_now, runners, sources = self.clock.now, self.runners, self._source_mask
+        clock_now, runners, source_mask = self.clock.now, self.runners, self._source_mask
         adapting = self.batch_size is None
         self._in_turn = True
         self.deferrable = self._deferrable_sinks
@@ -180,7 +188,7 @@ class Core(BarrierTracker):
                 if self._yielding and runnable & ~self._yielding:
                     runnable &= ~self._yielding
                 # The highest bit is the node furthest downstream. Sources have the lowest bits.
-                runner = runners[runnable.bit_length() - 1] if runnable > sources else self._next_source(runnable)
+                runner = runners[runnable.bit_length() - 1] if runnable > source_mask else self._next_source(runnable)
                 self.current = runner
                 began = now
                 taken = runner.step() if runner.gate is None else runner.gate.step()
@@ -198,8 +206,10 @@ class Core(BarrierTracker):
                 # Only a turn that was full or slow says something about the right size of batches.
                 if adapting and (taken >= runner.limit or seconds > TURN_SECONDS) and taken:
                     runner.limit = runner.cost.next_limit(runner.limit, taken, seconds)
-                    if runner.cost.fixed > max(TURN_SECONDS, seconds / 2):  # larger batches would be much cheaper
+                    # `fixed` is what a turn costs however few items it takes. If it dominates, let more items gather.
+                    if runner.cost.fixed > max(TURN_SECONDS, seconds / 2):
                         self._let_others_first(runner, runner.cost.fixed)
+                    # A slow node after async nodes must leave them time to begin new calls.
                     elif runner.bit & self.admission.after_calls and self._delays_calls(seconds):
                         self._let_others_first(runner, max(seconds, _TIME_FOR_CALLS))
                 self.update_activity(self.changed | runner.bit, now)
@@ -225,7 +235,7 @@ class Core(BarrierTracker):
         runners = self.runners
         clock_now = self.clock.now
         now = self.clock.now()
-        turns: list[_Turn] = [(source, 0, source.quiet_since, now)]
+        turns: list[_Turn] = [(source, 0, source.quiet_since, now)]  # the source's turn began when it sent its items
         until = now + TURN_SECONDS
         reached = 0  # bits of nodes that have got something
         eligible = self._plain & ~(self.restarting | self.withheld)  # bits of nodes that may still take one turn
@@ -276,7 +286,8 @@ class Core(BarrierTracker):
     def update_activity(self, changed: int, now: float) -> None:
         """Assess again what these nodes are doing, account for the time until now, and give the sources credit."""
         self._assess(changed, now)
-        # A mask that is at most `_source_mask` holds only sources: nothing downstream has work.
+        # Deferred watermarks and the review of credit wait until nothing downstream has work. That is so if `runnable`
+        # is at most `_source_mask`, because it then holds only sources.
         if self.deferred and (self.runnable <= self._source_mask or not self.deferrable):
             deferred = self.deferred
             self.deferred = 0
@@ -354,7 +365,7 @@ class Core(BarrierTracker):
             self.paused = True
 
     def resume_turns(self) -> None:
-        """Give turns again. Unlike `resume`, this lets `held_clock` stand still."""
+        """Give turns again. Unlike `resume`, this does not restart `held_clock`."""
         self._account_all()
         self.paused = False
         for runner in self.runners:
@@ -362,7 +373,7 @@ class Core(BarrierTracker):
                 runner.wake()
             elif isinstance(runner, SourceRunner):
                 runner.resumed()
-        self.mark_changed(0)
+        self.mark_changed(0)  # no further node has changed, but the host must be woken if there is work
 
     def halt(self, *, unkept: bool = False) -> dict[str, int]:
         """Stop now: no node gets another turn. Return how many items were left, by edge and by node.
@@ -447,7 +458,7 @@ class Core(BarrierTracker):
 
     def _next_source(self, runnable: int) -> NodeRunner:
         """Return the source whose turn it is. They take turns, so that none starves the others."""
-        after_last = runnable >> (self._last_source + 1) << (self._last_source + 1)
+        after_last = runnable >> (self._last_source + 1) << (self._last_source + 1)  # without the bits up to it
         candidates = after_last or runnable
         lowest_bit = candidates & -candidates
         self._last_source = lowest_bit.bit_length() - 1

@@ -27,19 +27,22 @@ class VirtualRecording(Recording):
     def end(self) -> None:
         """Record how the run ended, and wait briefly until that is written."""
         super().end()
+        # `_writer` writes the history to the store. `_skips_last_wait` is set if the store hangs, or once the last
+        # write was waited for.
         if self._writer is not None and not self._skips_last_wait:
-            wait([self._writer.done], LAST_SECONDS)
+            wait([self._writer.done], timeout=LAST_SECONDS)
             self._skips_last_wait = True
 
     def _record_event(self, event: EventStatus) -> None:
         super()._record_event(event.model_copy(update={"at": SYSTEM_CLOCK.wall()}))
 
     def _is_worth_mentioning(self, before: RunEnd) -> bool:
+        """Return whether the end of the previous run gets an event: only if that run failed or was killed."""
         # The event has real times, so it would make the Status of a deterministic run differ each time.
         return before.is_bad
 
     async def _wait_for(self, future: Future[None], seconds: float) -> None:
-        wait([future], seconds)
+        wait([future], timeout=seconds)
 
     def _read_status(self) -> Status | None:
         status = super()._read_status()

@@ -42,7 +42,7 @@ _LONG_LOOP_STEPS = 200
 _MAX_OUTSIDE_SECONDS = 5e-6
 """A longer time between two calls is probably that of other nodes."""
 _QUICK_LINE_SHARE = 0.06
-"""A line that is too quick to time counts as this share of the time for tracing it."""
+"""A line that is too quick to measure is assumed to take this share of the overhead of tracing one line."""
 _UNEXPLAINED_FACTOR = 5
 """A point with so many times more samples than the trace explains is slow for rare items, which the trace missed."""
 
@@ -76,8 +76,9 @@ def _on_call(frame: FrameType, _event: str, _: object) -> Any:
 class Tracer:
     """Follows a node's code in the threads that call `trace_this_thread`, while `is_at_work()` holds there.
 
-    `samples` has the seconds that the sampling has found for each line. The attributes without an underscore are shared
-    with `_ThreadTrace`.
+    `samples` has the seconds that the sampling has found for each `Spot`: a line of the user's code or, if its `code`
+    is None, the time outside that code. `owners` tells whose code a file is. The attributes without an underscore are
+    shared with `_ThreadTrace`.
     """
 
     def __init__(self, samples: Mapping[Spot, float], owners: Owners, is_at_work: Callable[[], bool]) -> None:
@@ -130,7 +131,8 @@ class Tracer:
     def corrected_times(self, blur_seconds: float) -> list[SpotTime]:
         """Divide the time of each sample point among the steps that lead to it, in proportion to their traced times.
 
-        Samples may have come late by `blur_seconds`, so a shorter line may have drawn the samples of earlier points.
+        A result is not `is_exact` if its time may belong to an earlier line. Samples may come `blur_seconds` late, so
+        a line that is quicker than that may have got the samples of earlier points.
         """
         costs = self._untraced_costs()
         # The dicts are copied, because another thread may still add to them.
@@ -146,7 +148,8 @@ class Tracer:
             traced_by_step = traced_seconds_by_point.get(point, {})
             traced, sampled = sum(traced_by_step.values()), self._seconds_by_point[point]
             if not traced or _UNEXPLAINED_FACTOR * traced / all_traced < sampled / all_sampled:
-                # The trace does not explain these samples, so they stay where they are.
+                # The trace does not explain these samples, so they stay where they are. Only time outside the user's
+                # code is trusted then, and only if it is little, or there is no such code from which it could stem.
                 is_minor = sampled <= all_sampled / _UNEXPLAINED_FACTOR
                 is_exact = spot.code is None and (is_minor or not self._has_seen_user_code())
                 times.append(SpotTime(spot, seconds, is_exact))
@@ -215,6 +218,7 @@ class _ThreadTrace:
         return self._on_event
 
     def _on_event(self, frame: FrameType, event: str, _: object) -> None:
+        """Handle a line or a return. This returns None, so Python keeps the `f_trace` that is set on the frame."""
         now, tracer = SYSTEM_CLOCK.now(), self._tracer
         tracer.events_left -= 1
         if now > tracer.until or tracer.events_left < 0:
@@ -234,7 +238,7 @@ class _ThreadTrace:
             self._begin_step(self._calling_steps.pop() if self._calling_steps else _OUTSIDE, now)
 
     def _on_loop_event(self, frame: FrameType, event: str, _: object) -> None:
-        if event == "line" and frame.f_lineno in self._loop_lines and self._tracer.until:
+        if event == "line" and frame.f_lineno in self._loop_lines and self._tracer.until:  # 0 once tracing has ended
             self._lines_run_in_loop += 1
             return
         # The loop is over. Count its untimed part as repetitions of the steps that were timed.

@@ -75,17 +75,18 @@ class NodeSettings:
 class SettingsQuestion(NodeQuestion[NodeSettings]):
     """What a node was made with. The graph alone answers this, so it needs no running node and no shard."""
 
-    name = "arguments"
+    name = "arguments"  # its route over HTTP
     answer_type = NodeSettings
-    is_quick = True
+    is_quick = True  # a client waits only briefly for the answer, and also asks a run that has ended
 
     def from_graph(self, graph: Graph, config: Config | None, secrets: Secrets) -> NodeSettings:
         """Answer from the graph of a run, its configuration and the secrets that must be masked."""
-        config_fields = () if config is None else config.provenance()
-        return settings_of(graph[self.node], config_fields, secrets, redacts=graph.redact is not show_item)
+        config_fields = () if config is None else config.provenance()  # its keys are the dotted names of all fields
+        has_own_redact = graph.redact is not show_item  # `show_item` is the default
+        return settings_of(graph[self.node], config_fields, secrets, redacts=has_own_redact)
 
     def answer_at_once(self, run: Execution) -> Future[NodeSettings]:
-        """Answer in any thread."""
+        """Return the answer as a future that is already done. Any thread may call this."""
         return outcome_of(lambda: self.from_graph(run.graph, run.config, run.secrets))
 
     async def answer(self, run: Execution) -> NodeSettings:
@@ -101,7 +102,7 @@ def settings_of(node: Node, config_fields: Iterable[str], secrets: Secrets, *, r
     arguments = _arguments_of(node)
     texts = {}
     for name, value in arguments.items():
-        depth = 0 if redacts or name == _DATA_ARGUMENT else 2
+        depth = 0 if redacts or name == _DATA_ARGUMENT else 2  # how many levels of collections are shown
         try:
             text = setting_text(name, value, secrets, depth)
         except user_failure():
@@ -120,6 +121,7 @@ def _arguments_of(node: Node) -> dict[str, Any]:
     arguments: dict[str, Any] = {}
     node_class: type = type(node)
     for name in _parameter_names(node_class):
+        # A node keeps its argument config=, which is a class, as `config_type`.
         attributes = ("config_type",) if name == "config" else (f"_{name}", name)
         for attribute in attributes:
             is_slot = isinstance(getattr(node_class, attribute, None), MemberDescriptorType)
@@ -160,7 +162,7 @@ def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
     if isinstance(value, Fold):  # an aggregate such as sw.mean("temp"), or several of them
         return setting_text(name, value.parts, secrets, depth) if value.parts else f"sw.{value.name or 'Fold'}"
     if (expression := expression_of(value)) is not None:  # such as sw.col("temp") > 30
-        # Its constants may be secrets, or values of items. One that only names fields has no constants.
+        # Its constants may be secrets, or values of items. If `names_of` finds that it only picks fields, it has none.
         may_show_constants = depth > 0 and not any(map(is_secret_name, expression.fields))
         if may_show_constants or names_of(value):
             return _without_passwords(secrets.hide(repr(expression)))
@@ -168,6 +170,7 @@ def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
     if callable(value):
         function = value.func if isinstance(value, partial) else value
         return str(getattr(function, "__name__", class_name)).strip("<>")
+    # This package's own dataclasses, such as window sizes, are written out even at depth 0.
     if is_dataclass(value) and (depth or type(value).__module__.startswith("streamweave_lab.")):
         field_values = {field.name: getattr(value, field.name) for field in fields(value) if field.repr}
         return f"{class_name}({_pairs_text(field_values, secrets, depth)})"
@@ -213,7 +216,10 @@ def _without_passwords(text: str) -> str:
 
 
 def code_without_passwords(line: str) -> str:
-    """Mask all strings and comments in a line of code that has a word such as `token`; else the passwords in them."""
+    """Mask the passwords in the strings and comments of a line of code.
+
+    If the line has a word such as `token`, its strings and comments are masked entirely.
+    """
     names_a_secret = is_secret_name(line) or "bearer" in line.lower()
     return _STRING_OR_COMMENT.sub(lambda match: f'"{MASK}"' if names_a_secret else _without_passwords(match[0]), line)
 
@@ -222,7 +228,7 @@ def code_without_passwords(line: str) -> str:
 
 
 def _possible_config_readers(node: Node, arguments: Mapping[str, Any]) -> list[Any]:
-    """Return the arguments and the user's methods of a node that gets the configuration; nothing for other nodes."""
+    """Return a node's arguments and the members of its user's classes; nothing if it gets no configuration."""
     node_class = type(node)
     overrides_configure = node_class.configure not in (Node.configure, FunctionNode.configure)
     if not overrides_configure and getattr(node, "config_type", None) is None:

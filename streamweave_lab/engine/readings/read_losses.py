@@ -23,7 +23,7 @@ RUNS_WITH_CONSOLES: WeakSet[object] = WeakSet()
 
 
 def read_losses(core: Core) -> tuple[Loss, ...]:
-    """Return `Status.losses` without making a Status. From any thread."""
+    """Return `Status.losses` without making a Status. Any thread may call this."""
     losses: list[Loss] = []
     for name in core.graph.nodes:
         runner = core.by_name[name]
@@ -41,16 +41,16 @@ def _is_unwatched() -> bool:
 
 def has_no_viewer(run: object) -> bool:
     """Return whether no console or log has shown the losses of this run."""
-    if in_kernel():  # of a notebook
+    if in_kernel():  # this process is a notebook's kernel
         return run not in RUNS_WITH_CONSOLES
     return not is_process_observed()
 
 
 def warn_if_unwatched(run_name: str, event: EventStatus) -> None:
-    """Turn an event of a run into a warning, if it matters and nothing else shows it. This is an observer of the run.
+    """Turn an event of a run into a warning, if it matters and nothing else shows it. The run calls this.
 
-    Warnings about data are given at once, because the run may never end. So are the events that a wait is over, and
-    that a node could not close.
+    It matters if it warns about data, says that a wait is over, or says that a node could not close. The warning is
+    given at once, because the run may never end.
     """
     is_wait_over_or_close_failed = event.event.endswith((".continued", ".close_failed"))
     if (warns_of_data(event.event, event.level) or is_wait_over_or_close_failed) and _is_unwatched():

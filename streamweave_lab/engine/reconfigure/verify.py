@@ -61,7 +61,7 @@ def baseline(at_last_change: Health, now: Health) -> Health:
 
 
 def regressions(usual: Health, at_change: Health, now: Health) -> tuple[str, ...]:
-    """Describe in which ways a run has done worse since a change than is `usual`, which is its `baseline`."""
+    """Return a sentence for each way in which a run has done worse since a change. `usual` is its `baseline`."""
     sentences = [f"it is not ready: {reason}" for reason in now.reasons if reason not in usual.reasons]
     for name, total in now.nodes.items():
         recent = _work_between(at_change.nodes.get(name, Work()), total)

@@ -1,4 +1,4 @@
-"""Show the sources of a run that does not resume the states that they have saved in earlier runs.
+"""When a run starts afresh instead of resuming, show its sources the states that they saved in earlier runs.
 
 A `Committing` source leaves traces in its server, such as the offsets of a Kafka consumer group. With its old states it
 can tell its own traces from those of another reader. The earlier runs may have been on one event loop, or on workers,
@@ -29,7 +29,7 @@ def show_earlier_runs(store: Store, graph: str, nodes: Iterable[Node]) -> None:
 
     Raises: an error of a store that is locked or unreachable.
     """
-    whole_graph = _SHARD_SUFFIX.sub("", graph)
+    whole_graph = _SHARD_SUFFIX.sub("", graph)  # `graph` may be the name of a shard
     for node in nodes:
         if isinstance(node, Source) and isinstance(node, Committing):
             node._follow_earlier_runs(_states_of(store, whole_graph, node.name))
@@ -46,6 +46,7 @@ def _states_of(store: Store, graph: str, node: str) -> Iterator[dict[str, Any]]:
     for checkpoint_id, name in sorted(checkpoints, reverse=True):
         state = None
         with _unless_unreadable():
+            # `value()` decodes the node's snapshot.
             state = store.read(name, checkpoint_id).nodes[node].value()["state"]
         if isinstance(state, dict):
             yield state

@@ -1,6 +1,9 @@
 """Add the events with which a run that resumes from saved state begins: what has changed, and what may be lost.
 
 `Execution.begin` calls this right after the event run.started, before the first item.
+
+In a `Resume`, `kept` has the snapshots of the nodes that continue, and `gone` names the saved nodes that the graph no
+longer has. `damaged`, `differs`, `closed` and `changed` are finished texts for events, and empty if they do not apply.
 """
 
 from __future__ import annotations
@@ -19,12 +22,15 @@ if TYPE_CHECKING:
 
 
 def announce_resume(run: Execution, resume: Resume, shared_attributes: Mapping[str, list[str]]) -> None:
-    """Add all events about `resume`. `shared_attributes` are, by node, those that it shares with an earlier run."""
+    """Add all events about `resume`.
+
+    `shared_attributes` names, for each node, the attributes whose values it shares with an earlier run.
+    """
     if resume.damaged:
         run.events.add("checkpoint.damaged", "; ".join(resume.damaged), level="warning")
     if resume.differs:
         run.events.add("config.differs", resume.differs, level="warning")
-    if resume.closed:
+    if resume.closed:  # the earlier run sent its open windows when it ended
         run.events.add("run.windows_closed", resume.closed)
         for runner in run.core.runners:
             runner.was_cut_short = True  # so that a node warns if it continues a window that was sent already
@@ -35,7 +41,7 @@ def announce_resume(run: Execution, resume: Resume, shared_attributes: Mapping[s
 
 def _announce_effects_on_items(run: Execution, resume: Resume) -> None:
     """Say what going back to a savepoint does to sources and sinks, or else which items the resume may lose."""
-    if resume.way_back:
+    if resume.way_back:  # set only for a savepoint
         for event, message, level, about in resume.way_back.events():
             run.events.add(event, message, level=level, node=about)
     else:
@@ -46,7 +52,7 @@ def _announce_effects_on_items(run: Execution, resume: Resume) -> None:
 def _warn_of_lost_state(run: Execution, resume: Resume, shared_attributes: Mapping[str, list[str]]) -> None:
     """Warn of each node that had gathered data in attributes which its snapshot lacks."""
     for name, snapshot in resume.kept.items():
-        unsaved = snapshot.marks.get(UNSAVED, [])
+        unsaved = snapshot.marks.get(UNSAVED, [])  # their names, which were noted with the snapshot
         if warning := lost_state_warning(run.graph[name], unsaved, shared_attributes.get(name, [])):
             run.events.add("node.state_lost", warning, level="warning", node=name)
 
@@ -62,5 +68,5 @@ def _announce_changes(run: Execution, resume: Resume) -> None:
     else:
         line = what_changed(run.graph, resume.kept, resume.gone)
         run.events.add("run.changed", line)
-        if line.endswith(OLD_RESULTS):
+        if line.endswith(OLD_RESULTS):  # earlier results are from the old code, so tell a notebook's user directly
             say_under_the_cell(run.name, line)

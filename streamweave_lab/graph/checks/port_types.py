@@ -34,7 +34,7 @@ Bindings = dict[Any, Any]
 
 def item_type(port: Port) -> Any:
     """Return the type of the items of a port, as an annotation; `Any` if it is unknown."""
-    attribute = "in_" if port.name == "in" else port.name
+    attribute = "in_" if port.name == "in" else port.name  # `in` is a keyword
     is_declared = port.name in (*port.node._in_names, *port.node._out_names)  # by an annotation in some class
     for cls, bindings in _classes_with_bindings(port.node):
         annotation = annotations_of(cls).get(attribute)
@@ -47,7 +47,7 @@ def item_type(port: Port) -> Any:
 
 
 def _type_of_getitem(cls: type) -> Any:
-    """Return the type of ports that are not declared, such as the routes of a Route: `node["name"]` returns them."""
+    """Return the return annotation of `__getitem__`, which gives undeclared ports such as the routes of a Route."""
     getitem = cls.__dict__.get("__getitem__")
     return annotations_of(getitem).get("return") if callable(getitem) else None
 
@@ -58,7 +58,7 @@ def _classes_with_bindings(node: Node) -> Iterator[tuple[type, Bindings]]:
     bindings_by_class: dict[type, Bindings] = {type(node): _bind(type(node), get_args(generic_alias))}
     for cls in type(node).__mro__:
         bindings, namespace = bindings_by_class.setdefault(cls, {}), _namespace_of(cls)
-        if type(node).__init__ is cls.__dict__.get("__init__"):  # its constructor has got the node's arguments
+        if type(node).__init__ is cls.__dict__.get("__init__"):  # this class's constructor got the node's arguments
             bindings |= {var: kind for var, kind in _learn_from_functions(cls, node).items() if var not in bindings}
             bindings |= _tuples_by_default(cls, bindings)
         # Pass the bindings up to the bases: `class Map(Step[I, O])` gives Step its two types.
@@ -105,11 +105,11 @@ def _learn_from_functions(cls: type, node: Node) -> Bindings:
     init, namespace = cls.__dict__["__init__"], _namespace_of(cls)
     given = _values_by_parameter(init, node)
     overloads = typing.get_overloads(init) or [init]
-    for signature in overloads:
-        bindings = _match_overload(signature, given, namespace)
+    for overload in overloads:
+        bindings = _match_overload(overload, given, namespace)
         if bindings is not None:
             # An overload may also fix the type arguments by annotating `self`, as in `self: Map[I, str]`.
-            self_type = evaluated(annotations_of(signature).get("self"), namespace)
+            self_type = evaluated(annotations_of(overload).get("self"), namespace)
             return bindings | _bind(cls, [_substitute(argument, bindings) for argument in get_args(self_type)])
     return {}
 
@@ -144,9 +144,9 @@ def _argument_fits(annotation_type: Any, value: Any, bindings: Bindings) -> bool
     """Return False if `value` cannot be an argument of this type. Bind the type variables that it reveals."""
     if annotation_type is type(None) or value is None:
         return value is None
-    for kind in (annotation_type, *get_args(annotation_type)):
+    for kind in (annotation_type, *get_args(annotation_type)):  # the type itself, and the members of a union
         if get_origin(kind) is abc.Callable:
-            # `is_named`: the name of a field may stand for a function, and says nothing about types.
+            # Field names (`is_named`) are accepted in place of a function, and say nothing about types.
             return is_named(value) or (callable(value) and _unify_function(kind, value, bindings))
     origin = get_origin(annotation_type)
     if origin is Literal and isinstance(get_args(annotation_type)[0], bool):
@@ -211,7 +211,7 @@ def _unify(pattern: Any, kind: Any, bindings: Bindings) -> None:
     if not isinstance(origin, type) or not isinstance(actual_class, type) or not issubclass(actual_class, origin):
         return
     arguments = (str,) if actual_class is str else get_args(kind)  # a str is an iterable of str
-    if issubclass(origin, abc.Awaitable):
+    if issubclass(origin, abc.Awaitable):  # the result is the last argument of both Awaitable and Coroutine
         _unify(get_args(pattern)[-1], arguments[-1] if arguments else Any, bindings)
         return
     if actual_class is tuple and arguments[1:] != (...,):

@@ -19,7 +19,7 @@ MODULE_PREFIX = f"{PACKAGE}."
 
 
 def is_package_module(module: str) -> bool:
-    """Return whether the module of this name lies inside this package. Unlike for `origin_of`, the examples do."""
+    """Return whether the module of this name lies inside this package. Unlike in `origin_of`, the examples count."""
     return module.startswith(MODULE_PREFIX)
 
 
@@ -37,7 +37,7 @@ def _origin(module: str) -> Origin:
         return "user"
     if top_package in sys.stdlib_module_names:
         return "python"
-    for name in (top_package, module):  # a package without `__init__.py` has no file
+    for name in (top_package, module):  # the top package has no file if it lacks an `__init__.py`
         if isinstance(file := getattr(sys.modules.get(name), "__file__", None), str):
             return "installed" if is_installed(file, name) else "user"
     return "user"

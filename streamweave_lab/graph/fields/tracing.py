@@ -7,6 +7,10 @@ From each source the edges are followed downstream. A built-in node is examined 
 *readers*: `sw.col` expressions (trees with a `symbol` and `operands`), folds (aggregates such as `sw.sum("x")`), and
 functions of the user's. Of a function, only the string constants are known, as a guess at the fields that it reads. The
 operators lie in a higher layer and cannot be imported here, so they are recognised by the names of their classes.
+
+The `operands` of an expression are other expressions, with these exceptions: "field" has the name, "value" has the
+constant, and "is_in" and "cast" have the choices or the type as their second operand. `expression_of(reader)` returns
+the expression behind a reader, or None for a function of the user's.
 """
 
 from __future__ import annotations
@@ -94,7 +98,7 @@ class _Trace:
         self._has_unknown_code = False
         """Whether the items reach code of the user's that may read any field."""
         self._is_table = False
-        """Whether they reach a node for tables, which wants values in all columns."""
+        """Whether the items reach a table node (see `_is_table_node`). All columns are then converted by default."""
         self._shows_all = False
         """Whether whole rows reach a function or a sink."""
         if source.time is not None and named_time_of(source.time) is None:  # time= is a function of the user's
@@ -113,10 +117,10 @@ class _Trace:
         return FieldUses(by_name, tuple(self._pairs), self._is_table, self._shows_all, frozenset(self._in_functions))
 
     def may_have_values(self, name: str) -> bool:
-        """Return whether a field is known to be more than text."""
+        """Return whether a field may hold something other than text, such as numbers or dates."""
         if not isinstance(self.source, GivesTexts):
             return not isinstance(_first_value(self.source, name), str | None)
-        keeps_text = self.source._keeps_text(name)
+        keeps_text = self.source._keeps_text(name)  # None if that depends on the uses
         return self.uses().needs_values(name) if keeps_text is None else not keeps_text
 
     def _follow(self, edges_by_sender: Mapping[str, list[Edge]]) -> None:
@@ -166,7 +170,7 @@ class _Trace:
         folds = [fold for value in vars(node).values() for fold in _members(value) if _is_fold(fold)]
         if node.kind in _AGGREGATING:
             return bool(folds) and not any(map(_keeps_items, folds))
-        return node.kind == "Map"  # with an expression, as it has no function
+        return node.kind == "Map"  # it has no function, so it sends only the value of an expression
 
     def _note_whole_rows(self, route: _Route) -> None:
         """Note that whole rows are seen here, unless a Select or another node has changed them on the way."""
@@ -187,6 +191,7 @@ class _Trace:
                 self._note_expression(expression, use, route)
 
     def _note_function(self, function: object) -> None:
+        """Note which fields a function of the user's may read."""
         texts = _texts_in(function)
         self._in_functions |= texts or set()
         self._has_unknown_code |= texts is None
@@ -230,7 +235,7 @@ def _use_of_operands(expression: Expression, parts: list[Expression], use: Use) 
         return _use_beside(constants)
     if any(map(_is_text, parts)):
         return Use.TEXT
-    if symbol in COMPARISONS:
+    if symbol in COMPARISONS:  # JOINED: a field must match a computed value, which may be a number or a date
         return Use.ORDERED if all(each.symbol == "field" for each in parts) else Use.ORDERED | Use.JOINED
     return Use.CALCULATED if symbol in (*ARITHMETIC, "negative", "abs", "round") else Use.VALUE
 
@@ -291,7 +296,7 @@ def _readers_in_fold(fold: Any) -> Iterator[tuple[Use, object]]:
 
 
 def _keys_of_lookup(node: Any) -> Iterator[tuple[Use, object]]:
-    """Yield each field by which a Lookup finds rows. It stays text if the keys of the table are."""
+    """Yield each field by which a Lookup finds rows. The field stays text if the table's keys are texts."""
     examples = [key if isinstance(key, tuple) else (key,) for key in node._table.key_examples]
     for index, name in enumerate(node._on):  # the names in its argument on=
         is_text = bool(examples) and all(isinstance(key[index], str) for key in examples)
@@ -319,6 +324,7 @@ def _keeps_items(fold: Any) -> bool:
 
 
 def _is_ours(value: object) -> bool:
+    """Return whether a class or function is defined in this package."""
     return is_package_module(str(getattr(value, "__module__", "")))
 
 
@@ -339,14 +345,12 @@ def _passes_fields_on(node: Node) -> bool:
 def _name_at_source(name: str, route: Sequence[Node]) -> str | None:
     """Return what the source calls a field that has come along this route; None if a node has made the field."""
     for node in reversed(route):
-        # By name, an Assign keeps the fields that it computes, a Lookup those that it adds, and a Select the input
-        # field of each that it sends.
         attributes = vars(node)
-        if node.kind == "Assign" and name in attributes["_expressions"]:
+        if node.kind == "Assign" and name in attributes["_expressions"]:  # the fields that it computes
             return None
-        if node.kind == "Lookup" and name in attributes["_table"].added:
+        if node.kind == "Lookup" and name in attributes["_table"].added:  # the fields that it adds
             return None
-        if node.kind == "Select":
+        if node.kind == "Select":  # `_sources` has, for each field that it sends, the name in its input
             if name not in attributes["_sources"]:
                 return None
             name = attributes["_sources"][name]

@@ -69,8 +69,8 @@ def redact_item(redact: Redact, port: str, item: Any) -> Any:
 def redact_error(redact: Redact, error: BaseException) -> str:
     """Return the error's `repr` or, if the graph has its own `redact`, only its type: the text may quote an item.
 
-    Always shown are the system's own texts about files and connections, the errors in `QUOTE_NO_ITEM`, and an
-    `Advice` without what it quotes.
+    Three kinds of text are always shown: the operating system's for an OSError, that of the errors in `QUOTE_NO_ITEM`,
+    and that of an `Advice` without what it quotes.
     """
     if redact is show_item or isinstance(error, QUOTE_NO_ITEM):
         return show_error(error)

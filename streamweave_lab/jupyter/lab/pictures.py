@@ -1,9 +1,11 @@
-"""Put a *picture*, static HTML of its present state, of each console, table and chart into a notebook that is saved.
+"""When a notebook is saved, add a *picture* of each console, table and chart: static HTML of its present state.
 
-This runs in Jupyter's server. A widget is known by its *model* id. Its kernel has left an address under that id in a
-shared folder, and when asked writes `<model>.html` there. The file stays after the kernel has ended.
+This runs in Jupyter's server. A widget is known by its *model* id. In a folder that server and kernels share, the
+widget's kernel has left its address under that id. When asked, the kernel writes `<model>.html` there. The file stays
+after the kernel has ended.
 
-A picture goes into the metadata of its output. There nbval does not compare it, and clearing the outputs removes it.
+A picture goes into the metadata of its output. There the notebook tester nbval does not compare it, and clearing the
+outputs removes it.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ from typing import Any
 from streamweave_lab.jupyter.lab.channel import address, ask
 
 MARK = "streamweave"
-"""The entry in the metadata of an output by which the extension knows it."""
+"""The key in an output's metadata by which our JupyterLab extension recognises the output."""
 
 MODEL = "[0-9a-f]{32}"
 """The pattern of a widget's id."""
@@ -61,6 +63,7 @@ def pictures(folder: Path, models: Collection[str]) -> dict[str, str]:
 
 
 def _forget_oldest(folder: Path) -> None:
-    with suppress(FileNotFoundError):  # another request does the same
+    """Delete all pictures but the newest `_MOST_PICTURES`."""
+    with suppress(FileNotFoundError):  # another request may be deleting them too
         for path in sorted(folder.glob("*.html"), key=lambda path: path.stat().st_mtime)[:-_MOST_PICTURES]:
             path.unlink()

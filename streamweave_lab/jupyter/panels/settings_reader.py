@@ -62,7 +62,7 @@ class SettingsReader:
         """Return the run as it is now. This waits up to 10 s for another process; the note says if that failed."""
         self.remember()
         status = self._status
-        if status.config is None:
+        if status.config is None:  # the run has no settings
             return Reading(status, Form())
         if self._config is not None:
             return Reading(status, form_of(self._config), self._versions)
@@ -73,15 +73,17 @@ class SettingsReader:
         except RemoteError as error:
             note = f"The history is {'the last one known' if self._versions else 'not known'}: {error}."
         config = status.config
-        # The Status of an older release does not say which fields can change while it runs, so all are offered.
+        # The Status of an older release does not say which fields are `live` (can change during the run), so all are
+        # offered. `sources` has an entry for each field: where its value comes from.
         live = config.live if "live" in config.model_fields_set else config.sources
         return Reading(status, form or guess_form(config.values, config.sources, live), self._versions, note)
 
     def _ask_process(self) -> tuple[Form | None, tuple[Version, ...]]:
+        """Fetch the form and versions from another process. An older release sends no form. Raises: RemoteError."""
         run = self.run()
         if not self._is_remote:
             raise RemoteError("only the Status of the run was kept")
-        if run is None or self._status.stale_seconds is not None:
+        if run is None or self._status.stale_seconds is not None:  # set while the process is silent
             raise RemoteError("the process of the run does not answer")
         if asyncio._get_running_loop() is run.loop:  # waiting here would block the loop that must answer
             raise RemoteError("a callback of a remote run cannot wait for its process; use another thread")

@@ -1,11 +1,16 @@
 """TableWidget: the kernel's side of a live table.
 
 A *view* is one place in a browser page that shows the table; each has its own `Query` (sort order, first row). The base
-class, SinkWidget, calls `_answer` in its thread while a view is visible. It also provides `_origin` (the node's run,
-which may be in another process) and `_present_node()`.
+class, SinkWidget, calls `_answer` in its thread while a view is visible. It also provides:
+
+- `_present_node()`: the node to read; None if it was freed after its run.
+- `_origin`: the node's run. `run()` is a weak reference, `remote` is set if the run is in another process, and `copied`
+  says that the node is only a copy of those on workers.
+- `_keep_alive`: a strong reference to the run, until the last rows are read.
 
 An *answer* is the message for a view. It has the rows as "page" and their "query", whether the run has "ended", its
-"trouble" (failure or losses), and a "problem" if the rows could not be read.
+"trouble" (failure or losses), and a "problem" if the rows could not be read. "released" says that no other rows can be
+read any more, and "rest" gives the seconds between updates if they are many.
 """
 
 from __future__ import annotations
@@ -43,7 +48,7 @@ class TableWidget(SinkWidget, Table):
     about = traitlets.Dict().tag(sync=True)
     """The name and kind of the node, and the query with which a view begins."""
     last = traitlets.Dict().tag(sync=True)
-    """The answer to that query once the run has ended."""
+    """The final answer to that first query; empty until the run has ended."""
 
     def __init__(self, node: Any, origin: Origin, query: Query) -> None:
         self._query = query
@@ -51,17 +56,17 @@ class TableWidget(SinkWidget, Table):
         self._orphan = node if origin.run() is None else None
         """Keeps a node alive that has outlived its run. Without this the table could not even be sorted once."""
         self._slow_answer: dict[str, Any] = {}
-        """The newest answer to the first query, if it took too long to read it again for a saved notebook."""
+        """The newest answer to the first query, if reading it was slow. `picture` then uses it and does not read."""
         self._last_remote_answer: dict[str, Any] = {}
-        """The newest answer of another process, which is shown while that does not answer."""
-        last = None if origin.remote else last_page(node, origin, query)
-        final = {"page": last, "query": asdict(query), "ended": True, "trouble": origin.trouble.sentences()}
+        """The newest answer from a run in another process. It is shown while that process cannot be reached."""
+        final_page = None if origin.remote else last_page(node, origin, query)  # None while the run goes on
+        final = {"page": final_page, "query": asdict(query), "ended": True, "trouble": origin.trouble.sentences()}
         super().__init__(
             node,
             origin,
-            finished=last is not None,
+            finished=final_page is not None,
             about={"name": node.name, "kind": node.kind, "query": asdict(query)},
-            last={} if last is None else final,
+            last={} if final_page is None else final,
         )
 
     def __repr__(self) -> str:
@@ -88,6 +93,7 @@ class TableWidget(SinkWidget, Table):
         self.set_trait("last", {})
 
     def _parse_query(self, asked: Any) -> Query | None:
+        """Return the Query that a view has sent; None if it is malformed. "bars" names the column drawn as bars."""
         match asked:
             case {"sort": str() | None as sort, "bars": str() | None as bars, "start": int(start), "descending": down}:
                 return replace(self._query, sort=sort, bars=bars, start=max(start, 0), descending=bool(down))
@@ -115,7 +121,7 @@ class TableWidget(SinkWidget, Table):
             if node is None or self._has_only_an_old_copy():
                 return {**self.last, "problem": _RELEASED, "released": True}
             answer = {"page": read_page(node, self._origin, query), "query": asdict(query), **state}
-        except Exception as error:  # such as the store of a cluster; the next attempt may succeed
+        except Exception as error:  # the store of a cluster may be away, say; the next attempt may succeed
             if self._last_remote_answer and self.last and isinstance(error, UnreachableError):
                 return {"problem": _GONE, **self.last, "released": True}
             return {**self._last_remote_answer, "problem": self._explain_read_error(error), **state}
@@ -138,6 +144,6 @@ def widget_for(node: Any, origin: Origin, query: Query) -> TableWidget:
     run = origin.run()
     widgets = {} if run is None or origin.ended else _WIDGETS.setdefault(run, {})
     widget = widgets.get((node.name, query))
-    if widget is None or widget.comm is None:
+    if widget is None or widget.comm is None:  # a closed widget has no comm
         widget = widgets[node.name, query] = TableWidget(node, origin, query)
     return widget

@@ -35,7 +35,10 @@ class Timers:
         self._by_number: dict[int, tuple[float, Any]] = {}
         """The instant and key of each timer, by its serial number."""
         self.table = KeyedTable(self._by_number, "values")
-        """Wraps `_by_number` for checkpoints, and is told of each change ("touch"). It is saved as `entries()`."""
+        """Lets a checkpoint save only the timers that have changed. Its values are saved, as in `entries()`.
+
+        Each changed number must be passed to `touch`, except while `touched` is None: then all is saved anyway.
+        """
         self._numbers_by_key: defaultdict[Any, dict[float, int]] = defaultdict(dict)
         """For each key: the number of its timer at each instant."""
         self._heap: list[tuple[float, int]] = []
@@ -96,7 +99,7 @@ class Timers:
     def put_off(self, standstill: Standstill) -> None:
         """Postpone the timers after a downtime or pause, so that the waiting items can still cancel them.
 
-        This is only for timers whose instants are times of day.
+        This is only for timers whose instants are times of day. Those from `standstill.horizon` on need not move.
         """
         affected = []
         while self.next() < standstill.horizon:
@@ -145,7 +148,7 @@ class WallTime:
         return now + self._offset
 
     def at(self, now: float) -> float:
-        """Return the time of day at which the monotonic clock shows `now`, or the present one if that is later."""
+        """Convert `now`, a time of the monotonic clock, to a time of day. Return the present time if that is later."""
         return max(self.now(), now + self._offset)
 
     def wake_at(self, instant: float) -> None:

@@ -93,7 +93,8 @@ class Withheld:
                 return item.reveal() if port in ("totals.key", "totals.value") else item
             return {**item, "email": "…"}
 
-    It is wrapped because it is not an item: a `redact` that passes on what it does not know would show it.
+    Keys and values are wrapped because they are not items. A `redact` that passes on whatever it does not know would
+    otherwise show them.
     """
 
     __slots__ = ("reveal",)
@@ -109,7 +110,7 @@ class Withheld:
 class Shown:
     """Applies the graph's `redact` to the keys and values of one node.
 
-    Lists are cut after `most_items`, unless None.
+    Lists are cut after `most_items` items; with None they stay whole.
     """
 
     def __init__(self, node: str, redact: Redact, most_items: int | None = MOST_ITEMS) -> None:
@@ -150,6 +151,6 @@ class Shown:
             return value
         try:
             shown = self.redact(f"{self._node_name}.{role}", Withheld(value))
-        except user_failure():  # most functions expect an item
+        except user_failure():  # most `redact` functions expect an item, and fail on a Withheld
             return NOT_SHOWN
         return NOT_SHOWN if isinstance(shown, Withheld) else shown

@@ -4,6 +4,8 @@ The join gives each item a serial number. The buffer stores the item under that 
 time, number)`: a sorted list for each key, to find partners, and one heap, to forget the oldest items.
 
 Checkpoints write only what has changed, so each number that is added or removed must be "touched" in its `KeyedTable`.
+
+A `TimeBound` is a number of seconds. Its `allows(a, b)` says exactly whether `b` is at most that much later than `a`.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ class JoinBuffer:
         self.rows: dict[int, _Row] = {}
         self.row_table = KeyedTable(self.rows)
         self._matched: dict[int, bool] = {}
-        """The numbers of the items that had a match."""
+        """The numbers of the items that had a match. It is a dict only because a KeyedTable needs one."""
         self._matched_table = KeyedTable(self._matched, "keys")
         self.tables = self.row_table, self._matched_table
         """The parts that a snapshot has. The indexes are rebuilt from them."""
@@ -73,7 +75,8 @@ class JoinBuffer:
         entries = self._by_key.get(key)
         if entries is None:
             return []
-        # First find a range that is a little too wide, with floats. Then trim its ends by the exact comparison.
+        # First find a range that is a little too wide, with floats; -1 and inf sort before and after any serial number.
+        # Then trim its ends by the exact comparison.
         start = bisect_left(entries, (before.earliest(time), -1), self._skipped_by_key.get(key, 0))
         end = bisect_right(entries, (after.latest(time), math.inf), start)
         while start < end and not before.allows(entries[start][0], time):
@@ -98,7 +101,7 @@ class JoinBuffer:
 
         Yield the row of each, the earliest first, and whether it had a match.
         """
-        touch_row = self.row_table.toucher()
+        touch_row = self.row_table.toucher()  # None if changes need not be noted now
         touch_matched = self._matched_table.toucher()
         while self._by_time and not after.allows(self._by_time[0][0], reached):
             _, number = heappop(self._by_time)

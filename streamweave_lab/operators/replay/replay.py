@@ -62,23 +62,23 @@ class Replay(Source[O_co], GivesColumns):
     UsedUpError, and another Replay of it warns of the items that are gone. If the iterable raises, the items before
     that are still sent, and then the run fails.
 
-    So the input may grow between two runs, but must not change otherwise. To notice a change, a checkpoint has
-    checksums of five rows of a table, but nothing of a list.
+    So the input may grow between two runs, but must not change otherwise. To notice a change in a table, a checkpoint
+    has checksums of five of its rows. A change in a list is not noticed.
 
-    A plain iterable is read on the run's event loop, so it should not wait for anything. Use an async iterable for
-    that.
+    A plain iterable is read on the run's event loop, so it should not wait for anything. If it must, use an async
+    iterable.
 
     Raises: GraphError if `items` is not iterable; if `lag` or `idle_after` is negative; if `speed` or `every` is not a
     number above 0, or both are given; or if `speed` is given without `time`.
     """
 
-    makes_lists = True
+    makes_lists = True  # `poll` returns a new list each time, so the engine need not copy it
     _next_item: NextItem | None = None
     """Holds the item that was read ahead until it is due; None if the replay is not paced."""
     _use: Use | None = None
     """Counts the items taken from an iterator, to warn a later Replay of it; None for other iterables."""
 
-    if not TYPE_CHECKING:
+    if not TYPE_CHECKING:  # type checkers must take the arguments from `__init__`
 
         def __new__(cls, *args: Any, **kwargs: Any) -> Any:
             """Make an AsyncSource if the items must be awaited, because the engine looks at the class."""
@@ -103,7 +103,7 @@ class Replay(Source[O_co], GivesColumns):
         every: Duration | None = None,
     ) -> None:
         super().__init__(name)
-        table = table_in(self, items, time)
+        table = table_in(self, items, time)  # None unless `items` is a table of pandas, Polars or Arrow
         if table is None and not hasattr(items, "__iter__") and not hasattr(items, "__aiter__"):
             raise GraphError(f"{self!r} needs an iterable or an async iterable, not {show(items)}")
         self.lag, self.idle_after = lag_and_idle_after(self, lag, idle_after)
@@ -113,19 +113,23 @@ class Replay(Source[O_co], GivesColumns):
         # Not empty once a run has read an iterator. Each run has a shallow copy of this node, so all share the list.
         self._used: list[bool] = []
         if time is None and type(self) is Replay:  # a subclass may set `time` later
+            # Each keyword says whether the user has given that option.
             warn_of_no_effect(self, "add time=", lag=self.lag != 0, ahead=ahead is not None)
         self.total = _length(items)
         self._paced_by = self._checked_pace(speed, seconds_if_duration(self, "every", every))
-        """The speed and the function for event times (None to pace by item); None if the replay is not paced."""
+        """With `speed=`: (speed, time function). With `every=`: (items a second, None). None if it is not paced."""
         if self._paced_by is not None:
             self.pauses = True  # its clock stands still while the run is paused
 
     def _seconds_between_turns(self) -> float:
-        """Return the usual seconds between two items with `every=`, and otherwise 0. So much silence is no fault."""
+        """Return the usual seconds between two items with `every=`, and otherwise 0.
+
+        So long a gap between items is normal for this source, and must not be reported as a stall.
+        """
         if self._paced_by is None:
             return 0.0
-        items_a_second, event_time_of = self._paced_by
-        return 0.0 if event_time_of else 1 / items_a_second
+        speed, event_time_of = self._paced_by
+        return 0.0 if event_time_of else 1 / speed
 
     def _checked_pace(self, speed: Any, every: Any) -> tuple[float, Any] | None:
         """Check `speed=` and `every=`, and return the value for `_paced_by`."""
@@ -241,7 +245,7 @@ class Replay(Source[O_co], GivesColumns):
         now = self.clock.now()
         items: list[O_co] = []
         while len(items) < limit and (next_item.has_item or self._read_into(next_item)):
-            if seconds := next_item.wait(now):
+            if seconds := next_item.wait(now):  # until the item is due; 0 if it is
                 return items or Wait(seconds)
             items.append(next_item.take())
             self.position += 1
@@ -319,7 +323,7 @@ class Replay(Source[O_co], GivesColumns):
         return not _is_iterator(self._items)
 
     def _why_no_hand_over(self) -> str:
-        """Return why a run that replaces this one could not continue this source; "" if it could."""
+        """Return why a run that replaces the present one could not continue this source; "" if it could."""
         if self._goes_back():
             return ""
         return f"it replays a {type(self._items).__name__}, which can be read only once; give it a list or a Queue"

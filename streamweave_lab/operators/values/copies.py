@@ -5,9 +5,11 @@ values. So the engine copies every snapshot, whatever the node has copied alread
 
 Unlike `deepcopy`, the copier works within a budget of `PIECE` entries. It first tries to copy a value at once, and
 raises TooLargeError when the budget runs out. A snapshot is then copied in pieces, by a generator that yields between
-them so that the run can go on. A value that is sent is not, and the node falls back to a shallow copy.
+them so that the run can go on. For a value that is sent, the node falls back to a shallow copy instead.
 
-A `Shape` says how to take a type apart and rebuild it. Types without one are "opaque", and go through `deepcopy`.
+A `Shape` says how to copy a type: `parts` takes a value apart, `build` makes one of other parts, and `shallow` copies
+it with the same parts. `shallow` is None for immutable types. `is_data` is False for objects of ordinary classes, which
+may stand for something such as a connection. Types without a shape are "opaque", and go through `deepcopy`.
 """
 
 from __future__ import annotations
@@ -51,8 +53,9 @@ def copying_state(
 ) -> Generator[None, None, T]:
     """Return a copy of `state`, and yield after each piece of the work. A small state needs no pause.
 
-    `tables` are the Table objects inside `state`, which the copy has as plain data. `marks` gives other replacements,
-    by the id of the object to replace: the engine puts a reference there for a table that it has stored separately.
+    `tables` are the Table objects (a node's data by key) inside `state`. The copy has their entries as plain data.
+    `marks` maps the id of an object to what the copy has in its place. The engine uses this for a table that it has
+    stored separately, and puts a reference there.
     """
     copier = _Copier(is_snapshot=True)
     entries_by_id: dict[int, Any] = {}
@@ -64,7 +67,7 @@ def copying_state(
             copier.copies[table_id] = yield from copier.in_pieces(entries)
             yield
         copied: T = yield from copier.in_pieces(state)
-    except RecursionError:  # it contains itself, which pickled state may
+    except RecursionError:  # the state contains itself, which is allowed if it is stored by pickle
         copies = {table_id: _deepcopy_or_pickle(entries, {}) for table_id, entries in entries_by_id.items()}
         copied = _deepcopy_or_pickle(state, copies | (marks or {}))
     yield from copier.freeing()
@@ -197,6 +200,7 @@ class _Copier:
             self._budget -= _NESTED_COST * nested_count
             copies = [part if type(part) in SCALARS else self.at_once(part) for part in parts]
             copied = _rebuilt(shape, value, parts, copies)
+        # The parts of a dict are only its values, so its keys are still to be copied.
         if kind in DICTS and self._is_snapshot and not _only_scalars(map(type, value)):
             _replace_keys(copied, [self.at_once(key) for key in value])
         return copied if copied is value else self._remember(value, copied)
@@ -227,7 +231,7 @@ class _Copier:
     def freeing(self) -> Generator[None, None, None]:
         """Forget the originals piece by piece, because freeing a million ids at once would block the loop."""
         while len(self.copies) > PIECE:
-            deque(islice(iter(self.copies.popitem, None), PIECE), maxlen=0)
+            deque(islice(iter(self.copies.popitem, None), PIECE), maxlen=0)  # pops PIECE entries, at the speed of C
             del self._originals[-PIECE:]
             yield
 
@@ -247,16 +251,16 @@ class _Copier:
         has_new_keys = False
         while keys := [*islice(all_keys, _CHUNK)]:
             if copies := (yield from self._copy_chunk([*islice(all_values, _CHUNK)])):
-                dict.update(copied, zip(keys, copies, strict=True))
+                dict.update(copied, zip(keys, copies, strict=True))  # the `update` of a Counter would add
             if (yield from self._copy_chunk(keys)):
                 has_new_keys = True
-        if has_new_keys:
+        if has_new_keys:  # their copies are in `self.copies` now
             _replace_keys(copied, [self.copies.get(id(key), key) for key in copied])
 
     def _copy_chunk(self, values: list[Any]) -> Generator[None, None, list[Any] | None]:
         """Return copies of a few values; None if none of them needs one."""
         yield
-        self._budget = 2 * PIECE
+        self._budget = 2 * PIECE  # checking is cheaper than copying
         if self._are_immutable(values):
             return None
         self._budget = PIECE
@@ -316,7 +320,7 @@ def _rebuilt(shape: Shape, value: Any, parts: Iterable[Any], copies: list[Any]) 
 
 
 def _replace_keys(copied: dict[Any, Any], keys: list[Any]) -> None:
-    """Give a dictionary the copies of its keys. Only objects that are hashed but can change have such copies."""
+    """Give a dict these copies of its keys. They differ from the originals only for hashable, mutable objects."""
     if not all(map(is_, keys, copied)):
         entries = dict(zip(keys, copied.values(), strict=True))
         copied.clear()

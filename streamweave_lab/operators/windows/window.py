@@ -63,7 +63,7 @@ from streamweave_lab.operators.windows.tumbling import TumblingState
 from streamweave_lab.operators.windows.window_state import Pane, WindowOptions, WindowState
 from streamweave_lab.showing import show
 
-# Bound and default as in graph/port.py: for lambdas of which nothing is known.
+# The key, the value of a fold, and the item. The bound and default let type checkers accept lambdas without types.
 K = TypeVar("K", bound=Any, default=Any)
 V = TypeVar("V", bound=Any, default=Any)
 J = TypeVar("J", bound=Any, default=Any)
@@ -131,7 +131,7 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
     if both `early` and `final=True` are given.
     """
 
-    cut_short_at_end = True
+    cut_short_at_end = True  # tells the engine that the end of the input sends incomplete results
     _partly_late_elsewhere = 0
     """The `partly_late` of the other shards, in a node that `gathered` has made."""
 
@@ -253,7 +253,7 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
         early = checked_early(self, early, final)
         empty_for = checked_empty_for(self, size, empty_for)
         self._is_sliced = isinstance(size, Sliding) and merges_slices(how)
-        """Whether an item goes into one slice of time, from which sliding windows are merged, and not into each."""
+        """Whether an item goes only into one short slice of time. Sliding windows are then merged from the slices."""
         # With slices, only the number of results grows with the overlap, so much more of it is affordable.
         costly_overlap = 10 * MANY_WINDOWS if self._is_sliced else MANY_WINDOWS
         if isinstance(size, Sliding) and size.overlap >= costly_overlap:
@@ -267,7 +267,7 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
         self._final = final
         self._early = early
         self._row_layout = layout
-        # With final=True, the lateness delays each result. Otherwise it is the time in which a result is corrected.
+        # With final=True, the lateness is a `wait` before each result. Otherwise a result is corrected for that long.
         self._options = WindowOptions(
             size=size,
             how=how,
@@ -293,7 +293,7 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
         self._early_at: float | None = None
         """When the next early results are due, by the node's clock; None if no timer is set."""
         self._order_check: ArrivalOrder | None = None
-        """Warns if `sw.first` or `sw.last` get items out of time order. It is false once it has warned."""
+        """Warns if `sw.first` or `sw.last` get items out of time order. The object tests false once it has warned."""
         if isinstance(self._size, Tumbling | Sliding) and folds_by_arrival(self._options.how):
             self._order_check = ArrivalOrder(self, self._options)
 
@@ -301,15 +301,17 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
         """Return a warning if later nodes would mishandle results that are sent again; else None."""
         if self._final is not None or not self._options.resends:
             return None
-        from streamweave_lab.operators.windows.replaced_results import (
-            warning_about_replaced_results,  # it imports sinks
-        )
+        # Imported here, because that module imports sinks.
+        from streamweave_lab.operators.windows.replaced_results import warning_about_replaced_results
 
         return warning_about_replaced_results(self, self._options, edges)
 
     @property
     def judges_rows(self) -> bool:  # type: ignore[override]  # a plain attribute in Node
-        """Whether it decides itself which items are late. Tumbling and sliced windows do, without allowed_lateness."""
+        """Whether it can tell from each item's time if it is late, and needs no watermark at each window end.
+
+        Tumbling and sliced windows can, unless they have an allowed_lateness.
+        """
         allows_lateness = self._options.allowed_lateness or self._options.wait
         return (isinstance(self._size, Tumbling) or self._is_sliced) and not allows_lateness
 
@@ -328,7 +330,7 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
         return being_sent + state.open_panes() if ends else being_sent
 
     def gathered(self, parts: Sequence[Any]) -> Any:
-        """Return a node with the counts of several shards."""
+        """Return a copy of this node, which is the first of `parts`, with the counts of all these shards."""
         whole = super().gathered(parts)
         whole.holds = sum(part.holds for part in parts)
         whole._partly_late_elsewhere = sum(part.partly_late for part in parts) - self.partly_late
@@ -351,7 +353,7 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
             self._state.keep_closed(promised)
             if times and getattr(self._outbox, "was_cut_short", False):
                 warn_of_split_result(self, self._size, times[0], promised)
-        if self._state.row_maker:
+        if self._state.row_maker:  # it makes the flat rows for a dict of folds
             self._state.row_maker.learn(items)
         if self._early is not None and self._early_at is None:
             self._set_early_wakeup()
@@ -384,7 +386,8 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
         self._state.finish()
 
     def frontier_out(self, frontier: float) -> float:
-        """Return the frontier, or the event time of an earlier result that may still be sent."""
+        """Return the frontier to promise downstream. It stays behind while an earlier result may still be sent."""
+        # `reached` subtracts the wait of final=True.
         return self._state.frontier_out(self._state.reached(frontier))
 
     def woken(self, now: float) -> None:
@@ -395,9 +398,12 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
             self._state.send_early()
 
     def made_with(self) -> dict[str, object]:
-        """Return the arguments that give the open windows their meaning; none while there are no windows."""
+        """Return the arguments that give the open windows their meaning; none while there are no windows.
+
+        They are saved with the state, so that a resumed run notices if they have changed.
+        """
         state: WindowState | None = getattr(self, "_state", None)
-        if state is not None and state.is_empty() and not state.has_quiet_keys:
+        if state is not None and state.is_empty() and not state.has_quiet_keys:  # those may still get empty panes
             return {}
         how = self._options.how
         arguments: dict[str, object] = {
@@ -416,7 +422,7 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
         return self._state.state_views()
 
     def _state_tables(self) -> Sequence[Table]:
-        memory = self._state.key_memory
+        memory = self._state.key_memory  # about keys without panes: their closed sessions, or what `empty_for` needs
         return self._state.tables() if memory is None else [*self._state.tables(), memory.table]
 
     def key_for(self, port: str) -> Callable[[Any], Any] | None:
@@ -444,7 +450,7 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
         if self._state.key_memory:
             self._state.key_memory.restore(state)
         self._resumed = True
-        if self._early is not None and self.holds:
+        if self._early is not None and self.holds:  # `holds` counts the items in open windows
             self._set_early_wakeup()
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
@@ -453,6 +459,7 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
         for state in states:
             if not is_same_size(state["size"], size):
                 return dict.fromkeys(deal.shards, state)  # `restore` refuses it, and says why
+        # Each new shard gets all that the old ones have learned about the columns of results.
         rows = {"rows": learned_by_all(state.get("rows") for state in states)} if self._row_layout else {}
         open_by_shard = _STATE_CLASSES[type(self._size)].dealt([state["open"] for state in states], deal)
         memory_class = ClosedSessions if isinstance(self._size, Session) else QuietKeys

@@ -1,6 +1,6 @@
 """Split values of NumPy and pandas into parts that the codec can store, and build them again.
 
-The codec turns the state of nodes into bytes without pickle. It splits any part that is such a value again, so a
+The codec turns the state of nodes into bytes without pickle. A part that is itself such a value is split again, so a
 DataFrame becomes ["frame", columns, index, ...], and each column then ["array", layout, shape, bytes].
 
 Only the libraries' public interfaces are used, so state stays readable with other versions of them. They are imported
@@ -34,13 +34,13 @@ def split_numpy(value: Any) -> list[Any] | None:
 
 
 def build_numpy(parts: list[Any]) -> Any:
-    """Return the value that `split_numpy` has split. An array can be changed in place."""
+    """Return the value that `split_numpy` has split. An array is writable."""
     import numpy as np
 
     match parts:
         case ["scalar", layout, data]:
             return np.frombuffer(bytearray(data), np.lib.format.descr_to_dtype(layout))[0]
-        case ["array", layout, shape, data]:  # frombuffer refuses layouts with addresses
+        case ["array", layout, shape, data]:  # safe for any stored layout: frombuffer refuses those with objects
             return np.frombuffer(data, np.lib.format.descr_to_dtype(layout)).reshape(shape).copy()
         case ["objects", "O" | "T" as kind, shape, items]:
             return np.fromiter(items, object, len(items)).astype(kind).reshape(shape)
@@ -85,6 +85,7 @@ def split_pandas(value: Any) -> list[Any] | None:
 
 
 def _column_values(column: Any) -> Any:
+    """Return the values of a Series or Index as a NumPy array, or as an extension array for a dtype of pandas."""
     import numpy as np
 
     return column.to_numpy() if isinstance(column.dtype, np.dtype) else column.array
@@ -99,7 +100,7 @@ def _split_array(array: Any) -> list[Any] | None:
         return ["categories", array.codes, array.categories, array.ordered]
     if isinstance(dtype, pd.DatetimeTZDtype):
         return ["timestamps", array.tz_convert(None).to_numpy(), _storable_zone(dtype.tz)]
-    if isinstance(dtype, pd.ArrowDtype) and dtype.name == "string[pyarrow]":  # this name would give a StringDtype
+    if isinstance(dtype, pd.ArrowDtype) and dtype.name == "string[pyarrow]":  # read back, it would be a StringDtype
         return ["array", array.tolist(), "utf8[pyarrow]"]
     name = f"string[{dtype.storage}]" if str(dtype) == "string" else str(dtype)
     try:  # the dtype is stored by its name, so that name must give the same dtype again
@@ -110,7 +111,7 @@ def _split_array(array: Any) -> list[Any] | None:
 
 
 def _storable_zone(zone: dt.tzinfo | None) -> str | dt.time | None:
-    """Return the name of a pytz zone, or else a time in the zone, because the codec stores zones only in times."""
+    """Return the name of a pytz zone. Wrap any other zone in a `time`, because the codec cannot store it alone."""
     if zone is None:
         return None
     return getattr(zone, "zone", None) or dt.time(tzinfo=zone)
@@ -168,6 +169,7 @@ def _build_index(values: Any, name: Any, frequency: str | None) -> Any:
 
 
 def _in_zone(utc: Any, zone: str | dt.time | None) -> Any:
+    """Convert times in UTC without a zone to a zone that `_storable_zone` has returned."""
     if zone is None:
         return utc
     return utc.tz_localize("UTC").tz_convert(zone.tzinfo if isinstance(zone, dt.time) else zone)

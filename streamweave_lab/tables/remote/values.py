@@ -45,7 +45,7 @@ _VALUES_PER_CALL = 2000
 _MAX_DEPTH = 20
 """Containers that are nested more deeply are sent as text."""
 _MAX_INT_BITS = 8192
-"""Bits. Python refuses to write much longer numbers with decimal digits."""
+"""Longer integers are sent as hexadecimal text, because Python refuses to write very long ones in decimal."""
 _SEQUENCES = (str, bytes, bytearray, list, tuple, set, frozenset)
 _PLAIN_REPRS = frozenset(kind.__repr__ for kind in _SEQUENCES)
 
@@ -70,11 +70,12 @@ def encoded(node: Any, origin: Origin) -> list[bytes]:
     rows = row_count(node)
     if rows > MOST_ROWS:
         raise TooLargeError(node, f"{rows:,} rows")
-    # The rows of a node with state by key are redacted while they are read.
+    # `visible_part` is applied to each item. `columns_of` itself redacts the state of a keyed node (one that
+    # `shows_state_views`). The items of other nodes are redacted here, as items of their input port.
     visible_part = _without_hidden_fields if shows_state_views(node) else partial(_redacted, origin, f"{node.name}.in")
     # Keys are computed from unredacted items, so they are sent only if the graph has no `redact`.
     table = columns_of(node, "to_pandas()", visible_part, keys=origin.redact is show_item)
-    if not table:
+    if not table:  # there are no rows yet, but the columns may be known
         table = {name: [] for name in origin.columns}
     parts, size = [], 0
     for part in _json_parts(table, origin):
@@ -100,10 +101,11 @@ def _without_hidden_fields(item: Any) -> Any:
         return item if isinstance(item, Mapping | tuple) else values_of(item)
     if fields_or_none(item) is None or kind.__repr__ is Struct.__repr__:  # no fields, or a `repr` that has them all
         return item
-    return show(item, MOST_BYTES)
+    return show(item, MOST_BYTES)  # only its own `repr` knows what to leave out, so send that text
 
 
 def _json_parts(table: Table, origin: Origin) -> Iterator[str]:
+    """Yield the text of the document in parts, each with at most `_VALUES_PER_CALL` values of a column."""
     yield f'{{"names":{_dumps([_encode_value(name, origin, _MAX_DEPTH) for name in table])},"columns":['
     for place, column in enumerate(table.values()):
         yield ",[" if place else "["
@@ -134,7 +136,7 @@ def _encode_value(value: Any, origin: Origin, depth: int) -> Any:
     hide = origin.secrets.hide
     if isinstance(value, BaseException):
         return hide(redact_error(origin.redact, value))
-    value = _without_hidden_fields(to_cell_value(value))
+    value = _without_hidden_fields(to_cell_value(value))  # an Enum, UUID, path and the like become plain values
     if value is None or isinstance(value, bool):
         return value
     if isinstance(value, _SEQUENCES) and type(value).__repr__ not in _PLAIN_REPRS and not is_split(value):
@@ -181,12 +183,11 @@ def _encode_time(value: date | time | timedelta) -> Any:
 
 def decoded(document: Any) -> Table:
     """Return the columns, by name, of a document that `encoded` has written."""
-    return {
-        _hashable(_decode_value(name)): column
-        if set(map(type, column)) <= PLAIN_TYPES
-        else list(map(_decode_value, column))
-        for name, column in zip(document["names"], document["columns"], strict=True)
-    }
+    table: Table = {}
+    for name, column in zip(document["names"], document["columns"], strict=True):
+        is_plain = set(map(type, column)) <= PLAIN_TYPES
+        table[_hashable(_decode_value(name))] = column if is_plain else list(map(_decode_value, column))
+    return table
 
 
 def _decode_value(value: Any) -> Any:
@@ -199,7 +200,7 @@ def _decode_value(value: Any) -> Any:
 
 
 def _hashable(key: Any) -> Any:
-    """Return a key as it has arrived; as text if it was a record or a frozenset, which arrive as dict and list."""
+    """Return a key, or its `repr` if it is unhashable: a record arrives as a dict, and a frozenset as a list."""
     try:
         hash(key)
     except TypeError:

@@ -1,8 +1,9 @@
 """Confirm in the store, for all idle shards of a worker at once, that their last checkpoints are up to date.
 
-A shard is idle while it has nothing to commit; the `Pacer` reports when that begins and ends. One small write does what
-their commits would do besides saving. It shows that the shards are alive and have survived their start, and it finds
-out whether the store is reachable and whether another worker has taken a shard over.
+A shard (a copy of the graph) is idle while it has nothing to commit. Its `Pacer`, which times its commits, reports when
+that begins and ends. A commit does more than save state: it shows that the shard is alive and has survived its start,
+and it finds out whether the store is reachable and whether another worker has taken the shard over. For idle shards,
+one small write does the same.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ class IdlePeriod:
     """One stretch of time in which a shard has nothing to commit."""
 
     writer: ShardWriter
+    """Writes the commits of the shard whose number is `writer.shard`."""
     confirmed_at: float = field(default_factory=SYSTEM_CLOCK.now)
     is_refused: bool = False
     """Whether a confirmation has failed."""
@@ -72,6 +74,7 @@ class IdleShards:
 
     async def _confirm(self, periods: tuple[IdlePeriod, ...]) -> None:
         at = SYSTEM_CLOCK.wall()
+        # A takeover raises the epoch of a shard, and the store confirms only the present one.
         epochs = {period.writer.shard: period.writer.epoch for period in periods}
         try:
             confirmed = await asyncio.to_thread(confirm_in, self._store, self._graph, epochs, at)

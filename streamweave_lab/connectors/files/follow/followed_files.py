@@ -71,7 +71,10 @@ class Entry(NamedTuple):
         return log_of(self.name) != self.log
 
     def open(self, root: Path, *, is_pooled: bool = False) -> LocalInput:
-        """Open the file. Raises: MovedMeanwhileError if its name does not lead to it any more."""
+        """Open the file. A pooled file may be closed between two reads.
+
+        Raises: MovedMeanwhileError if the name does not lead to this file any more.
+        """
         try:
             file = LocalInput(root / self.name, is_pooled=is_pooled)
         except FileNotFoundError:
@@ -89,14 +92,15 @@ class Track:
     entry: Entry
     """The file that had the content at the last poll."""
     text: TextFile | None = None
-    """The parser and its progress. None if it is not to be read: it was rotated before the run began, or is a copy."""
+    """The parser and its progress. None for content that is skipped: rotated before the run began, or a copy."""
     beginning: Fingerprint = NOTHING_READ
-    """The fingerprint of its first bytes, which identifies it while nothing has been read."""
+    """The fingerprint of its first bytes, which identifies the content while none of it has been read."""
     target: str | None = None
     """The path from the root to which its name led, if that was a symbolic link."""
     is_copy: bool = False
     """Whether it only repeats lines of the log's current file, as during logrotate's copytruncate."""
     is_rotated: bool = False
+    """Whether the content is no longer that of the log's current file."""
     is_read: bool = False
     """Whether all bytes of `entry` have been read."""
     has_grown: bool = False
@@ -110,7 +114,7 @@ class Track:
     marks: list[Any] | None = None
     """The saved state of its split (a count and event times), until the split is made."""
     head: bytes = b""
-    """Its first bytes."""
+    """The first bytes of the content."""
     is_listed: bool = True
     """False if it was deleted or moved away, and can only be reached through the open `file`."""
     is_checked: bool = False
@@ -127,7 +131,7 @@ class Track:
 
     @property
     def fingerprint(self) -> Fingerprint:
-        """The fingerprint by which it is recognised."""
+        """The fingerprint that identifies the content: of the bytes read so far, or `beginning` if there are none."""
         return self.text.fingerprint if self.text and self.text.fingerprint.read else self.beginning
 
     def close(self) -> None:
@@ -145,7 +149,7 @@ class Track:
     def snapshot(self) -> dict[str, Any]:
         """Return the state for `restored`."""
         text, split = self.text, self.split
-        parser_has_more = text is not None and (text.ready or text.has_unparsed)
+        parser_has_more = text is not None and (text.ready or text.has_unparsed)  # parsed items, or bytes
         split_has_items = split is not None and split.items
         is_finished = self.is_read and not (self.problem or parser_has_more or split_has_items)
         return {
@@ -156,7 +160,7 @@ class Track:
             "target": self.target,
             "is_copy": self.is_copy,
             "is_rotated": self.is_rotated or not self.is_listed,
-            "is_read": is_finished,
+            "is_read": is_finished,  # unsent items are not saved, so their bytes must be read again
             "has_grown": self.has_grown,
         }
 
@@ -184,7 +188,8 @@ def list_entries(root: Path, wanted: Iterable[str], tracks: list[Track]) -> Step
         entry_by_name[name] = Entry(name, log_of(name))
         if count % FILES_PER_STEP == 0:
             yield 0
-    # A log may go by two names: its own, and that of the file to which it links, whose rotated files lie there.
+    # A log may go by two names, its aliases: its own, and if it is a symbolic link, that of the target. The rotated
+    # files of a link lie next to its target.
     log_by_alias = {entry.log: entry.log for entry in entry_by_name.values()}
     if not tracks:  # later, the tracks know their targets
         for entry in list(entry_by_name.values()):
@@ -195,9 +200,11 @@ def list_entries(root: Path, wanted: Iterable[str], tracks: list[Track]) -> Step
         log_by_alias.setdefault(track.entry.log, track.entry.log)
         if track.target:
             log_by_alias.setdefault(log_of(track.target), track.entry.log)
+    # By inode number alone, without the device, because that is what listing a folder gives.
     log_by_inode = {track.entry.inode[1]: track.entry.log for track in tracks}
     for folder in {posixpath.dirname(log) for log in log_by_alias}:
         yield from _add_rotated(root, folder, log_by_alias, log_by_inode, entry_by_name)
+    # Add sizes and times. Of several names for one file, the first wins, so a wanted name comes before others.
     by_inode: dict[tuple[int, int], Entry] = {}
     for count, (name, entry) in enumerate(entry_by_name.items(), 1):
         with suppress(FileNotFoundError, NotADirectoryError):
@@ -230,5 +237,5 @@ def _add_rotated(
                 log = log_by_alias.get(log_of(name)) or log_by_inode.get(file.inode())
                 if log:
                     entry_by_name[name] = Entry(name, log, is_wanted=False)
-            if count % (4 * FILES_PER_STEP) == 0:
+            if count % (4 * FILES_PER_STEP) == 0:  # reading a name is less work than a `stat`
                 yield 0

@@ -48,14 +48,14 @@ class Partition:
         self.fetched = self.offset
         """All before this offset is in `buffer` or was read. Offsets have holes, from transactions and compaction."""
         self.end = 0
-        """The end of the log, when it was last asked for."""
+        """The offset after the partition's last message, when the broker was last asked."""
         self.buffer: list[Message] = []
         self.buffer_bytes = 0
         """An estimate of the memory that the buffer takes."""
         self.is_fetching = False
         """Whether the partition is assigned to the consumer."""
         self.is_out_of_range = False
-        """Whether the log no longer has the offset `fetched`."""
+        """Whether the broker no longer has the offset `fetched`."""
 
     @property
     def is_fully_fetched(self) -> bool:
@@ -78,7 +78,7 @@ class Partition:
     def append(self, messages: list[Message]) -> None:
         """Add fetched messages to the buffer, except those from `stop` on."""
         self.advance_fetched(_offset(messages[-1]) + 1)
-        if self.is_fully_fetched:
+        if self.is_fully_fetched:  # `fetched` is now `stop`
             messages = [each for each in messages if _offset(each) < self.fetched]
         self.buffer += messages
         self.buffer_bytes += sum(map(len, messages)) + _MESSAGE_OVERHEAD_BYTES * len(messages)
@@ -88,9 +88,10 @@ class Partition:
         self.fetched = max(self.fetched, offset if self.stop is None else min(offset, self.stop))
 
     def empty_chunk(self, gap: str | None = None) -> Chunk:
-        """Return a chunk that tells only where the partition stands."""
+        """Return a chunk that tells only where the partition stands. `gap` is a sentence on missing messages."""
         has_ended = self.is_fully_fetched and not self.buffer
-        return Chunk(self.name, [], [self.offset, self.topic_id, self.stop], has_ended, self.backlog, gap=gap)
+        position = [self.offset, self.topic_id, self.stop]
+        return Chunk(self.name, items=[], position=position, ended=has_ended, backlog=self.backlog, gap=gap)
 
     def take_chunk(self, limit: int, decode: Callable[[list[Any], OriginOf], list[Any]]) -> Chunk:
         """Remove up to `limit` messages from the buffer, and return them as items.
@@ -114,7 +115,7 @@ class Partition:
     def _position_function(self, messages: list[Message]) -> Callable[[int], list[Any]]:
         """Return a function that gives the position after the first `count` of these messages.
 
-        A checkpoint needs it if it falls in the middle of a chunk. It keeps only offsets, so the messages are freed.
+        A checkpoint in the middle of a chunk needs this. The function keeps only offsets, so the messages are freed.
         """
         topic_id, stop = self.topic_id, self.stop
         span = range(_offset(messages[0]), _offset(messages[-1]) + 1)

@@ -32,8 +32,9 @@ class HTTPEndpoint(MessageSink[WebServer]):
     - After 413, it sends less at a time.
     - After 400 or 422, it sends halves until it has found the refused items, which leave by the port `error`. So the
       server must store nothing of a request that it refuses.
-    - A 409 fails the run. It is waited out only if it has Retry-After, or if the server may still work on a request
-      whose answer was lost: for 10 s, or for as long again as that request took.
+    - A 409 fails the run, with two exceptions in which the sink waits. One is a 409 with Retry-After. The other is
+      that the server may still work on a request whose answer was lost: the sink then allows it 10 s, or as long again
+      as that request took.
     """
 
     _server_type = WebServer  # the base class turns an address into this

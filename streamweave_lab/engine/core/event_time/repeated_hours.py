@@ -17,14 +17,14 @@ _QUARTERS_IN_A_DAY = 96
 _MOST_YEARS = 100
 """At most so many years are searched for one batch."""
 _LAST_YEAR = 8000
-"""Later years would soon exceed the range of `datetime`."""
+"""Counted from 1970. Later years would soon exceed the range of `datetime`."""
 
 
 def first_repeated(zone: tzinfo, times: Sequence[float]) -> float | None:
-    """Return one of the times that the clocks showed again later; None if there is none."""
+    """Return one of `times` that lies in a repeated hour of `zone`; None if there is none."""
     earliest, latest = _span(times)
-    first, last = (int(min(max(time // _YEAR, 0), _LAST_YEAR)) for time in (earliest, latest))
-    for year in range(first, min(last, first + _MOST_YEARS) + 1):
+    first_year, last_year = (int(min(max(time // _YEAR, 0), _LAST_YEAR)) for time in (earliest, latest))
+    for year in range(first_year, min(last_year, first_year + _MOST_YEARS) + 1):
         for start, end in _repeated_in(zone, year):
             if earliest < end and start <= latest:
                 repeated = [time for time in times if start <= time < end]
@@ -37,7 +37,7 @@ def _span(times: Any) -> tuple[float, float]:
     """Return the earliest and the latest of the times."""
     if isinstance(times, list):
         return min(times), max(times)
-    return times.seconds.min(), times.seconds.max()  # the times of columns
+    return times.seconds.min(), times.seconds.max()  # a batch of columns has its times in a NumPy array
 
 
 @lru_cache(maxsize=256)
@@ -47,7 +47,7 @@ def _repeated_in(zone: tzinfo, year: int) -> list[tuple[float, float]]:
     offsets = [_offset(day, zone) for day in days]
     intervals = []
     for day, before, after in zip(days, offsets, offsets[1:], strict=False):
-        if after < before:
+        if after < before:  # the clocks go back during this day; find the quarter of an hour
             quarters = (day + n * _QUARTER for n in range(_QUARTERS_IN_A_DAY + 1))
             change = next(instant for instant in quarters if _offset(instant, zone) != before)
             intervals.append(((change - (before - after)).timestamp(), change.timestamp()))

@@ -20,15 +20,14 @@ if TYPE_CHECKING:
 
 
 class Reopening:
-    """One restart of a node from the snapshot `kept`. Create it while the node is still open."""
+    """One restart of a node from `kept`, its snapshot at the last checkpoint. Create this while the node is open."""
 
     def __init__(self, state: NodeRunner, kept: NodeSnapshot | None) -> None:
         node = state.node
         self.kept = kept
         """While a source is closed, a checkpoint saves this snapshot for it."""
-        uses_snapshot = (
-            type(node).restart_from is not Sink.restart_from
-        )  # most sinks ignore the snapshot, so save the copy
+        # `restart_from` chooses the state to restore. That of Sink ignores its argument, so a copy would be wasted.
+        uses_snapshot = type(node).restart_from is not Sink.restart_from
         saved = plain_copy(kept.state) if kept is not None and uses_snapshot else None
         self._restart_state = node.restart_from(saved)
         """The state that each attempt restores; None if there is none."""
@@ -56,7 +55,7 @@ class Reopening:
             raise
 
     def count_lost(self, state: NodeRunner) -> None:
-        """Count the items that the node held before, and does not hold any more."""
+        """Count as dropped the items that the node held before the restart, and does not hold any more."""
         state.drop("failure", max(0, self._items_held - state.node.holds))
 
 

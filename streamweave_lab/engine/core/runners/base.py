@@ -3,6 +3,9 @@
 Each node has one runner, a `NodeRunner`, which inherits from this class and adds the turns. A turn is one short call in
 which the node takes a batch of items, a watermark (a promise that no earlier event time follows) or a barrier (a
 checkpoint, a new configuration, or the end of the input). The node's own `send`, `reject` and `tell` end up here.
+
+The `core` is the run's scheduler. Setting a node's `bit` in `core.changed` has it check whether that node can take a
+turn. *Admission* limits how many items the sources bring in. A *drill* is a fault that a user causes on purpose.
 """
 
 from __future__ import annotations
@@ -38,6 +41,7 @@ if TYPE_CHECKING:
 
 
 _FIRST_BATCH = 1
+"""The size of a node's first batch if sizes adapt. It is small, because the cost of an item is not known yet."""
 
 
 class NodeFailed(BaseException):
@@ -90,7 +94,7 @@ class RunnerBase:
     """Whether the node's input has ended for good, and not only for a suspend."""
 
     finished_earlier = False
-    """Whether that had already happened in the run that has handed its state over to this one."""
+    """Whether the input had already ended for good in the run that has handed its state over to this one."""
 
     was_cut_short = False
     """Whether the run resumes from an end or a drain, at which open windows were sent."""
@@ -120,7 +124,7 @@ class RunnerBase:
     """Measures how late items come. Set if the node can find items late."""
 
     _doubts: DataWarnings | None = None
-    """Set once an expression of the node has met an ambiguous value or an absent field."""
+    """Gives the warnings once an expression of the node has met an ambiguous value or an absent field."""
 
     reading: Channel
     """The input from which the node has got its latest batch."""
@@ -153,7 +157,7 @@ class RunnerBase:
 
         # Event time, in seconds. Minus infinity means that there is none yet.
         self.frontier = -inf
-        """The node expects no more items before this time."""
+        """The event time before which the node expects no more items."""
         self.promised = -inf
         """The last watermark that the node has sent."""
         self.newest = -inf
@@ -161,12 +165,12 @@ class RunnerBase:
         self.idle = False
         """Whether the node has told its receivers not to wait for its watermarks."""
         self.rows_behind = False
-        """Whether items may come whose times carry the watermark that they were behind (`BehindTime`)."""
+        """Whether event times may be `BehindTime`s: floats that carry the watermark which their item was behind."""
 
         # Life cycle
         self.open = False
         self.finished = False
-        """Whether the node has sent its last barrier. It has `ended` once no item of it waits for room any more."""
+        """Whether the node has sent its last barrier. It has `ended` once none of its output waits for room."""
         self.ended = False
         self.ended_at: float | None = None
         self.needs_no_more = False
@@ -222,6 +226,7 @@ class RunnerBase:
     def seconds_run(self, now: float) -> float:
         """Return the seconds in which the node itself was working, including the turn in progress. From any thread."""
         seconds, core = self.run_seconds, self.core
+        # `current` has the turn. The time of a chain's turn is divided among its nodes only afterwards.
         if core.current is not self or (self.chain is not None and self.chain.running):
             return seconds
         return seconds + max(0.0, now - core.turn_began)
@@ -250,14 +255,14 @@ class RunnerBase:
 
     @property
     def room_needed(self) -> int | None:
-        """How many items must be in and before the node to keep it busy, if it knows that better than admission."""
+        """How many items must be in the node and its queues to keep it busy; None to let admission estimate that."""
         return None
 
     def latency(self, each: float | None) -> float | None:
         """Return the seconds from when an item enters until it leaves; None if that is not known yet.
 
-        `each` is the measured number of seconds of work for one item. A node that works only in its turns has no
-        latency.
+        `each` is the measured number of seconds of work for one item. For a node that works only in its turns, the
+        answer is 0.
         """
         return 0.0
 
@@ -269,7 +274,7 @@ class RunnerBase:
         return 0
 
     def needs_for(self, port: str, items: float, gain: float) -> float:
-        """Return how many items the node must take to send `items` on a port that sends `gain` for each one taken."""
+        """Return how many items the node must take to send `items` on `port`. `gain` is items out for each item in."""
         return items / gain
 
     # What the node calls
@@ -287,9 +292,9 @@ class RunnerBase:
                 core.changed |= channel.receiver_bit
 
     def reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
-        """Count a failure, and send the item to the error port. If that is not connected, the run fails."""
+        """Count a failure, and send the item to the error port. If that is not connected, supervision decides."""
         self.errors += 1
-        self.core.failed_frames.free_with_next(error)
+        self.core.failed_frames.free_with_next(error)  # so that tracebacks do not keep local variables alive
         if isinstance(error, StopIteration):  # loops in C would take it for the end of the items
             error = RuntimeError("the function raised StopIteration").with_traceback(error.__traceback__)
         if time is not None:
@@ -299,10 +304,10 @@ class RunnerBase:
         kind = kind_of_error(error, kinds)
         kinds[kind] = kinds.get(kind, 0) + 1
         if not self.outs.get("error"):
-            if self.core.restarts.tolerate(self, error, item, 1):
+            if self.core.restarts.tolerate(self, error, item, items=1):  # supervision may drop the item instead
                 return
             raise NodeFailed(failure)
-        self.core.refused(failure, kind)
+        self.core.refused(failure, kind)  # for the run's report of rejected items
         self.send("error", [failure], None if time is None else [time], may_defer=False)
 
     def late(self, items: list[Any], times: list[float]) -> None:
@@ -312,13 +317,13 @@ class RunnerBase:
             self.gauge.late(items, times)
         if self.outs.get("late"):
             if self.rows_behind:
-                times = without_watermarks(times)
+                times = without_watermarks(times)  # plain floats instead of BehindTimes
             self.send("late", items, times, may_defer=False)
         else:
             self.drop("late", len(items))
 
     def drop(self, cause: str, items: int) -> None:
-        """Count dropped items under one of the causes of `Loss`, and warn of the first ones."""
+        """Count dropped items under one of the causes of `Loss`, and warn when a cause occurs for the first time."""
         if not items:
             return
         if cause not in self.dropped_by and cause not in ("end", "pipe"):  # the run's last event tells of these
@@ -329,7 +334,8 @@ class RunnerBase:
         self.dropped += items
 
     def left_in_pipe(self, items: int) -> None:
-        """Count the items that the node has read and not sent when it is closed, for a restart or at the run's end."""
+        """Count as dropped the items that a node has read and not sent when it is closed."""
+        # `open` is still True during a restart, and already False at the run's end.
         self.drop("failure" if self.open else "pipe", items)
 
     def tell(self, event: str, message: str, level: str) -> None:

@@ -4,13 +4,19 @@ A watermark promises that no item with an earlier event time follows. A barrier 
 configuration or the end of the input; the core has each source `inject` it between two batches.
 
 - Credit: admission limits the items in flight by granting each source a number of items. A source that has used them up
-  is "held" until admission's next review.
+  is "held" until admission's next review. The *bottleneck* is the node whose pace sets the credit.
 - Idleness (`idle_after=`): a source that has had nothing for long tells the nodes after it not to wait for its
   watermarks.
 - Silence (`advance_when_silent`): such a source moves its watermark on with the clock instead.
 
-The base class has the channels and the counters. Its `_mark_all` sends a watermark or barrier on all outputs, and
-setting the source's `bit` in `core.changed` has the scheduler check whether it can take a turn.
+The base class has the channels and the counters, and these members:
+
+- `_mark_all` sends a watermark or barrier on all outputs. `Watermark(None)` says that the source is idle.
+- `newest` is the newest event time so far, and `promised` the last watermark sent. Both begin as -inf.
+- `limit` and `cost.largest` bound the size of a batch. `reopening` is set while a restart has the source closed.
+- Setting `bit` in `core.changed` has the scheduler check whether the source can take a turn.
+
+A *drill* is a fault that a user causes on purpose.
 """
 
 from __future__ import annotations
@@ -73,9 +79,9 @@ class SourceRunner(NodeRunner):
         """Whether a drill makes the source seem to have no items."""
         self.requested_wait: float | None = None
         """The seconds that the source asked to wait when it last had no items. Single-stepping resets and reads it."""
-        for name, value in written_options(node).items():
+        for name, value in written_options(node).items():  # converts short forms such as lag = "5min"
             setattr(node, name, value)
-        if node.pauses:
+        if node.pauses:  # it wants a clock that stands still while the run is paused
             node.clock = core.held_clock
         self.watermarker = Watermarker(
             node.time, node.lag, core.granularity, core.row_granularity, self.reject, ahead_of(node)
@@ -91,7 +97,9 @@ class SourceRunner(NodeRunner):
         self._has_seen_times = False
         self._changing_zone = changing_zone_of(node.time)
         """The source's time zone if its clocks change; None once a time was found in the repeated hour."""
-        self._calendar_warnings = CalendarWarnings(node, (core.graph._whole or core.graph).edges)
+        whole_graph = core.graph._whole or core.graph  # on workers, `core.graph` is only one shard's part
+        self._calendar_warnings = CalendarWarnings(node, whole_graph.edges)
+        """Is false if no calendar window needs a warning."""
         self._is_needed = True
         """False once no downstream node wants more items."""
         self.credit = inf
@@ -105,7 +113,7 @@ class SourceRunner(NodeRunner):
         self.held_by: Channel | None = None
         """While the source waits for credit: the edge before the node that has enough work. Barriers still pass."""
         self.is_flowing = True
-        """False from when the source has no items until it sends some. Meanwhile it is not held, so silence counts."""
+        """False from an empty poll until the next items. Such a source is never held, so that it can become idle."""
         self.advanced_at = self.quiet_since
         """When `newest` last rose."""
         self.sent_when_advanced = 0
@@ -114,9 +122,11 @@ class SourceRunner(NodeRunner):
         """The event time of the last item."""
         self.first_sent_at: float | None = None
         self.deliveries = 0
+        """How often the source has sent items."""
         self._trend = BacklogTrend(node)
         self.waited = 0.0
-        """Seconds that an async source took for its last items. It gets credit so much earlier for the next."""
+        """Seconds that an async source took for its last items. Admission grants its next credit that much earlier."""
+        # `makes_lists` promises a new list from each poll. It counts only in the class that defines `poll`.
         class_with_poll = next(cls for cls in type(node).__mro__ if "poll" in vars(cls))
         self._copies_lists = not (declares(class_with_poll, "makes_lists") and node.makes_lists)
         """Whether to copy the lists that the source returns, because it may fill them again."""
@@ -188,7 +198,7 @@ class SourceRunner(NodeRunner):
             can_flush = activity is BUSY and self._can_flush_waiting()  # what was sent already needs no credit
             if not can_flush:
                 return BLOCKED
-        if self.gate is not None and activity is BUSY and self.gate.hides_input():
+        if self.gate is not None and activity is BUSY and self.gate.hides_input():  # a gate may withhold turns
             return IDLE
         return activity
 
@@ -201,12 +211,13 @@ class SourceRunner(NodeRunner):
         if self.source.time is None:
             self._mark_all(Watermark(None))  # no time means "idle": nobody waits for this source's watermarks
         elif self.source.idle_after is not None and self.source.idle_after < inf:
-            # It was idle at its checkpoint. But items may have come since, and other sources must not make them late.
             if self.idle:
+                # It was idle at its checkpoint. But items may have come since, and other sources must not make them
+                # late. So it is waited for again, though only for FIRST_ITEMS_SECONDS.
                 self._cease_idling()
                 self.quiet_since -= max(0.0, self.source.idle_after - FIRST_ITEMS_SECONDS)
             self._watch_for_idleness()
-        if self.source._advances_after is not None:
+        if self.source._advances_after is not None:  # the seconds given to `advance_when_silent`
             self.silence = Silence(self.source._advances_after, self.core.clock.now())
             self._watch_for_silence()
 
@@ -224,7 +235,8 @@ class SourceRunner(NodeRunner):
             room = max(1, int(self.credit))
         errors_before = self.errors
         answer = _SILENCE if self.is_silenced else self.poller.poll(min(self.limit, room, self.cost.largest))
-        if refused := self.errors - errors_before:  # the node on the port `error` may be the slow one
+        # Items that the source has rejected use credit too, because the node on the port `error` may be the slow one.
+        if refused := self.errors - errors_before:
             self.is_flowing = True
             self._use_credit(refused)
         if isinstance(answer, _ITEM_LISTS) and len(answer):
@@ -269,7 +281,7 @@ class SourceRunner(NodeRunner):
     def _deliver_stamped(self, items: list[Any], times: list[float] | None = None) -> None:
         """Send items with watermarks between them. `times` are their event times, if those are known already."""
         trail = self.trail
-        before = self.watermarker.newest - self.source.lag
+        last_watermark = self.watermarker.newest - self.source.lag
         batch_times: list[float] = []
         if self.watermarker.newest == -inf and not self._has_seen_times:
             self._check_for_number_dates(items)
@@ -277,9 +289,10 @@ class SourceRunner(NodeRunner):
             if isinstance(entry, Watermark):
                 assert entry.time is not None  # noqa: S101 - a watermarker is never idle
                 # The trail needs only batches within which the watermark moved, unless it keeps all.
-                if trail is not None and (trail.keeps_all or (entry.time > before and len(batch_times) > 1)):
-                    trail.add(batch_times, self.items_out["out"] - len(batch_times), before, entry.time)
-                before = entry.time
+                if trail is not None and (trail.keeps_all or (entry.time > last_watermark and len(batch_times) > 1)):
+                    sent_before = self.items_out["out"] - len(batch_times)
+                    trail.add(batch_times, sent_before, last_watermark, entry.time)
+                last_watermark = entry.time
                 self.frontier = self.promised = max(self.frontier, entry.time)
                 self._mark_all(entry)
             else:
@@ -300,7 +313,7 @@ class SourceRunner(NodeRunner):
             self.advanced_at = self.quiet_since
             self.sent_when_advanced = self.items_out["out"]
         self.newest = self.watermarker.newest
-        if self.newest >= DATES_END and not self._warned_of_unit:
+        if self.newest >= DATES_END and not self._warned_of_unit:  # the year 10000, so hardly seconds
             self._warn_of_unit(unit_advice(self.newest))
 
     def _check_for_number_dates(self, items: list[Any]) -> None:
@@ -323,7 +336,10 @@ class SourceRunner(NodeRunner):
         self.core.report("source.time_unit", f"{self.node.name}: {advice}", level="warning", node=self.node.name)
 
     def _tell_of_rows_behind(self) -> None:
-        """Tell the windows that judge each row that some times now carry the watermark that they were behind."""
+        """Tell the windows that decide by themselves which items are late that there is something to decide.
+
+        The watermarker has met an item behind its watermark, and has attached that watermark to the item's time.
+        """
         self.watermarker.rows_behind = False
         for window in self.core.row_judging_windows:
             window.rows_behind = True
@@ -336,7 +352,7 @@ class SourceRunner(NodeRunner):
             return
         if barrier.last and self._is_needed and self.reopening is None:
             self._send_read_ahead()
-        if self.node._emitted:
+        if self.node._emitted:  # items that the node has emitted and not sent yet
             self.node.flush()
         if barrier.last:
             if self.newest > self.promised and not barrier.suspend:
@@ -362,6 +378,7 @@ class SourceRunner(NodeRunner):
 
     def _send_read_ahead(self) -> None:
         """Send the items that the source has taken in and cannot read again, such as the lines of a pipe."""
+        # Such a source has this method. It stops reading, and returns how many items it still has.
         stop_reading = getattr(type(self.source), "_engine_stop_reading", None)
         count = stop_reading(self.source) if stop_reading else 0
         if count and not self.is_silenced and isinstance(items := self.source.poll(count), _ITEM_LISTS):
@@ -378,6 +395,7 @@ class SourceRunner(NodeRunner):
 
     def tell(self, event: str, message: str, level: str) -> None:
         """Report an event. If it says that input was lost, list that among the losses, without a count."""
+        # The cause "pipe" stands for input that was read and not sent. If that is listed, it already tells of a loss.
         if event in _LOST_INPUT_EVENTS and self._is_needed and "pipe" not in self.dropped_by:
             self.dropped_by = self.dropped_by | {"input": 0}
         super().tell(event, message, level)
@@ -387,6 +405,7 @@ class SourceRunner(NodeRunner):
         self._cease_idling()
 
     def _cease_idling(self) -> None:
+        """Count the quiet time anew, and have the receivers wait for this source's watermarks again."""
         self.quiet_since = self.core.clock.now()
         if self.idle and not self.finished:
             self.idle = False
@@ -399,6 +418,7 @@ class SourceRunner(NodeRunner):
         self.quiet_since = self.core.clock.now()
 
     def _seek_after_restart(self, kept: NodeSnapshot | None) -> None:
+        """Move a source that saves no state of its own to its saved position."""
         if kept is not None and kept.state is None and kept.position:
             self.source.seek(kept.position)
 
@@ -425,9 +445,8 @@ class SourceRunner(NodeRunner):
         self._alarms[purpose] = self.core.host.call_at(when, callback)
 
     def _on_poll_due(self) -> None:
-        if (
-            self.wait_until is not None and self.core.clock.now() >= self.wait_until - _SHORTEST_WAIT
-        ):  # timers may be early
+        # A timer may fire a little early.
+        if self.wait_until is not None and self.core.clock.now() >= self.wait_until - _SHORTEST_WAIT:
             self.wait_until = None
             self.core.mark_changed(self.bit, at_once=True)
 
@@ -439,6 +458,7 @@ class SourceRunner(NodeRunner):
             self.silence.begin(self.core.clock.now())
 
     def _watch_for_silence(self) -> None:
+        """Count the silence so far, and set the timer for the next count."""
         if self.silence is not None and not self.finished and not self.core.halted:
             self._call_at("silence", self.core.clock.now() + self.silence.tick, self._watch_for_silence)
             self._count_silence(self.silence)
@@ -452,7 +472,7 @@ class SourceRunner(NodeRunner):
         if is_blocked or is_stopped or self.watermarker.newest == -inf:
             silence.begin(now)
         elif self.has_input():
-            silence.is_due = True
+            silence.is_due = True  # there may be items, so `step` counts after the next empty poll
         elif seconds := silence.count(now, self.quiet_since):
             self._advance_by_silence(seconds)
 
@@ -465,11 +485,12 @@ class SourceRunner(NodeRunner):
         self.watermarker.newest = newest
         self.frontier = self.promised = max(self.promised, newest - self.source.lag)
         self._mark_all(Watermark(self.promised))
-        if self.idle:  # the receivers count a source again when it promises something
+        if self.idle:  # that watermark has ended the idleness for the receivers, so declare it again
             self._mark_all(Watermark(None))
         self.core.mark_changed(self.bit)
 
     def _watch_for_idleness(self) -> None:
+        """Check for idleness, and set the timer for the next check."""
         after = self.source.idle_after
         if after is None or after == inf or self.finished:
             return

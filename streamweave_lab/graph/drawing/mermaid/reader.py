@@ -48,7 +48,7 @@ class Flowchart:
     edges_with_one_port: frozenset[EdgeShape] = frozenset()
     """Edges whose label names only one port, as in `a -->|late| b`.
 
-    The shape has it as the output port; only the real nodes can tell whether it is theirs or the input port.
+    `shape` takes that name as the output port. Only the real nodes can tell whether it is the input port instead.
     """
 
 
@@ -115,6 +115,7 @@ class _Statements:
         self._open_subgraphs: list[_Subgraph] = []
         """The subgraphs whose `end` has not come yet, the innermost last."""
         self._link_ids: set[str | None] = set()
+        """The ids that links were given, as in `a e1@--> b`."""
 
     def read(self, statement: str, line: int) -> None:
         if statement.startswith(COMMENT):
@@ -165,7 +166,7 @@ class _Interpreter:
         self._line_by_id = dict(parsed.line_by_box)
         node_subgraphs = [subgraph for subgraph in parsed.subgraphs if subgraph.is_node()]
         self._node_id_by_box = {box_id: subgraph.id for subgraph in node_subgraphs for box_id in subgraph.box_ids}
-        """Only for the nodes that are drawn as subgraphs. The id of such a subgraph stands for itself."""
+        """Only for the nodes that are drawn as subgraphs. The id of such a subgraph maps to itself, too."""
         self._port_by_box: dict[str, _Port] = {}
         for subgraph in node_subgraphs:
             self._node_id_by_box[subgraph.id] = subgraph.id
@@ -208,9 +209,10 @@ class _Interpreter:
             raise GraphError(
                 f"line {line}: {frames.pop()!r} is a frame around nodes; draw the edge to a node inside it"
             )
-        return not self._is_binding(source) and not self._is_binding(target)  # the comment of a binding has its edge
+        return not self._is_binding(source) and not self._is_binding(target)  # a comment already says where it is bound
 
     def _make_edge(self, link: Link, line: int) -> EdgeShape:
+        """Return the edge of a link. Its ports come from the boxes of ports, or else from the label."""
         ports = ("out", "in") if link.label is None else ports_of(link.label)  # None if the label has no "->"
         names_one_port = ports is None
         if ports is None:
@@ -241,9 +243,10 @@ class _Interpreter:
     def _is_binding(self, node_id: str) -> bool:
         """Return whether a box is no node, but only shows an input or output of the whole graph."""
         name = self._node_name(node_id)
-        if node_id in self._node_id_by_box or name in self._comments.kinds:
+        if node_id in self._node_id_by_box or name in self._comments.kinds:  # a subgraph, or a comment gives its kind
             return False
         label = unquoted(self._parsed.label_by_box.get(node_id) or "")
+        # `outer_names` are those of the graph's inputs and outputs.
         return name in self._comments.outer_names or label in self._comments.outer_names
 
     def _node_id(self, box_id: str) -> str:

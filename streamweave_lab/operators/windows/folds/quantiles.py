@@ -1,9 +1,9 @@
 """The aggregate `sw.quantiles`, such as the median of a window, in bounded memory.
 
 It is a Fold, which updates an accumulator with each item. The accumulator is a `Sketch`: it keeps the first 512 values
-as they are, so that small windows (panes) are exact. Beyond that it moves them into a t-digest, a summary of some
-hundred weighted means (centroids) from which quantiles are estimated. The t-digest comes from Apache DataSketches,
-which the extra `sketches` installs.
+as they are, so that small panes (the items of one key in one window) are exact. Beyond that it moves them into a
+t-digest, a summary of some hundred weighted means (centroids) from which quantiles are estimated. The t-digest comes
+from Apache DataSketches, which the extra `sketches` installs.
 """
 
 from __future__ import annotations
@@ -76,10 +76,10 @@ def quantiles(f: Any, *shares: float) -> Fold[Any, Any]:
         merge=Sketch.merge,
         save=Sketch.save,
         load=Sketch.load,
-        at_once=AtOnce(f, Sketch.take),
+        at_once=AtOnce(f, Sketch.take),  # adds the values of many items in one call
         name="quantiles",
         of=f,
-        check=_check_all_finite,
+        check=_check_all_finite,  # lets an item be refused before any aggregate has changed
         columns=_column_suffixes(shares),
     )
     is_users_function = expression_of(f) is None  # and not made from a field name or sw.col
@@ -94,7 +94,7 @@ def _column_suffixes(shares: tuple[float, ...]) -> tuple[str, ...]:
 
 
 def _skipping(fold: Fold[Any, Any], f: Callable[[Any], Any]) -> Fold[Any, Any]:
-    """Return the same fold for a field, whose missing values are skipped."""
+    """Return a variant of `fold` that skips missing values (None), and refuses texts and durations."""
 
     def present(values: list[Any]) -> list[Any]:
         kept = [value for value in values if value is not None]

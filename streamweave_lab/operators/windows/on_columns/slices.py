@@ -3,8 +3,11 @@
 A slice is a short interval of event time, and `SlicedState` later merges consecutive slices into windows. For each key,
 `slice.panes` has an entry `(arrival number, accumulator)`; the number keeps keys in the order of their arrival.
 
-`intervals` finds the slice of each row, and `state.place_of` says for each slice whether its rows are late. The rows
-are then grouped by slice and key (`Groups` has the `first_rows` of the groups), and each group updates its entry.
+`intervals(times, around)` returns the distinct `(start, end)` that the function `around` gives for the times, and for
+each row the index of its interval. That finds the slice of each row, and `state.place_of` says for each slice whether
+its rows are late. The rows are then grouped by slice and key, and each group updates its entry. Of a `Groups`,
+`first_rows` has the index of each group's first row.
+
 `NeedsRows` is raised, before any entry has changed, if columns cannot give exactly the result of rows.
 """
 
@@ -30,6 +33,7 @@ from streamweave_lab.operators.windows.slices.state import Cut, SlicedState
 def take_sliced(state: SlicedState, columns: Columns, times: Times) -> None:
     """Add each row to its slice, with the same result as `state.take` has for rows. Raises: NeedsRows."""
     if cuts := _cuts(state, times):
+        # Each part between two cuts goes to `_take`. `take_part` falls back to rows for a part that needs them.
         state.take_between(cuts, len(columns), lambda part: take_part(state, _take, columns[part], times[part]))
     else:
         _take(state, columns, times)
@@ -39,14 +43,16 @@ def _cuts(state: SlicedState, times: Times) -> list[Cut]:
     """Return where to interrupt the batch to send windows, as `(row index, watermark)`.
 
     `times.watermarks` has, for each row, how far its source had promised event time to be. A row must miss the windows
-    that had ended by then, so these are sent first. The engine sets `rows_behind` if the node is to judge that.
+    that had ended by then, so these are sent first. The engine sets `rows_behind` on the node's outbox (its
+    runner) once such rows may come.
     """
     if times.watermarks is None or not state.node._outbox_for("take").rows_behind:
         return []
     rows = np.flatnonzero(times.seconds < times.watermarks)
     if not len(rows):
         return []
-    # Of the rows behind watermarks between the same two ends, only the first that has missed a window can need a cut.
+    # Group these rows by the last window end that their watermark had passed. A row has missed a window if it lies
+    # before that end. In each group only the first such row can need a cut; `state.cuts` decides whether it does.
     bounds, interval_of_row = intervals(times.watermarks[rows], state.options.size.ends_around)
     last_ends = np.array([ended for ended, _ in bounds])
     has_missed = times.seconds[rows] < last_ends[interval_of_row]
@@ -59,7 +65,7 @@ def _take(state: SlicedState, columns: Columns, times: Times) -> None:
     """Take a batch within which no window has to be sent. Raises: NeedsRows."""
     bounds, interval_of_row = intervals(times.seconds, state.grid.around)
     places = [state.place_of(start) for start, _ in bounds]
-    if any(place.windows for place in places):  # windows that have panes of their own, as after they were sent
+    if any(place.windows for place in places):  # these are kept whole and not in slices, as after they were sent
         raise NeedsRows("an item within allowed_lateness sends its windows again")
     slices = [place.slice for place in places]  # None where the rows are late
     if None not in slices:
@@ -79,13 +85,13 @@ def _take(state: SlicedState, columns: Columns, times: Times) -> None:
 
 def _add_to_slices(state: SlicedState, columns: Columns, interval_of_row: Any, slices: list[Any]) -> None:
     """Add each row to the pane of its key, in the slice of its interval. Raises: NeedsRows."""
-    groups = Groups.of_codes(interval_of_row, len(slices))
+    groups = Groups.of_codes(interval_of_row, len(slices))  # one group for each slice that has rows
     keys: list[Any] = [None] * len(groups.first_rows)
     if (key_expression := expression_of(state.options.key)) is not None:  # None if the Window has no key
         groups, keys = by_key(groups, key_expression, columns)
     slice_of_group: list[Slice] = [slices[index] for index in interval_of_row[groups.first_rows].tolist()]
     entries = [time_slice.panes.get(key) for time_slice, key in zip(slice_of_group, keys, strict=True)]
-    initial = state.initial  # gives a fresh initial accumulator for any key
+    initial = state.initial  # `initial[key]` is a fresh accumulator, whatever the key
     copy = state.merging.copy
     if copy is None:  # accumulators never change in place
         before = [state.fold.initial if entry is None else entry[1] for entry in entries]
@@ -93,7 +99,7 @@ def _add_to_slices(state: SlicedState, columns: Columns, interval_of_row: Any, s
         before = [initial[None] if entry is None else copy(entry[1]) for entry in entries]
     after = folded(state.fold, before, groups, columns)
     _check_kinds(state, keys, after)
-    arrivals = state.arrivals
+    arrivals = state.arrivals  # counts the arrival numbers
     newest = state.newest  # for each key, the slice in which it got an entry last
     for time_slice, key, entry, accumulator in zip(slice_of_group, keys, entries, after, strict=True):
         if entry is None:
@@ -103,7 +109,7 @@ def _add_to_slices(state: SlicedState, columns: Columns, interval_of_row: Any, s
             time_slice.panes[key] = entry[0], accumulator
         if time_slice.table is not None:
             time_slice.table.touch((key,))  # marks the key as changed for the next checkpoint
-    if state.options.early:
+    if state.options.early:  # early results are sent only for keys that have changed
         for time_slice, key in zip(slice_of_group, keys, strict=True):
             state.note_change(time_slice, key)
 

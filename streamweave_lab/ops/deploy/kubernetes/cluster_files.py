@@ -59,7 +59,10 @@ def cluster_files(options: PodOptions, cluster: Cluster) -> dict[str, str]:
 
 
 def _deployment(options: PodOptions, name: str, component: str, pod: Manifest, replicas: int | None) -> Manifest:
-    """Return a Deployment that ends old pods first, because workers with another version could not work with them."""
+    """Return a Deployment. With `replicas=None` the autoscaler sets their number.
+
+    An update ends all old pods first, because pods of two versions could not work together.
+    """
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",

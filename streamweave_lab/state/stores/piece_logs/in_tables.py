@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from streamweave_lab.state.stores.database import Database
 
 LARGE_BYTES = 64_000_000
-"""A state of more bytes is cut into pieces. A database copies a cell several times, and takes none above 1 GB."""
+"""A state of more bytes is cut into pieces. A database copies each value several times, and allows only 1 GB."""
 
 TABLES = {
     "streamweave_pieces": "(log TEXT NOT NULL, number BIGINT NOT NULL, data BYTEA NOT NULL, PRIMARY KEY (log, number))",
@@ -52,7 +52,7 @@ def with_large_states_cut(checkpoint: Checkpoint) -> tuple[Checkpoint, Logs]:
     for node, state in checkpoint.nodes.items():
         node_logs = []
         tail = state.data
-        if state._before is not None and state._before.count:  # the pieces that the engine has made
+        if state._before is not None and state._before.count:  # the `Pieces` that precede `data`
             node_logs.append(state._before)
         if len(tail) > LARGE_BYTES:
             node_logs.append(cut_up(tail))
@@ -64,7 +64,10 @@ def with_large_states_cut(checkpoint: Checkpoint) -> tuple[Checkpoint, Logs]:
 
 
 def write_pieces(db: Database, logs: Logs, where: str) -> None:
-    """Write the new pieces. Raises: LostPiecesError, before anything is written."""
+    """Write the new pieces. `where` names the store in the error.
+
+    Raises: LostPiecesError, before anything is written, if earlier pieces of a log are gone.
+    """
     for node, node_logs in logs.items():
         for pieces in node_logs:
             check_earlier(pieces, partial(_are_there, db), node=node, where=where)
@@ -101,7 +104,7 @@ def ids_and_uses(db: Database, graph: str) -> tuple[list[int], dict[int, set[str
 
 
 def delete_unused(db: Database, graph: str, uses: Mapping[int, set[str]], kept: Iterable[int]) -> None:
-    """Delete the `uses` of a graph other than those of the checkpoints `kept`, and the pieces that nobody uses then."""
+    """Delete a graph's `uses` except those of the checkpoints `kept`, and then the pieces that nobody uses."""
     gone = uses.keys() - kept
     for checkpoint in sorted(gone):
         db.execute("DELETE FROM streamweave_piece_uses WHERE graph = ? AND checkpoint = ?", (graph, checkpoint))
@@ -109,7 +112,7 @@ def delete_unused(db: Database, graph: str, uses: Mapping[int, set[str]], kept: 
     released = {log for checkpoint in gone for log in uses[checkpoint]}
     for log in sorted(released - still_used):
         # This UPDATE only locks the log, which other graphs may use too.
-        # Of two transactions that delete the last two uses, the second must see that the first has done so.
+        # If two transactions delete its last two uses, each would otherwise still see the other's, and keep the pieces.
         db.execute("UPDATE streamweave_pieces SET number = 0 WHERE log = ? AND number = 0", (log,))
         db.execute(_DELETE_UNUSED, (log, log))
 
@@ -132,6 +135,7 @@ def fetch_pieces(db: Database, log: str, count: int) -> Iterator[bytes | None]:
         size += sizes.get(last) or 0
         if size >= PIECE_BYTES or last == count - 1:
             rows = db.execute(fetch, (log, first, last)).fetchall()
+            # SQLite lets a damaged row hold any type. As b"" it fails the reader's check.
             found = {number: data if isinstance(data, bytes) else b"" for number, data in rows}
             yield from map(found.get, range(first, last + 1))
             first = last + 1

@@ -6,6 +6,11 @@ some rows when a node does need them.
 
 Where arrays could give another result than rows, or would be slower, this falls back to the dicts of the base class,
 and notes why in the source's `_columns_problem`. It needs NumPy and pyarrow.
+
+The base class reads the file, and calls `_records` with each batch and a `Column` for each of its columns. A Column is
+`(name, values, arrays)`, where `values(*arrays)` makes Python values. `arrays[0]` has the data: an Arrow array, a range
+(a pandas index), or a list that repeats one constant. Only Parquet's old INT96 times have a second array, with the same
+times in nanoseconds.
 """
 
 from __future__ import annotations
@@ -36,28 +41,31 @@ if TYPE_CHECKING:
 _FEWEST_ROWS = 500
 """Smaller batches are quicker as rows. As columns, each of very many such files would be opened twice."""
 _BLOCK_BYTES = 4 * 2**20
+"""About the most data in one Block."""
 _LARGE_BLOCK_FACTOR = 4
 """A Block is so many times larger if the event loop has little to do for each of its rows."""
 _ALWAYS_ALLOWED_ROWS = 1024
-"""A Block may have so many rows however many files are open. Their batches are in memory anyway."""
+"""The limit for many open files never makes a Block smaller than this, as their batches are in memory anyway."""
 
 
 class ColumnarBlocks(ColumnarRows):
     """The rows of an open file, as Columns wherever those give exactly the same."""
 
-    _in_large_batches = True
+    _in_large_batches = True  # the base class then decodes more rows at a time
 
     def __init__(self, file: ColumnarFile, content: Content, source: _ColumnarSource) -> None:
         super().__init__(file, content)
         self._source = source
         self._risky_names = {name for name, field in self._fields.items() if not is_always_readable(field)}
         """The columns whose type allows values that Python cannot hold, such as a date after the year 9999."""
-        self._is_merged = source.time is not None and source._has_several
+        has_several_files = source._has_several
+        self._is_merged = source.time is not None and has_several_files
         """Whether the rows are merged with those of other files, by event time."""
-        self._is_small = source._has_several
+        self._is_small = has_several_files
         """Whether the previous batch was small. Only two small batches in a row cause a fallback to rows.
 
-        So a single small file, and the short last batch of a large file, stay columns.
+        So a single small file, and the short last batch of a large file, stay columns. With several files this starts
+        as True, so that a small first batch is enough.
         """
 
     def _records(self, batch: Batch, columns: list[Column], start: int) -> Iterator[Records]:
@@ -74,6 +82,7 @@ class ColumnarBlocks(ColumnarRows):
         rows_that_fit = _BLOCK_BYTES * count // max(1, batch.rows.get_total_buffer_size())
         max_rows = max(1, min(max_rows, rows_that_fit))
         while start < count:
+            # The reader lowers `max_records_at_once` while many files are open, so that they fit in memory.
             allowed_rows = max(_ALWAYS_ALLOWED_ROWS, 2 * self._content.max_records_at_once)
             end = min(count, start + min(max_rows, allowed_rows))
             items = _columns_of(columns, start, end - start)
@@ -83,12 +92,12 @@ class ColumnarBlocks(ColumnarRows):
                 self._source._columns_problem = problem
                 yield from super()._records(batch._replace(rows=batch.rows[:end]), columns, start)
             else:
-                yield Records(batch.first + start, items, Repeated(batch.checksum, end - start), {})
+                yield Records(batch.first + start, items, checksums=Repeated(batch.checksum, end - start), detected={})
             start = end
 
     def _is_cheap_on_loop(self, columns: list[Column]) -> bool:
         """Return whether rows cost the event loop little: no files are merged, and all used columns are cheap."""
-        wanted = self._source._columns_wanted
+        wanted = self._source._columns_wanted  # what the following nodes read
         used_arrays = (each.arrays[0] for each in columns if wanted is None or each.name in wanted.fields)
         return not self._is_merged and all(map(_is_cheap, used_arrays))
 
@@ -106,7 +115,8 @@ class ColumnarBlocks(ColumnarRows):
     def _why_no_event_times(self, items: Columns) -> str | None:
         """Return why the event times for a merge of files cannot be computed from these columns; None if they can.
 
-        The merge would then make the rows on the event loop. It is better to make them here, in the thread.
+        Without those times, the merge would make the rows on the event loop. It is better to make them here, in the
+        reading thread.
         """
         source = self._source
         if source.time is not None and self._is_merged:
@@ -189,7 +199,7 @@ def _take(values: Any, rows: Any) -> Any:
         return [values[row] for row in rows.to_pylist()]
     try:
         return values.take(rows)
-    except pa.ArrowNotImplementedError:  # views of texts
+    except pa.ArrowNotImplementedError:  # Arrow has no `take` for string views
         return pa.concat_arrays([values.slice(row, 1) for row in rows.to_pylist()])
 
 

@@ -54,7 +54,9 @@ class Peek(NamedTuple):
     """
 
     first: ReadResult
+    """Has only the first record, if there is one."""
     pickled_others: bytes = b""
+    """A ReadResult with the records after the first; empty if they were not kept."""
 
     def others(self) -> ReadResult:
         """Return the records after the first. Call this only if `pickled_others` is not empty."""
@@ -67,11 +69,14 @@ class RecordFile:
 
     def __init__(self, read: ReadRecords, content: Content, name: str, progress: Progress, stop: Event) -> None:
         self.content = content
-        may_skip = max(0, progress.taken - 1)
+        may_skip = max(0, progress.taken - 1)  # all but the last record that was read, whose checksum is needed
         self._batches = self._batches_after(read(content, name, may_skip, stop), progress, stop)
 
     def read(self, min_records: int, max_batch_records: int) -> ReadResult:
-        """Read batches until they have at least `min_records` records, or the file ends. An error is returned too."""
+        """Read batches until they have at least `min_records` records, or the file ends.
+
+        The parser is asked to keep each batch to `max_batch_records`. Its error is returned, and not raised.
+        """
         self.content.max_records_at_once = max_batch_records
         batches = []
         count = 0
@@ -86,7 +91,7 @@ class RecordFile:
         return ReadResult(batches, has_ended=True)
 
     def peek(self, min_records: int) -> Peek:
-        """Read about `min_records` records and close the file. A small file then need not be opened again."""
+        """Read about `min_records` records and close the file. If they are all it has, it need not be opened again."""
         with closing(self):
             result = self.read(min_records, min_records)
         batches = [batch for batch in result.batches if batch.items]
@@ -94,7 +99,7 @@ class RecordFile:
             return Peek(result)
         head = batches[0]
         first = ReadResult([head._replace(items=list(head.items[:1]), checksums=head.checksums[:1])], has_ended=False)
-        are_rows = all(isinstance(each.items, list) for each in batches)
+        are_rows = all(isinstance(each.items, list) for each in batches)  # and not arrays of columns
         if min_records > 1 and result.error is None and are_rows:
             with suppress(Exception):  # a user's class may refuse to be pickled
                 others = result._replace(batches=[head.after(1), *batches[1:]])
@@ -115,7 +120,7 @@ class RecordFile:
                 if stop.is_set():
                     raise InterruptedError("the source was closed")
                 if not is_verified:
-                    already_read = progress.taken - records.first
+                    already_read = progress.taken - records.first  # `first` is the batch's index in the file
                     if already_read > len(records.items):
                         continue
                     if records.checksums[already_read - 1] != progress.checksum:
