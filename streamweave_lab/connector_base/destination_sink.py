@@ -7,8 +7,9 @@ a *driver*, which buffers the rows, writes them and retries. There are two drive
 - `AtOnce` writes them as they come. It is used without checkpoints, and for built-in sinks on one event loop that have
   an `Undoable`, with which a resumed run removes the rows from after its checkpoint.
 
-The mixin `Committing` gives the sink `_link`, its connection to the run. `_placement` is None unless it is on a shard.
-If a run resumes on other shards than before, a `Handover` first finishes the work of the sink's earlier copies.
+A shard is a copy of the graph on a worker; its *epoch* rises whenever a worker takes it over. The mixin `Committing`
+gives the sink `_link`, its connection to the run. `_placement` is None unless the sink is on a shard. If a run resumes
+on other shards than before, a `Handover` first finishes the work of the sink's earlier copies.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ class DestinationSink(Sink[Any], Committing):
         self._loop_thread_id = get_ident()
         self._handover = None
         self._driver = self._new_driver()
-        self.wake_at(self.clock.now())
+        self.wake_at(self.clock.now())  # the engine calls `woken` once the run has begun
 
     def accepts(self, port: str) -> bool:
         """Return whether there is room for more rows."""
@@ -216,7 +217,10 @@ class DestinationSink(Sink[Any], Committing):
         return self._can_undo and not self._replaces_by()
 
     def _can_write_anew(self) -> bool:
-        """Return whether rows can be numbered from 0 again. Not with a `layout`, which may place them by number."""
+        """Return whether rows can be numbered from 0 again.
+
+        They cannot if the destination has the method `layout`, which may place rows by their number.
+        """
         try:
             return optional_method(copy(self).destination(), "layout") is None
         except user_failure():  # `destination` may need what `opened` prepares

@@ -55,7 +55,7 @@ class BaseRun(AnyRun, Run):
     """A run that this process has started. Its subclasses add the verbs that depend on where the nodes are."""
 
     _has_warned = False
-    """Whether the run has warned of its losses, which it does only once."""
+    """Whether the run has warned of its losses (the items that it has dropped), which it does only once."""
     _has_raised = False
     """Whether a caller has got the failure of the run as an exception."""
     _outlives_process = False
@@ -226,7 +226,7 @@ class BaseRun(AnyRun, Run):
             await self._until_over()
             self.raise_failure()
         status = self.status()
-        if has_no_viewer(self) and not self._has_warned:
+        if has_no_viewer(self) and not self._has_warned:  # no console or log has shown the losses
             self._has_warned = True
             warn_of_losses(self.name, status.losses)
         return status
@@ -288,9 +288,8 @@ class BaseRun(AnyRun, Run):
         """Return what `reload` would change now, and change nothing. Raises: ConfigError."""
         present = self._require_config()
         planned = plan(present, present.reread())
-        return self.changes.with_notes_on_unused_fields(
-            planned
-        )  # this adds a note on each change that would not reach the nodes
+        # This adds a note on each change that would not reach the nodes.
+        return self.changes.with_notes_on_unused_fields(planned)
 
     @on_own_loop
     async def plan(self) -> Plan:
@@ -361,7 +360,7 @@ class BaseRun(AnyRun, Run):
             raise failure
 
     async def _until_started(self) -> None:
-        """Wait for a start that the caller of `graph.start` could not wait for."""
+        """Wait until the run has started, in case `graph.start` has returned before that."""
 
     @abstractmethod
     async def _until_over(self) -> None:
@@ -394,7 +393,7 @@ class BaseRun(AnyRun, Run):
             if (failure := self.failure) is not None:
                 record.failure = without_frames(failure, shown(failure))
             record.last_status = self.status()
-            record.active_run = None
+            record.active_run = None  # this reference has kept the run alive until now
 
     def _tell(self, event: str, message: str, level: str = "info") -> None:
         """Add an event, from any thread. It is added on the run's loop: now if that is the running one, else soon."""
@@ -408,16 +407,19 @@ class BaseRun(AnyRun, Run):
     @property
     @abstractmethod
     def _recording(self) -> Recording | None:
-        """The object that records the history of the run, if there is one."""
+        """The object that records the run's Statuses and events, its *past*, if there is one."""
 
     def _keep_recent(self) -> None:
+        """Keep the last ten minutes in memory from now on, because a console may attach later."""
         if self._recording is not None:
             self._recording.keep_recent()
 
     def _may_have_past(self) -> bool:
+        """Return whether a console should call `_fetch_past`."""
         return self.status().checkpoint is not None
 
     async def _fetch_past(self) -> Past:
+        """Return what is recorded of earlier runs in the same store, and of the last minutes of this one."""
         return await asyncio.to_thread(self._read_past)
 
     def _read_past(self) -> Past:

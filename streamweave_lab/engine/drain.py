@@ -29,7 +29,7 @@ from streamweave_lab.status.losses import losses_text
 Report = TypeVar("Report")
 
 _FIRST_CHECK_SECONDS = 0.1
-"""When a drain first checks whether it will end in time. A quick drain is spared that diagnosis of the whole run."""
+"""When a drain first checks whether it will end in time. The check is costly, and a quick drain ends before it."""
 _CHECKS_PER_TIMEOUT = 30
 
 
@@ -37,6 +37,7 @@ class _TimedEnd(ABC, Generic[Report]):
     """The part that a drain and a suspend share: ending the sources, the time limit, and delivering the report."""
 
     verb: ClassVar[str]
+    """Either "drain" or "suspend"."""
     _force_timer: asyncio.TimerHandle
     """Calls `_end_by_force` when the time is up. Set by `_start`."""
 
@@ -65,6 +66,7 @@ class _TimedEnd(ABC, Generic[Report]):
             self._force_timer = self._loop.call_later(timeout, self._end_by_force)
 
     def _start(self, *, at_once: bool = False) -> None:
+        """Set the timer for the time limit, and end the sources."""
         self._force_timer = self._loop.call_later(self.timeout, self._end_by_force)
         if at_once:
             self._end_sources()
@@ -104,6 +106,7 @@ class Drain(_TimedEnd[Drained]):
         self._checkpoint_problem: str | None = None
         """Set if the time was up while only the last checkpoint was missing."""
         self._requested_by = ACTING.get()
+        """Who has asked for the drain. Events take their author from the context variable ACTING."""
         with run.events.changing_state():
             run.lifecycle.move(State.DRAINING, "drain")
             run.requested_end = self
@@ -166,7 +169,7 @@ class Drain(_TimedEnd[Drained]):
     def _warn_if_late(self) -> None:
         """Warn once, as soon as it seems that the time will be up before the work is done."""
         run = self._run
-        work_ahead = diagnose(run.core, "draining", {}, {}).to_drain
+        work_ahead = diagnose(run.core, "draining", splits={}, servers={}).to_drain
         elapsed = run.core.clock.now() - self.began
         forecast = waiting_drain(work_ahead, elapsed, self.timeout) if work_ahead else None
         if forecast and forecast.will_drop:
@@ -238,7 +241,9 @@ class Suspend(_TimedEnd[Checkpointed]):
             self._end_by_force()
         complete = not run.dropped and not any(runner.node.holds for runner in run.core.runners)
         seconds = run.core.clock.now() - began
-        return Drained(complete, seconds, {}, run.dropped, replaced_by=run.events.replaced_by, losses=run.losses)
+        return Drained(
+            complete, seconds, phases={}, dropped=run.dropped, replaced_by=run.events.replaced_by, losses=run.losses
+        )
 
     def _why_not_saved(self) -> str:
         run = self._run
@@ -261,4 +266,4 @@ class Suspend(_TimedEnd[Checkpointed]):
             problem = f"its checkpoint was not written within {self.timeout:g} s; the write may still complete"
         self._timeout_problem = problem
         message = f"stopped, not suspended: {problem}"
-        run.end(State.STOPPED, lambda: run.add_end_event("run.stopped", message, "warning", "not_suspended"))
+        run.end(State.STOPPED, lambda: run.add_end_event("run.stopped", message, "warning", cause="not_suspended"))

@@ -94,11 +94,12 @@ class Execution:
         self.name = graph.name
         self.config = config
         self.host = where
+        """The word for the Status. The Host itself is in the core."""
         self.loop = loop
         self.lifecycle = Lifecycle(graph.name)
 
-        # The run works on shallow copies of the nodes. So it shares a list that a node's `__init__` has made with
-        # earlier runs of the graph, until `renew_first_values` replaces that list.
+        # The run works on shallow copies of the nodes. If a node's `__init__` has made a list, the run thus shares it
+        # with earlier runs, until `renew_first_values` replaces it. Shards, which have a `cluster_run`, skip this.
         self._shared_attributes = {node.name: note_first_values(node) for node in graph if graph.cluster_run is None}
         self.core = Core(graph, [copy.copy(node) for node in graph], clock, host, batch_size)
 
@@ -148,7 +149,7 @@ class Execution:
 
         # The end
         self.requested_end: Ending | None = None
-        """The drain or suspend, once one has begun. It stays after the end, with its report."""
+        """The drain (finish all items) or suspend (save them), once one has begun. It stays after the end."""
         self.ended_at: float | None = None
         """Wall time in seconds; None until `end`."""
         self.ended_now: float | None = None
@@ -171,6 +172,7 @@ class Execution:
 
     def _connect_core_to_events(self) -> None:
         """Let the parts of the core that quote items or report by themselves use this run's events and redaction."""
+        # Each `write` turns an item into the text that may be shown, and each `report` adds an event.
         for runner in self.core.runners:
             if runner.gauge is not None:  # it keeps examples of late items
                 runner.gauge.write = self.events.texts.item
@@ -214,7 +216,7 @@ class Execution:
             self.renew_first_values()
             open_nodes(self.core, self.config, {})
         else:
-            open_nodes(self.core, self.config, self.resume_from.kept)
+            open_nodes(self.core, self.config, self.resume_from.kept)  # the saved snapshots, by node
         if self.checkpointer is not None:
             self.checkpointer.prepare()
 
@@ -269,7 +271,7 @@ class Execution:
                         self.checkpointer.end()  # it writes the last checkpoint, and then calls `finish`
                 case RunFailed(node, error, item, why, interrupts):
                     self.failed(node, item, error, why)
-                    if interrupts:
+                    if interrupts:  # the error is Ctrl-C
                         raise error
                 case LoopClosing():
                     self.abandon()
@@ -337,6 +339,7 @@ class Execution:
     @property
     def is_suspending(self) -> bool:
         """Whether windows stay open at the end: in a suspend, or with `at_end="suspend"` unless the run is drained."""
+        # `keeps_open` is the core's flag for `at_end="suspend"`.
         return self.lifecycle.state is State.SUSPENDING or (self.core.keeps_open and self.draining is None)
 
     def finish(self) -> None:
@@ -362,7 +365,7 @@ class Execution:
         self.end(State.STOPPED, self._add_stopped_event)
 
     def _add_stopped_event(self) -> None:
-        self.add_end_event("run.stopped", "stopped", "warning" if self.losses else "info", "stopped")
+        self.add_end_event("run.stopped", said="stopped", level="warning" if self.losses else "info", cause="stopped")
 
     def failed(self, node: str, item: Any, error: BaseException, why: str = "") -> None:
         """End the run because `node` failed; "" if no single node did. `item` is NO_ITEM if one item is not the cause.
@@ -380,7 +383,7 @@ class Execution:
             return
         unfinished = [source for source in self.core.sources if not source.finished]
         self.failed("", NO_ITEM, AbandonedError(why, describe_progress(unfinished)))
-        if self.events.newest:
+        if self.events.newest:  # the events, newest first
             message = self.events.newest[0].message
             if not advice_of(self.losses):  # otherwise the message names the places already
                 message += describe_drops(self.dropped)
@@ -446,7 +449,7 @@ class Execution:
                 if state is State.FAILED:
                     self.add_end_event("run.failed", message, "error")
                 else:
-                    self.add_end_event("run.stopped", message, "error", "stopped")
+                    self.add_end_event("run.stopped", message, "error", cause="stopped")
             finally:
                 if self.requested_end is not None:
                     self.requested_end.finish()
@@ -501,5 +504,6 @@ class Execution:
 
 
 def _take_apart(weak_core: ref[Core]) -> None:
+    """Release the nodes and their items, if the core still exists."""
     if (core := weak_core()) is not None:
         take_apart(core)

@@ -54,7 +54,7 @@ _SETTINGS: dict[str, Callable[[Any], bool]] = {
         isinstance(value, dict) and all(isinstance(each, str) for each in (*value, *value.values()))
     ),
 }
-"""Attributes that are ours if they have such a value."""
+"""Attributes that are ours if their value passes this test."""
 
 _OPTIONS: dict[str, tuple[type, ...]] = {
     **dict.fromkeys(("ahead", "max_bytes", "max_seconds"), (int, float)),
@@ -99,7 +99,7 @@ def is_our_member(name: str, member: Any, *, is_read: bool) -> bool:
         return inspect.isgeneratorfunction(member) and not is_read
     if not is_read:  # then only the engine can call it
         return True
-    if name in ("make_durable", "on_key_expired"):  # a call too many does less harm than rows that are lost
+    if name in ("make_durable", "on_key_expired"):  # if in doubt, ours: an extra call harms less than lost rows
         return not inspect.iscoroutinefunction(member)
     # The class calls the method itself. It is an override too only if its parameters have the hook's very names.
     hook_names = _HOOK_PARAMETERS[name]
@@ -135,6 +135,7 @@ def override_warning(name: str, member: Any, hook: Any) -> str | None:
 
 
 def _accepts_arguments(function: Any, arguments: int) -> bool:
+    """Return whether a function can be called with so many positional arguments."""
     try:
         signature_of(function).bind(*range(arguments))
     except (TypeError, ValueError):

@@ -44,13 +44,13 @@ class ShownEnd:
     """How it ended, in words that continue a sentence which begins with "the run"."""
     is_bad: bool
     number: int | None
-    """In its record; None without one."""
+    """The run's number in the record; None without a record."""
     started_at: float | None
     at: float
     """When it ended or was last heard of, as wall time in seconds."""
     uptime: float
     has_ending: bool
-    """False if the run fell silent."""
+    """Whether the run itself has reported its end; False if it fell silent."""
     traceback: str | None
 
 
@@ -148,11 +148,14 @@ class KeptRun:
 
 
 def within_limits(runs: Sequence[KeptRun]) -> tuple[KeptRun, ...]:
-    """Return the newest and the longest runs. The oldest lose their frames if all together are too large."""
+    """Return those of `runs` (oldest first) that a console keeps: the newest, and the longest of the others.
+
+    The oldest lose their frames if all together are too large.
+    """
     chosen = [runs[i] for i in choose_runs([run.last_reported.uptime for run in runs])]
     bytes_left = 2 * HISTORY_BYTES
     for i, run in reversed([*enumerate(chosen)]):
-        bytes_left -= sum(map(len, run.history))
+        bytes_left -= sum(map(len, run.history))  # a History yields its frames, as bytes
         if bytes_left < 0:
             chosen[i] = replace(run, history=History())
     return tuple(chosen)
@@ -175,8 +178,8 @@ def _summary_then(status: Status) -> Entry:
 
 
 def _translated(frames: Iterable[bytes], old: Status, new: Status) -> list[bytes]:
-    """Return frames of the graph of `old` as frames of the graph of `new`. What is new has done nothing in them."""
-    before, now = layout(old), layout(new)
+    """Return frames of the graph of `old` as frames of the graph of `new`. New nodes and edges count 0 in them."""
+    before, now = layout(old), layout(new)  # the index of each number, by keys such as ("parse", "errors")
     if before == now:
         return list(frames)
     # Each old frame gets a 0 and a NaN at its end, from which the numbers of new nodes and edges are taken.

@@ -220,6 +220,7 @@ class Notifier:
             asyncio.get_running_loop().call_soon(self._report_if_open)
 
     def _report_if_open(self) -> None:
+        """Call `_report`, unless the `notifying` block has ended meanwhile."""
         if _NOTIFIERS.get(self._run) is self:
             self._report()
 
@@ -283,7 +284,7 @@ def _describe_progress(status: Status) -> Iterable[str]:
 
 
 _MAX_STATUS_BYTES = 500
-"""Bytes. systemd ignores a message of more than 4096 bytes completely."""
+"""The limit for a status line. systemd ignores a message of more than 4096 bytes completely."""
 
 
 def status_line(sentence: str) -> str:

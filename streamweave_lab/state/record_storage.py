@@ -94,7 +94,7 @@ class FolderRecordStorage:
     def delete(self, name: str) -> None:
         """Delete a file."""
         with suppress(FileNotFoundError):
-            patiently((self._folder / name).unlink)
+            patiently((self._folder / name).unlink)  # on Windows, this waits for programs that have it open
 
     def free_bytes(self) -> int | None:
         """Return the room on the folder's disk; None if the disk does not tell its size."""
@@ -105,6 +105,7 @@ class FolderRecordStorage:
         """Do nothing: no file stays open."""
 
     def _folder_mode(self) -> int:
+        """Return the permissions for the new folder: those of the file `as_private_as`, or else the default."""
         with suppress(FileNotFoundError):
             if self._as_private_as is not None:
                 mode = self._as_private_as.stat().st_mode & 0o666

@@ -83,7 +83,7 @@ class Row(TypedDict):
     """The row number that is shown, from 1."""
     cells: list[str]
     exact: list[str | None]
-    """The numbers that are rounded in `cells`."""
+    """For each cell that shows a rounded number, the exact one; None for the others."""
     bar: tuple[float, float] | None
     """Where the bar begins and how long it is, in percent."""
 
@@ -110,7 +110,7 @@ def read_page(node: Any, origin: Origin, query: Query) -> Page:
     """Return the rows that `query` asks for. Only sorting looks at all items, and it keeps only the best of them."""
     if origin.remote is not None:
         page = convert(origin.remote.ask("/table", asdict(query)), Page)
-        page["note"] = origin.remote.noted(page["note"])
+        page["note"] = origin.remote.noted(page["note"])  # adds that the run has ended or restarted, if so
         return page
     read_values, hide = reader_of(node, origin), origin.secrets.hide
     total = row_count(node)
@@ -147,7 +147,7 @@ def _sorted_entries(node: Any, origin: Origin, query: Query, column: str) -> lis
     """Return the entries of the page when all rows are sorted by `column`."""
     entries, end = entries_of(node), query.start + query.rows
     first_n = nlargest if query.descending else nsmallest
-    # Sort keys begin with 0 or 1, so rows without a value come last in both directions.
+    # `order_of` gives pairs that begin with 0 or 1, or None. So rows without a value come last in both directions.
     missing = (-1, 0) if query.descending else (2, 0)
     if origin.redact is show_item and column not in ("key", "rank"):  # the item need not be split, which is faster
         best = first_n(end, entries, key=lambda entry: order_of(value_of(entry[_ITEM], column)) or missing)
@@ -168,6 +168,7 @@ def misfit(node: Any, origin: Origin, query: Query) -> str:
 
 
 def _misfit(records: list[Values], query: Query) -> str:
+    """Return why `sort` or `bars` names no suitable column of these rows, or "" if both are fine."""
     names = list(dict.fromkeys(name for record in records for name in record))
     for option, name in (("sort", query.sort), ("bars", query.bars)):
         if names and name is not None and name not in names:
@@ -282,7 +283,7 @@ def _are_numbers(column: list[Any]) -> bool:
 class _Cell(NamedTuple):
     text: str
     exact: str | None = None
-    """The whole number, if `text` has it rounded."""
+    """The number with all its digits, if `text` has it rounded."""
 
 
 def _format_cells(column: list[Any], hide: Callable[[str], str]) -> list[_Cell]:
@@ -298,7 +299,7 @@ def _format_cells(column: list[Any], hide: Callable[[str], str]) -> list[_Cell]:
 
 
 def _bars(column: list[Any]) -> list[tuple[float, float] | None]:
-    """Return bars that all begin at zero, those of negative numbers to the left."""
+    """Return the left edge and length of each bar, in percent. Bars grow from zero, negative ones to the left."""
     amounts = [amount(value) for value in column]
     known = [0.0, *(each for each in amounts if each is not None)]
     one_percent = max(known) / 100 - min(known) / 100  # divided first, so that huge numbers do not overflow

@@ -1,8 +1,9 @@
 """The coordinator's knowledge of each shard, and the health of the cluster that follows from it.
 
-Workers describe their shards in their answers to heartbeats, and `Roster.take` notes each answer. A shard's *epoch*
-rises whenever a worker takes it over, so an answer with a lower epoch comes from an old copy and is ignored. A shard
-for which nobody answers in time is *missing*. The roster adds an event for each such change.
+A *shard* is a copy of the graph that handles some of the keys, and *commits* when it saves a checkpoint. Workers
+describe their shards in their answers to heartbeats, and `Roster.take` notes each answer. A shard's *epoch* rises
+whenever a worker takes it over, so an answer with a lower epoch comes from an old copy and is ignored. A shard for
+which nobody answers in time is *missing*. The roster adds an event for each such change.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ MISSING_SECONDS = 3.0
 RESTART_SECONDS = 10.0
 """After this time a missing shard is started on another worker, although its own worker is still connected."""
 _CAUSES_OF_ONE_NODE = ("outage", "hanging_item")
+"""The causes of not being ready that are reported for each node, and not once for the whole run."""
 SKEW_SECONDS = 30.0
 """A run whose shards have had different configurations ("skew") for this long is not ready."""
 
@@ -38,6 +40,7 @@ class KnownShard:
     worker: Member = field(default_factory=lambda: Member(""))
     """At first a placeholder without an address."""
     answer: ShardAnswer = field(default_factory=lambda: ShardAnswer(epoch=0, status=None))
+    """The last answer. If the shard cannot start, its `status` is None, and its `problem` says why."""
     status: Status | None = None
     """Its last Status, which stays while the shard is missing."""
     earlier: Status | None = None
@@ -96,6 +99,7 @@ class Roster:
         self._configs_agreed_at = SYSTEM_CLOCK.now()
         """When all shards last had the same configuration."""
         self._cannot_commit = False
+        """Whether the last `report_changes` found a shard whose commits fail."""
 
     def working(self) -> list[KnownShard]:
         """Return the shards that have not ended."""
@@ -195,8 +199,8 @@ class Roster:
         yield from self._reasons_of_shards()
 
     def _reasons_of_shards(self) -> Iterator[tuple[str, ReasonCause]]:
-        """Yield the shards' own reasons: one for each cause, but of outages and hangs one for each node."""
-        reasons: dict[tuple[ReasonCause, str], str] = {}
+        """Yield why single shards are not ready. Of shards with the same trouble, only one is quoted."""
+        reasons: dict[tuple[ReasonCause, str], str] = {}  # by cause and subject; "" if the subject does not matter
         for shard in self.answering():
             if shard.status is None:
                 continue
@@ -207,6 +211,7 @@ class Roster:
                 elif cause in ("stuck", "stalled_loop"):
                     reasons[cause, ""] = f"shard {shard.number}: {reason}"
         for shard in self.working():
+            # A shard that cannot read the store may count as missing. Its problem is shown while its worker answers.
             if shard.answer.store_problem and SYSTEM_CLOCK.now() <= (shard.heard_at or 0.0) + MISSING_SECONDS:
                 # "the run waits" is the subject of a shard's own reason when the store is away.
                 reasons.setdefault(("outage", "the run waits"), f"shard {shard.number}: {shard.answer.store_problem}")
@@ -214,6 +219,7 @@ class Roster:
             yield reason, cause
 
     def _has_skew(self) -> bool:
+        """Return whether the shards that have started run with different versions of the configuration."""
         return len({shard.answer.config_version for shard in self.answering() if shard.answer.status}) > 1
 
     def _commit_problems(self) -> list[str]:

@@ -1,8 +1,10 @@
 """Send: the sending end of an edge between shards. To the shard that runs it, it is an ordinary sink.
 
-It sorts the items by receiving shard, and copies each watermark to all of them. When it has enough items, and at each
+A shard is a copy of the graph that handles some of the keys. The Send sorts the items by receiving shard, and copies
+each watermark (the promise that no earlier event time follows) to all receivers. When it has enough items, and at each
 checkpoint, it *seals* them: each receiver's entries become a numbered block in the shard's outbox (`Outgoing`). The
-next commit publishes these blocks in the store.
+next *commit*, which saves a checkpoint, publishes these blocks in the store. It also brings back the `readings`, which
+say by edge how far the receivers have read.
 
 It also does flow control. Items are *in flight* until a commit reports that their receivers have read them. While as
 many are in flight as the `Allowance` permits, the Send `is_full`, and the shard's sources wait.
@@ -33,11 +35,14 @@ _BLOCKS_IN_FLIGHT = 5
 _SMALL_BLOCK = 64
 """The fewest items for each receiver in a block, on an edge with a fixed capacity."""
 _HOP_SHARE = 0.5
-"""Each edge between shards on an item's path adds this share to the time in flight: it waits for its last receiver."""
+"""The share by which each edge between shards on an item's path lengthens the allowed time in flight.
+
+On each such edge, a block counts as read only when its last receiver has read it.
+"""
 _SLOW_HOP_SHARE = 0.05
-"""The same if a slow node sets the pace. A drain has to wait for all these items."""
+"""The same if a slow node sets the pace. More items would then only delay a drain, which must finish them all."""
 _MAX_UNPUBLISHED_BLOCKS = 1000
-"""Blocks for each receiver. This limits those that have only watermarks."""
+"""The most blocks that may wait for a commit, for each receiver. No other limit counts blocks without items."""
 
 
 class Route(NamedTuple):
@@ -52,7 +57,7 @@ class Route(NamedTuple):
     later_edges: frozenset[str] = frozenset()
     """The edges between shards that come after it."""
     later_hops: int = 0
-    """The highest number of those edges that one item passes."""
+    """The highest number of those edges ("hops") that one item passes."""
 
 
 class Send(Sink[Any]):
@@ -88,6 +93,7 @@ class Send(Sink[Any]):
         self._shards_of = shards_of
         self._route = route
         self._grid = None if granularity is None else grid_of(granularity)
+        """The window boundaries: `at(n)` is number n, and `passed(time)` the number of the last one up to `time`."""
 
     def measure_lateness(self, rule: LateRule, upstream: Upstream) -> None:
         """Have the engine measure here how late items come, because the receivers get only some watermarks."""
@@ -105,7 +111,9 @@ class Send(Sink[Any]):
         minimum = ceil((route.capacity or FEWEST_ITEMS) / route.senders)
         self._allowance = Allowance(minimum, by_passage=route.capacity is None)
         self._passage = Passage(route.later_hops) if route.capacity is None else None
+        """Without a fixed capacity: counts an item as read only when it has passed the later edges too."""
         self._credit = Credit()
+        """The coordinator's estimate: how many `items` may safely be in flight, and whether a later node `is_slow`."""
         self._learned_from: tuple[object, float] | None = None
         """The inputs from which the Passage last learned. It need not learn again until they change."""
         self._entries: dict[int, list[Entry]] = {receiver: [] for receiver in self._receivers}
@@ -118,6 +126,7 @@ class Send(Sink[Any]):
         """Whether the items in `_items` have event times. One batch cannot mix both kinds."""
         self._is_poll_scheduled = False
         self._has_stopped = False
+        """Whether the nodes before this one were told that no receiver needs more items."""
         self._exact_from = -inf
         """The next window boundary. A watermark from this time on must keep its place among the items."""
 
@@ -142,7 +151,7 @@ class Send(Sink[Any]):
                 times[shard].append(time)
         self._unsealed_items += len(batch)
         self._total_items += len(batch)
-        self._outgoing.note_items(self.edge, True)
+        self._outgoing.note_items(self.edge, has_items=True)
         if self._unsealed_items >= self._block_size():
             self._seal()
         self._update_flow_control()
@@ -166,7 +175,7 @@ class Send(Sink[Any]):
         if mark.time >= self._exact_from:
             self._close_batches()
             if self._grid is None:
-                self._exact_from = inf
+                self._exact_from = inf  # without windows, no later watermark must keep its place
             elif isfinite(mark.time):
                 self._exact_from = self._grid.at(self._grid.passed(mark.time) + 1)
 
@@ -192,12 +201,12 @@ class Send(Sink[Any]):
         self._seal()
         self._update_flow_control()
         self._last_block_in_snapshot = self._last_block
-        self._outgoing.note_items(self.edge, False)
+        self._outgoing.note_items(self.edge, has_items=False)
         return self._last_block
 
     def make_durable(self) -> None:
         """Encode the blocks of the checkpoint. If an item cannot be encoded the run fails, since no retry can help."""
-        self._outgoing.up_to(self.edge, self._last_block_in_snapshot)
+        self._outgoing.up_to(self.edge, self._last_block_in_snapshot)  # it encodes them, and keeps the result
 
     def restore(self, state: int) -> None:
         """Continue counting after the last block that was published."""
@@ -243,6 +252,7 @@ class Send(Sink[Any]):
             self._passage.departed(self._last_block, self._total_items)
 
     def _block_size(self) -> int:
+        """Return how many items are gathered, for all receivers together, before they are sealed."""
         minimum = 1 if self._route.capacity is None else _SMALL_BLOCK * len(self._receivers)
         return max(min(self._allowance.items, MOST_IN_FLIGHT) // _BLOCKS_IN_FLIGHT, minimum)
 
@@ -260,6 +270,7 @@ class Send(Sink[Any]):
         return self._unsealed_items + self._outgoing.waiting(self.edge) + self._outgoing.reading(self.edge).unread
 
     def _in_flight(self) -> int:
+        """Return how many items are unread; with a Passage, also those that are still on later edges."""
         unread = self._unread()
         return unread if self._passage is None else max(unread, self._total_items - self._count_passed(self._passage))
 
@@ -271,6 +282,7 @@ class Send(Sink[Any]):
         if self._learned_from is None or self._learned_from[0] is not readings or self._learned_from[1] != unpublished:
             self._learned_from = readings, unpublished
             own_blocks = readings.get(self.edge, NOTHING_SENT).blocks
+            # `blocks` has, by sender, the numbers of the oldest and the newest unread block. inf means none.
             oldest_unread, _ = own_blocks.get(self._route.shard, (inf, inf))
             later = {
                 (edge, sender): numbers

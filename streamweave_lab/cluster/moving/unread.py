@@ -1,9 +1,10 @@
 """Reroute the items that were on their way between two shards when a state was saved, if their edge changes.
 
 A shard is a copy of the graph that handles some of the keys. Items travel between shards in stored blocks, from a
-hidden sending node to a hidden receiving one. When the graph or its shards change, these blocks have no reader any
-more. Their items then go into the snapshot of their next node, in the entry UNREAD of its `marks` (what the engine
-saves beside a node's state). The node reads them before all else on that channel (its name for an incoming edge).
+hidden sending node to a hidden receiving one. When a run resumes with another graph or on other shards (a *move*),
+these blocks have no reader any more. Their items then go into the snapshot of their next node, in the entry UNREAD of
+its `marks` (what the engine saves beside a node's state). The node reads them before all else on that channel (its
+name for an incoming edge).
 
 A watermark is the promise that no item with an earlier event time follows. Each item is put behind the watermark that
 it followed when it was sent, so the move does not change which items are late.
@@ -122,7 +123,7 @@ def reroute_unread(saved: SavedRun, next_run: NextRun, kept_edges: Collection[st
 
 def _saved_edges(saved: SavedRun) -> list[str]:
     """Return the edges of the saved run as the user has drawn them, such as "a.out -> b.in"."""
-    edges = [entry for entry in saved.layout or () if " -> " in entry]
+    edges = [entry for entry in saved.layout or () if " -> " in entry]  # the layout also names nodes
     for by_node in saved.snapshots.values():
         for snapshot in by_node.values():
             channels = [*snapshot.marks["inputs"], *snapshot.marks.get(UNREAD, ())]
@@ -205,7 +206,7 @@ def _next_shards(items: list[_Item], edge: Edge, saved: SavedRun, next_run: Next
     That must be the shard which also gets the later items of its key, or these could overtake it.
     """
     key_of = next_run.item_key(edge)
-    if key_of is not None:
+    if key_of is not None:  # the edge divides its items among the shards by this key
         return shard_finder(key_of, next_run.shards)([item.value for item in items])
     sender = edge.source.node.name
     sender_shards = next_run.shards_of(sender)
@@ -216,6 +217,7 @@ def _next_shards(items: list[_Item], edge: Edge, saved: SavedRun, next_run: Next
     is_sender_new = not saved.shards_of(sender)
     if len(target_shards) == 1 or is_sender_new:
         return [target_shards[0]] * len(items)
+    # A sender that keeps its shards sends the later items of a key from the same shard as before.
     if saved.shards_of(sender) == sender_shards:
         return [item.sender if item.sender in target_shards else target_shards[0] for item in items]
     raise UnsettledError(

@@ -22,17 +22,19 @@ def resume_after_move(
     """Move `state` to one loop, and return what `graph` continues from. Raises: StateError.
 
     With `has_lease` the run holds the store's lock on this graph, and stops shards that still work. Without it, this is
-    only a trial, which changes nothing.
+    only a trial, which changes nothing. In the calls below, `plan=None` means one loop instead of shards.
     """
     store, allow_changed = options.store, options.allow_changed
     if has_lease:
         upgrade = take_over_state(store, options.resume, state, graph, plan=None, allow_changed=allow_changed)
     else:
         upgrade = prepare_upgrade(store, state, graph, plan=None, allow_changed=allow_changed)
+    # `upgrade.before` is the state as it is stored, and `upgrade.after` the joined one.
     snapshots = upgrade.after.snapshots.get(0, {})  # one loop counts as shard 0
     return replace(
         make_resume(upgrade.before, graph, snapshots, upgrade.description),
+        # All shards have saved the configuration, so the checkpoint of the first will do.
         differs=config_differs(upgrade.before.first, config),
-        way_back=upgrade.way_back,
-        effects=upgrade.effects,
+        way_back=upgrade.way_back,  # set if the run goes back to a savepoint
+        effects=upgrade.effects,  # what happens to the output that was written after the state
     )

@@ -44,7 +44,9 @@ _PACKAGES = {"s3": "s3fs", "s3a": "s3fs", "gs": "gcsfs", "gcs": "gcsfs", "az": "
 _WEB_ARCHIVE = re.compile(r"((?:zip|tar)://(?:(?!::).)*)::((https?)://.*)")
 """An archive on the web. The groups are the layer inside the archive, the web address, and its scheme."""
 _MAX_PAGE_BYTES = 64 * 2**20
+"""The limit for a web page that lists the files of a folder."""
 _BLOCK_BYTES = 4 * 2**20
+"""How many bytes fsspec fetches at a time."""
 _SHORTEST_SECRET = 4
 """Masking shorter texts would garble every message."""
 
@@ -82,7 +84,7 @@ class Url:
         self._listed_path: str | None = None
         """For a result of `find`, its path in the file system, or its web address."""
         self.name = self._shown.rpartition("/")[2]
-        """The name of the file; for a result of `find`, from the folder that has all results."""
+        """The name of the file; for a result of `find`, its path from the folder that has all results."""
         self.size: int | None = None
         """How many bytes the file had when `find` listed it, if that is known."""
         self.version = ""
@@ -171,6 +173,7 @@ class Url:
         file.version = ":".join(str(details[key]) for key in ("size", "ETag", "etag", "mtime", "CRC") if key in details)
         if self.is_web:
             file.name, pattern = file.name.partition("?")[0], pattern.partition("?")[0]
+        # In the shown URL, put the name of the file in place of the pattern, which is in the first layer with a path.
         layers = self._shown.split("::")
         index = next(index for index, layer in enumerate(layers) if "://" in layer)
         if pattern:
@@ -213,7 +216,7 @@ class Url:
                 if self._listed_path is None and system.info(path)["type"] == "directory":
                     raise IsADirectoryError('it is a folder; end its URL with "/" to read all its files')
                 file = stack.enter_context(system.open(self._listed_path or path, "rb", block_size=_BLOCK_BYTES))
-            can_seek = "::" not in self._shown
+            can_seek = "::" not in self._shown  # a file in a chain of layers is read only forwards
             yield file, can_seek  # `system` must live as long as the file, because an archive closes with it
 
     def _connect(self, stack: ExitStack, hooks: _Hooks) -> tuple[Any, str]:
@@ -243,12 +246,13 @@ class Url:
         while isinstance(layer, fsspec.AbstractFileSystem):
             layer.invalidate_cache()
             layer.dircache.clear()  # by default, invalidate_cache does nothing
-            layer = vars(layer).get("fs")
+            layer = vars(layer).get("fs")  # the file system that this one wraps, if any
         return system, path
 
     def _open_archive(self, stack: ExitStack, hooks: _Hooks) -> IO[bytes]:
         """Open this web address as a file that can seek: by range requests if possible, or else as a temporary copy."""
         download = stack.enter_context(self._download(self._text, hooks))
+        # HTML may be a web page in place of the archive. The copy below checks that.
         if download.can_seek and "html" not in download.headers.get("Content-Type", ""):
             return stack.enter_context(download.as_file())
         file = stack.enter_context(NamedTemporaryFile())  # noqa: SIM115 - fsspec needs the name of a tar file
@@ -263,10 +267,10 @@ class Url:
         try:
             yield
         except Exception as raised:
-            # zipfile takes each OSError for a damaged archive.
-            is_masked = not isinstance(raised, OSError) and isinstance(raised.__context__, DownloadError)
-            error = raised.__context__ if is_masked else raised
-            status = getattr(error, "status", None)
+            # zipfile takes each OSError for a damaged archive, and so hides a failed download behind its own error.
+            hides_download_error = not isinstance(raised, OSError) and isinstance(raised.__context__, DownloadError)
+            error = raised.__context__ if hides_download_error else raised
+            status = getattr(error, "status", None)  # of HTTP
             is_ours = isinstance(error, DownloadError)  # its message has no credentials
             if status in (404, 410) or isinstance(error, FileNotFoundError):
                 remedy = "; check the address, and the credentials if the file is private" if status else ""

@@ -69,7 +69,7 @@ class NYCWeather(Recorded[Weather]):
     """
 
     # The base class `Recorded` does the pacing. It keeps the result of `_find` in `_path`, and replays `_in_order`.
-    rows_there = TOTAL
+    rows_there = TOTAL  # for the progress bar
     time = staticmethod(attrgetter("time"))
 
     def _find(self) -> Path:

@@ -28,7 +28,10 @@ _FRAME_AND_AWAITED = (("cr_frame", "cr_await"), ("ag_frame", "ag_await"), ("gi_f
 
 
 class Waits:
-    """Adds up where tasks wait. Use it on their event loop, so that they all stand still meanwhile."""
+    """Adds up where tasks wait. Use it on their event loop, so that they all stand still meanwhile.
+
+    A `Spot` is a line of the user's code, which `owners` finds among frames. `Spot()` stands for all other code.
+    """
 
     def __init__(self, owners: Owners) -> None:
         self._owners = owners
@@ -52,7 +55,7 @@ class Waits:
         `outer_spot` is the line that was found in the tasks that wait for this one.
         """
         spot = self._owners.spot_of(reversed(frames), is_running=False)
-        if spot.code is None and outer_spot.code is not None:
+        if spot.code is None and outer_spot.code is not None:  # this task has no code of the user's
             spot = outer_spot
         awaited = [each for each in _awaited_by(task, frames) if isinstance(each, asyncio.Task) and not each.done()]
         if not awaited or not depth_left:
@@ -75,7 +78,7 @@ def _module_of(frame: FrameType) -> str:
 
 
 def _frames_of(task: asyncio.Task[Any]) -> list[FrameType]:
-    """Return the frames of a task that wait for each other, the outermost first."""
+    """Return the frames along a task's chain of `await`s, the outermost first."""
     frames: list[FrameType] = []
     awaitable: Any = task.get_coro()
     while awaitable is not None:

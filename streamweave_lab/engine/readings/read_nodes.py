@@ -101,8 +101,8 @@ class NodeReader:
         seconds_per_item, owed = None, 0
         recent = self._diagnosis.recent
         if recent is not None and not isinstance(runner, SourceRunner):
-            owed = items_owed(runner, input_ends=True)
-            if runner.done or runner.unfinished:
+            owed = items_owed(runner, input_ends=True)  # what it would still send, such as results of windows
+            if runner.done or runner.unfinished:  # both count items
                 seconds_per_item = seconds_each(runner, recent, now)
 
         # These apply only to nodes that work on several items at once.
@@ -131,6 +131,7 @@ class NodeReader:
             busy_seconds=seconds[BUSY],
             blocked_seconds=seconds[BLOCKED],
             idle_seconds=seconds[IDLE],
+            # A node that `works_apart` has a thread, whose seconds only `seconds_run` includes.
             run_seconds=runner.seconds_run(now) if self._is_live or runner.works_apart else runner.run_seconds,
             frontier=_time_or_none(runner.frontier),
             newest=_time_or_none(newest_of(runner)),
@@ -204,7 +205,7 @@ def _items_held(runner: NodeRunner) -> int:
 
 def _partly_late(runner: NodeRunner) -> int | None:
     """Return how many items were too late for only some of their windows; None for a node without windows."""
-    if runner.gauge is not None:
+    if runner.gauge is not None:  # it measures how late items come
         return runner.gauge.partly_late_items
     return 0 if isinstance(runner.node, Window) else None
 

@@ -72,7 +72,8 @@ def plan_way_back(
 ) -> WayBack:
     """Return what it means to resume from the savepoint `name`. Raises: StateError.
 
-    If the run or the savepoint is one of worker processes, `moved_nodes` names the nodes that the savepoint has.
+    `moved_nodes` is None unless the run is on workers, or the savepoint was made there. It then names the nodes that
+    have a state in the savepoint. `allow_changed` accepts a savepoint from work that was given up.
     """
     on_workers = moved_nodes is not None
     returns = sum(1 for each in returns_of(store, graph.name) if each.name == name)
@@ -80,7 +81,7 @@ def plan_way_back(
     if not on_workers:
         with suppress(StateError):  # a savepoint is also the remedy for damaged checkpoints
             newest = store.latest(graph.name)
-    is_restored = savepoint.reason == RESTORED
+    is_restored = savepoint.reason == RESTORED  # it is the copy that the command `checkpoints restore` has made
     if not allow_changed and not is_restored:
         check_not_given_up(store, graph, savepoint, f"savepoint {name!r}")
 
@@ -93,7 +94,10 @@ def plan_way_back(
 
 
 def restored_savepoint_name(store: Store, checkpoint: Checkpoint) -> str | None:
-    """Return the savepoint that `checkpoints restore` has copied to this checkpoint; None for any other checkpoint."""
+    """Return the name of the savepoint that `checkpoints restore` has copied to this checkpoint.
+
+    Return "?" if the store has not noted that name, and None for a checkpoint that is no such copy.
+    """
     if checkpoint.reason != RESTORED:
         return None
     for noted in reversed(returns_of(store, checkpoint.graph)):

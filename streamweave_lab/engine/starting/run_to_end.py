@@ -62,10 +62,11 @@ def _run_without_loop(options: StartOptions) -> LocalRun:
     run = options.create_run(clock, host, loop=None, batch_size=_FIXED_BATCH)
     run.lifecycle.move(State.STARTING, "start")
     run.execution.begin(partial(options.find_resume, run))
-    gc_thresholds = collect_less_often()
+    gc_thresholds = collect_less_often()  # garbage collection, for speed
     try:
         while not run.lifecycle.over:
-            run.execution.take_turns(clock.now(), inf)
+            run.execution.take_turns(clock.now(), until=inf)
+            # The clock stays while a node can run, or the scheduler has results ("facts") that were not acted on.
             if run.lifecycle.over or run.core.runnable or run.core.facts:
                 continue
             has_jumped = host.jump()  # nothing can run now, so go to the next timer
@@ -74,7 +75,7 @@ def _run_without_loop(options: StartOptions) -> LocalRun:
                 raise StreamweaveError(f"run {run.name!r} cannot continue: {reasons}")
     finally:
         collect_as_before(gc_thresholds)
-        # After an interrupt the run never ends, so its history and its hold on the store are ended here.
+        # After an interrupt the run never ends, so end its recorded history and release its lock on the store here.
         if run.execution.recording is not None and not run.lifecycle.over:
             run.execution.recording.end()
         if run.checkpoints is not None:

@@ -136,6 +136,7 @@ def _unconnected_ports(nodes: list[Node], edges: tuple[Edge, ...]) -> Iterator[s
     for node in nodes:
         for port in node.inputs:
             if (node, port) not in connected_inputs:
+                # A Step that declares other inputs has perhaps only inherited "in".
                 unneeded = port == "in" and len(node.inputs) > 1 and isinstance(node, Step)
                 hint = ", or derive its class from sw.Node, because a Step always has `in`" if unneeded else ""
                 yield f"nothing leads to {node.name}.{port}; draw an edge to it{hint}"
@@ -164,7 +165,7 @@ def _unusable_times(nodes: list[Node]) -> Iterator[str]:
 def _topological_order(nodes: list[Node], edges: tuple[Edge, ...]) -> tuple[list[Node], dict[Node, set[Node]]]:
     """Return the nodes in topological order; ties keep the order of drawing. This is Kahn's algorithm.
 
-    If there is a cycle, also return the nodes that could not be ordered, each with those of its senders.
+    Also return the nodes that a cycle has left unordered, each with its senders that are unordered too.
     """
     senders_by_node = {node: {e.source.node for e in edges if e.target.node is node} for node in nodes}
     ordered: list[Node] = []

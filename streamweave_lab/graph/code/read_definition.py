@@ -5,6 +5,10 @@ the further functions and classes that the subject refers to, which the caller r
 held_code)` serves both: it returns the description of a value, or None if the value has no code, and appends the
 functions and classes inside the value to the list `held_code`.
 
+`origin_of(module name)` says whose code a module is, such as "user", or "installed" for a library. `instructions_of`
+reads bytecode: it gives its `digest`, and the names of the `variables`, `globals` and `attributes` that it uses, and
+of those that it `writes`.
+
 Fingerprints are stored in checkpoints. So the order and nesting of a description must not change.
 """
 
@@ -119,6 +123,7 @@ def _read_function(function: FunctionType) -> Definition:
 
     closure = dict(zip(code.co_freevars, function.__closure__ or (), strict=True))
     for name in instructions.variables:
+        # A variable that the function assigns to is state, not code.
         if name in closure and name not in instructions.writes:
             with suppress(ValueError):  # nothing was assigned yet
                 _add_variable(definition, name, closure[name].cell_contents)

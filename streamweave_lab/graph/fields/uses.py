@@ -27,7 +27,7 @@ class Use(Flag):
     KEY = auto()
     """It is a key, by which items are grouped or joined."""
     TEXT = auto()
-    """It is compared or joined up with a text."""
+    """It is compared or concatenated with a text."""
     IN_FUNCTION = auto()
     """A function of the user's may read it."""
     SKIPS_MISSING = auto()
@@ -39,7 +39,7 @@ class Use(Flag):
     TRUTH = auto()
     """It is taken as true or false."""
     JOINED = auto()
-    """It must equal a key that may be a number or a date."""
+    """In a join, it must equal a key that may be a number or a date."""
     CALCULATED = auto()
     """It is calculated with, or compared with a constant that is not text."""
     TIME = auto()
@@ -90,7 +90,7 @@ class FieldUses:
         """Return these uses, and those of a source's `time` if it is given by name."""
         if (named := named_time_of(time)) is None:
             return self
-        expression = named.expression
+        expression = named.expression  # its `symbol` is "field" for one name, and "tuple" for several
         # One field, or a date and a time of day, hold times. Three or more are numbers: year, month, day and so on.
         is_plain = expression.symbol == "field" or (expression.symbol == "tuple" and len(expression.operands) < 3)
         use = Use.TIME if is_plain else Use.CALCULATED

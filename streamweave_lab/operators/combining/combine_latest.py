@@ -6,6 +6,8 @@ no more items are expected, has passed them.
 
 `JoiningNode` provides the matching of keys (`_join_keys`) and the rows of `flat=True` (`_flat_rows`), `ExpiringNode`
 the table of keys and `expire_after`, and `HoldingNode` the tracking of the frontier, with calls of `_advance_to`.
+It also has `_hold` (the user's `hold`), `_reached` (the event time up to which items were used), and `_on_time`, which
+sends late items away. `holds` tells the engine how many items wait.
 """
 
 from __future__ import annotations
@@ -111,15 +113,16 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         if set(self._keys) != set(inputs):
             raise GraphError(f"{self!r}: key must have one function for each of {', '.join(inputs)}")
         self._keys = {port: picker(self, "key", pick, needed=key is not None) for port, pick in self._keys.items()}
-        self._advance_every(every, hold)
+        self._advance_every(every, hold)  # checks and keeps both
         self._set_key_expiry(expire_after)
         if not in_order:
             self.window_granularity = None  # it needs no watermarks at exact times
+            # Warn if the user gave `every`, whose default is 1.
             warn_of_no_effect(self, "add in_order=True", every=self._every.seconds != 1)
         self._ports = inputs
         self._in_order = in_order
         arguments = {port: KeyArgument("key", pick or no_key) for port, pick in self._keys.items()}
-        self._set_inputs(arguments, {port: f"_{port}" for port in inputs}, flat=flat)
+        self._set_inputs(arguments, suffixes={port: f"_{port}" for port in inputs}, flat=flat)
         self.inputs = {port: In(self, port) for port in inputs}
 
     def __getitem__(self, port: str) -> In[Any]:
@@ -192,6 +195,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
 
         latest = super()._dealt([state["latest"] for state in states], deal)
         common = {"reached": min(state["reached"] for state in states), **fields_of_all(states)}
+        # `deal.heaps` divides the waiting items by key, and gives them new arrival numbers (at index 2) from 1 on.
         return {
             shard: {"latest": latest[shard], "waiting": waiting, "number": len(waiting), **common}
             for shard, waiting in deal.heaps([state["waiting"] for state in states], key_of, number_at=2).items()
@@ -216,6 +220,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         yield from ((self._ports[index], item) for _, index, _, item in self._waiting)
 
     def _advance_to(self, reached: float) -> None:
+        """Use the items that wait before the event time `reached`, over as many turns as that takes."""
         if self._waiting and self._waiting[0][0] < reached:
             do_in_turns(self, self._using(reached))
 
@@ -232,6 +237,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         return Held(Parts({port: Item(port, item) for port, item in stored.items()}))
 
     def _waits_without_key(self) -> int:
+        """Return how many items wait in the heap, and so are under no key when a user inspects the state."""
         return self.holds
 
     def _use(self, port: str, item: Any, time: float | None) -> None:
@@ -244,7 +250,7 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
             self.reject(item, error, time)
             return
         latest = {**self._latest.get(key, {}), port: item}
-        self._key_table.set(key, latest)
+        self._key_table.set(key, latest)  # this sets `_latest[key]`, and notes the change for checkpoints
         if self._key_expiry:
             self._key_expiry.touch(key)
         if len(latest) == len(self._ports):

@@ -8,6 +8,9 @@ The base class `KeyedStepState` holds and saves the state: `_values`, `_timers`,
 (event time, arrival number, item), and `_reached`, the event time up to which everything was processed. To "touch" a
 key is to note that it was used, for `expire_after` or for the next checkpoint. Methods that end in -ing are generators:
 they yield after each item or timer, so that other nodes get a turn.
+
+`_values` is by the name of the PerKey and then by key, and None until the node is opened. `_key_expiry` is None
+without `expire_after`. `_clock` gives the time of day. `holds` tells the engine how many items wait.
 """
 
 from __future__ import annotations
@@ -46,7 +49,7 @@ T = TypeVar("T")
 
 _NO_KEY: Any = object()
 _KEYS_TOUCHED_AT_ONCE = 1000
-"""How many used keys are collected in `_keys_used` before the tables are told of them."""
+"""How many keys are collected in `_keys_used` before they are touched in the tables that track changed values."""
 
 
 @dataclass(frozen=True)
@@ -167,7 +170,8 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     def kept(self) -> dict[K, dict[str, Any]]:
         """The current values of all keys, such as `{"ann": {"clicks": 3}}`, to look at. This is slow for many keys."""
         values_by_name = self._values or {}
-        for table in self._per_key_tables.values():  # the caller may change any value in place
+        # The caller may change any value in place, so the next checkpoint must save all, not just the touched keys.
+        for table in self._per_key_tables.values():
             table.forget_changes()
         values_by_key: dict[K, dict[str, Any]] = {}
         for name, values in values_by_name.items():
@@ -228,6 +232,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     """The key whose item or timer is being processed."""
     _last_subject: Any = None
     """The item or Timer for which a hook was called last."""
+    # The attributes in which no user keeps a container.
     _internal_attributes = HoldingNode._internal_attributes | {
         "_handed_out",
         "_keys_used",
@@ -292,6 +297,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     def woken(self, now: float) -> None:
         """Process the timeouts that have passed."""
         self._wakeup_at = math.inf
+        # `now` is monotonic, but timeouts are times of day. TICK allows for the rounding of those.
         work = self._timing_out(self._clock.at(now) + TICK, now)
         if self._key_expiry:
             work = chain(self._key_expiry.expiring(now), work)
@@ -310,9 +316,11 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         return self._key_of
 
     def _waits_without_key(self) -> int:
+        """Return how many items wait for their turn, and so are under no key when a user inspects the state."""
         return self.holds if self.in_order else 0
 
     # Internal
+
     def _touched_key(self, item: Any) -> Any:
         """Return the key of an item, and note that this key is not idle."""
         return self._touching_keys(self._key_of)(item)
@@ -347,6 +355,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
             deque(work, maxlen=0)
 
     def _advancing(self, reached: float) -> Iterator[None]:
+        """Process all that is due by the event time `reached`, and only then note that it is reached."""
         yield from self._dispatching(reached)
         self._reached = reached
         self._key = _NO_KEY
@@ -388,7 +397,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         self._item_time = time
         try:
             self._key = key = self._key_of_item(item)
-            if type(key) in NOT_VALUES:
+            if type(key) in NOT_VALUES:  # a coroutine or generator, for which `check_value` raises
                 check_value(self, "key", key)
         except user_failure() as error:
             self._reject(item, error, time)
@@ -404,7 +413,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         return now
 
     def _timing_out(self, until: float, now: float) -> Iterator[None]:
-        """Process the timeouts that are due by `until`."""
+        """Process the timeouts that are due by the time of day `until`. `now` is the argument for `on_timeout`."""
         self._item_time = self._reached if self._reached > -math.inf else None
         while len(self._timeouts) and self._timeouts.next() <= until:
             due, self._key = self._timeouts.pop()
@@ -419,7 +428,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         If it raises or returns something, `subject` (an item or a Timer) leaves by `error`.
         """
         self._last_subject = subject
-        if (keys_used := self._keys_used) is not None:
+        if (keys_used := self._keys_used) is not None:  # changes are tracked only after the first snapshot
             keys_used.append(self._key)
             if len(keys_used) >= _KEYS_TOUCHED_AT_ONCE:
                 self._touch_keys_used()
@@ -435,7 +444,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         current_item = self._last_subject
         is_kept = id(current_item) in map(id, own_values)
         try:
-            return copy_to_send(item, None if is_kept else current_item)
+            return copy_to_send(item, None if is_kept else current_item)  # the second argument is not copied
         except TooLargeError:  # only the outermost containers of the PerKey values are copied
             if not self._has_warned_of_sharing and not CONTAINER_TYPES.issuperset(map(type, own_values)):
                 self._has_warned_of_sharing = True

@@ -1,7 +1,7 @@
 """The tables that Replay and Lookup read: those of pandas, Polars and Arrow.
 
 `table_in` recognises a table and wraps it in a `ReplayedTable`, with one subclass for each library. That gives the rows
-as dicts, or as blocks of Arrow columns for nodes that calculate on prepared columns. A column that Arrow cannot hold
+as dicts, or as blocks of Arrow columns for nodes that calculate on whole columns. A column that Arrow cannot hold
 without changing its values raises NeedsRows, and the engine then uses dicts instead.
 
 None of these libraries is required. A table is recognised through `sys.modules`, so they are imported only by a program
@@ -166,6 +166,7 @@ class _PandasTable(ReplayedTable):
         values = array.dtype.categories if _is_categorical(array) else array
         is_object = values.dtype.type is sys.modules["numpy"].object_
         try:
+            # `from_pandas` makes NaN a missing value. A column of plain numbers keeps its NaN.
             column = pa.array(array, from_pandas=not _has_plain_numbers(array))
         except (pa.ArrowException, ArithmeticError, TypeError, ValueError):
             raise NeedsRows(f"Arrow has no type for the values of {name!r}") from None
@@ -190,9 +191,8 @@ def _cells(array: Any) -> list[Any]:
     import pandas as pd
 
     if isinstance(array.dtype, pd.ArrowDtype) and array.dtype.type is dict:
-        return list(
-            array.__arrow_array__().to_pylist()
-        )  # NumPy would make floats of whole numbers beside a missing one
+        # A column of structs. NumPy would make floats of whole numbers beside a missing one.
+        return list(array.__arrow_array__().to_pylist())
     cells: list[Any]
     if isinstance(array, np.ndarray):
         cells = array.tolist()
@@ -225,7 +225,8 @@ class _PolarsTable(ReplayedTable):
         series = prepared[name][rows]
         if str(series.dtype) in ("Object", "Int128", "UInt128"):
             raise NeedsRows(f"{name!r} has the type {series.dtype}")
-        has_nanoseconds = getattr(series.dtype, "time_unit", None) == "ns"  # its rows have microseconds
+        # The column must match the rows, whose Python values have only microseconds.
+        has_nanoseconds = getattr(series.dtype, "time_unit", None) == "ns"
         return (series.dt.cast_time_unit("us") if has_nanoseconds else series).to_arrow()
 
 
@@ -251,6 +252,8 @@ class _ArrowTable(ReplayedTable):
 
 def table_in(owner: object, items: Any, time: object) -> ReplayedTable | None:
     """Return the rows of `items` if that is a table. With `time="index"`, an unnamed index of pandas is that column.
+
+    Return None for other `items`. `owner` is the node, for messages.
 
     Raises: GraphError if two of its columns have one name, or if it is only the plan or the path of a table.
     """

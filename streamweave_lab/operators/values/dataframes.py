@@ -41,6 +41,7 @@ Table = dict[Any, list[Any]]
 """The values of each column."""
 
 _MAX_DEPTH = 20
+"""A column with a value that is nested more deeply becomes text in Arrow."""
 _ROWS_AT_ONCE = 10_000
 """How many rows are read in one call of built-in code, during which a run in another thread must wait."""
 _EXACT_IN_FLOATS = 2**53
@@ -75,7 +76,10 @@ def shows_state_views(node: Any) -> bool:
 
 
 def _table_of(node: Any, feature: str) -> Table:
-    """Return the columns of a local or remote node, and warn if its run has failed or lost items."""
+    """Return the columns of a local or remote node, and warn if its run has failed or lost items.
+
+    `feature` names what the user has asked for, for the NotRunningError.
+    """
     origin = node._table_origin
     if origin is None:
         return columns_of(node, feature)
@@ -107,6 +111,7 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
         if (best := getattr(node, "_best", None)) is None:
             raise NotRunningError(node.name, asked)
         has_key = keys and _needs_key(node._key)
+        # `_best` has (scores, items) for each key.
         rankings = [
             Ranking(key if has_key else None, each_shown(worst_first[::-1]))
             for key, (_, worst_first) in best.copy().items()
@@ -115,8 +120,9 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
     if shows_state_views(node):
         if (origin := node._table_origin) is None:
             raise NotRunningError(node.name, asked)
-        if shown is None:  # the frame must not share a list or dict that the node goes on changing
-            return _keyed_columns(node, show_item, copy_state)
+        if shown is None:
+            # `show_item` redacts nothing. The frame must not share a list or dict that the node goes on changing.
+            return _keyed_columns(node, redact=show_item, convert_values=copy_state)
         return _keyed_columns(node, origin.redact, each_shown)
     return {"count": [node.count]}
 
@@ -128,7 +134,7 @@ def _keyed_columns(node: Any, redact: Redact, convert_values: Callable[[list[Any
     bounds = []
     values = []
     for view, key, stored in rows_of(node):
-        held = view.describe(stored)
+        held = view.describe(stored)  # its `value`, and the (start, end) of its `window` or None
         keys.append(redaction.key(key))
         bounds.append(held.window)
         values.append(redaction.value(held.value))
@@ -142,7 +148,7 @@ def _keyed_columns(node: Any, redact: Redact, convert_values: Callable[[list[Any
 
 
 def _needs_key(key: Callable[[Any], Any] | None) -> bool:
-    """Return whether keys need a column. Those given by name have theirs among the fields of the items."""
+    """Return whether keys need a column. A key that is given by field names is among the item's columns already."""
     return key is not None and key is not no_key and names_of(key) is None
 
 

@@ -56,12 +56,14 @@ class WindowOptions:
     """The checked arguments of a Window."""
 
     size: Any
+    """The kind and length of the windows, such as a Tumbling."""
     how: Any
+    """A Fold, or the user's function of a Pane."""
     key: Callable[[Any], Any]
     allowed_lateness: float
     """For how many seconds after its end a window accepts items and sends corrections. 0 with final=True."""
     early: bool
-    """Whether early results are wanted."""
+    """Whether panes are also sent before they are due, with their results so far."""
     layout: RowLayout | None = None
     """The columns of the results, if `how` has several aggregates."""
     wait: float = 0.0
@@ -137,7 +139,7 @@ class WindowState:
         self._send_empty()
 
     def reached(self, frontier: float) -> float:
-        """Return the frontier as the windows see it, which `advanced` and `frontier_out` are given."""
+        """Return the node's frontier less `options.wait`. `advanced` and `frontier_out` are given this one."""
         return plus(frontier, -self.options.wait) if self.options.wait else frontier
 
     def choose_fold(self, how: Any) -> tuple[Fold[Any, Any], MakeResult]:
@@ -228,7 +230,7 @@ class WindowState:
         self.node.flush()
 
     def send_in_turns(self, panes: Iterable[DuePane | None], count: int = 0) -> None:
-        """Send any number of panes, over as many turns as it takes. None among them stands for other work done.
+        """Send any number of panes, over as many turns as it takes. None among them is only a chance to pause.
 
         `count` is their number, if that is known.
         """
@@ -250,6 +252,7 @@ class WindowState:
                 node.holds -= before - left
 
     def _send_empty(self) -> None:
+        """Send the empty panes that are due for keys without items."""
         if self._quiet_keys is not None:
             do_in_turns(self.node, self._emitting(self._quiet_keys.due()))
 
@@ -286,6 +289,7 @@ class WindowState:
 
 
 def _zone_of(size: Any) -> tzinfo:
+    """Return the time zone of a window size; UTC if it has none."""
     if (name := getattr(size, "zone", None)) in (None, "UTC"):
         return UTC
     # Few programs need zones, and importing them takes milliseconds.
@@ -331,7 +335,7 @@ def _pane_result(how: Callable[[Pane[Any, Any]], Any], resends: bool) -> MakeRes
 def fold_result(fold: Fold[Any, Any], resends: bool) -> MakeResult:
     """Return a function that makes a WindowResult. With `resends` it copies the value, which may change later."""
     result = fold.result
-    if resends and not fold.plain:
+    if resends and not fold.plain:  # `plain` accumulators never change in place
         value_of = result or (lambda value: value)
         return lambda key, start, end, value: WindowResult(key, start, end, deepcopy(value_of(value)))
     if result is None:
@@ -365,7 +369,7 @@ def touching(table: KeyedTable, key_of: Callable[[Any], Any]) -> Callable[[Any],
 
 
 _FREED_AT_ONCE = 10_000
-"""So many objects are freed within a millisecond, so `free` leaves them to be freed all at once."""
+"""`free` leaves so many objects in a container, because freeing them all at once takes less than a millisecond."""
 
 
 def free(*containers: dict[Any, Any] | list[Any]) -> Iterator[None]:

@@ -3,6 +3,8 @@
 Both follow a `Points`, to which the chart's rows are appended as (series, x, y). `catch_up` handles the points that are
 new since its last call, and `to_draw` returns the bars. A point can later be *replaced* by a newer result of the same
 window: it is then listed in `points.replaced`, its series becomes REPLACED, and it is taken out of its bar again.
+
+`PointArrays` are points or bars as parallel arrays: `series`, `x`, `y`, and an index `place`. `take(mask)` picks some.
 """
 
 from __future__ import annotations
@@ -100,7 +102,7 @@ class Histogram:
         span = self._bin_range(width)
         counts = np.zeros((len(span), MOST_SERIES), dtype=np.int64)
         if width == self.width:
-            counts[self._first_bin - span.start :][: len(self._counts)] = self._counts
+            counts[self._first_bin - span.start :][: len(self._counts)] = self._counts  # the old bins keep their counts
         else:
             self._points_seen = 0
         self._first_bin, self.width, self._counts = span.start, width, counts
@@ -145,14 +147,14 @@ class LabelBars:
 
     @property
     def hides_rows(self) -> bool:
-        """Whether a bar has had several values."""
+        """Whether a bar has had several values of `y`, of which it shows only the newest."""
         return bool(self._points.plan.y) and bool((self._row_counts > 1).any())
 
     def to_draw(self) -> PointArrays:
         """Return the bars of the labels with the largest values. `x` is the place in `labels`."""
         points = self._points
         self.catch_up()
-        known = points.labels.values
+        known = points.labels.values  # a label's index here is its "code"
         values = self._values if points.plan.y else np.where(self._row_counts, self._row_counts, np.nan)
         values = values[: len(known)]  # the arrays have spare rows
         has_rows = self._row_counts[: len(known)].any(axis=1)

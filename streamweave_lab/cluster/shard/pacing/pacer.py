@@ -1,7 +1,8 @@
 """Decide when each shard on a worker commits, that is, saves a checkpoint and publishes its items for other shards.
 
-Items reach other shards only with a commit, so frequent commits lower the latency, but cost processor time. One task
-for each shard (`_CommitLoop`) chooses between these cases:
+A shard is a copy of the graph that handles some of the keys. Items reach other shards only with a commit, as *blocks*
+in the store. So frequent commits lower the latency, but cost processor time. One task for each shard (`_CommitLoop`)
+chooses between these cases:
 
 - A *regular* commit comes after each interval. The interval grows if commits are costly, and shrinks while the
   shard drains or its sources wait for other shards.
@@ -39,7 +40,7 @@ _COMMIT_SHARE = 0.1
 """The share of a worker's time that regular commits may cost before they become less frequent."""
 _MAX_INTERVAL_SECONDS = 5.0
 _URGENT_SPEEDUP = 5
-"""How many times as often a shard commits while other shards wait for that."""
+"""How many times as often a shard commits while it drains, or while its sources wait for other shards to read."""
 _EARLY_SHARE = 0.2
 """The share of a worker's processor time that early commits may take."""
 _CHEAP_SECONDS = 0.025
@@ -78,13 +79,13 @@ class Pacer:
         try:
             await _CommitLoop(self, run, writer, outgoing, blocks).run_forever()
         except Exception as error:  # nobody awaits this task, and the shard would look well without ever committing
-            run.execution.failed("", NO_ITEM, error)
+            run.execution.failed(node="", item=NO_ITEM, error=error)
         finally:
             self.runs.remove(run)
 
 
 class _CommitLoop:
-    """The commits of one shard in one epoch."""
+    """The commits of one shard, from its start on this worker until it ends here."""
 
     def __init__(
         self, pacer: Pacer, run: LocalRun, writer: ShardWriter, outgoing: Outgoing, blocks: ShardBlocks
@@ -92,6 +93,7 @@ class _CommitLoop:
         self._pacer = pacer
         self._run = run
         self._writer = writer
+        """Writes the commits. Of the last one, `seconds` is the processor time, and `waited` the time in the store."""
         self._outgoing = outgoing
         """The shard's items for other shards. It `is_full` while the sources wait for those shards to read."""
         self._blocks = blocks
@@ -100,8 +102,9 @@ class _CommitLoop:
         self._wakeup = asyncio.Event()
         """Set to end a sleep, because a commit may be due sooner."""
         self._send_runners = [runner for runner in run.core.runners if isinstance(runner.node, Send)]
+        """The engine's runners of the nodes that send items to other shards."""
         self._processor_seconds = deque([0.0] * 5, maxlen=5)
-        """Of the last commits. The zeros keep one slow first commit from deciding the median."""
+        """The processor time of the last commits. The zeros keep one slow first commit from deciding the median."""
         self._store_seconds = deque([0.0], maxlen=3)
         """How long the last commits waited for the store."""
         self._last_commit_seconds = 0.0
@@ -115,7 +118,7 @@ class _CommitLoop:
         self._interval = pacer.base_interval
         """The present number of seconds between two regular commits."""
         writer.every = self._interval  # the Status shows it
-        outgoing.commit_seconds = self._interval
+        outgoing.commit_seconds = self._interval  # the Sends choose by it how many items may be on their way
 
     async def run_forever(self) -> None:
         """Commit whenever that is due. Raises: StateError if a block cannot be decoded."""
@@ -186,6 +189,7 @@ class _CommitLoop:
     def _needs_commit(self, now: float) -> bool:
         if self._outgoing.has_items:
             return True
+        # If `IdleShards` could not confirm the last commit, a real commit finds and reports the reason.
         if self._idle_period is not None and self._idle_period.is_unconfirmed:
             return True
         return self._changes.needs_commit(now - self._committed_at) or self._have_receivers_advanced()
@@ -196,6 +200,7 @@ class _CommitLoop:
         listing = self._pacer.reader.listed_since(self._committed_at)  # the unread blocks in the store
         if listing is None or not self._send_runners:
             return False
+        # Readings say by edge how far the receivers have read. `outgoing` has those of the last commit.
         return listing.readings(self._writer.shard, outgoing.later_edges) != outgoing.readings
 
     async def _commit(self) -> None:
@@ -220,7 +225,7 @@ class _CommitLoop:
         if self._idle_period is None:
             self._idle_period = self._pacer.idle_shards.begin(self._writer)
             self._writer.every = max(self._interval, CONFIRM_SECONDS)
-            # A Send learns at the next checkpoint what the last commit has found out, but none will come now.
+            # A Send looks at the readings of a commit at the next checkpoint. None will come now, so wake it.
             for runner in self._send_runners:
                 runner.wake_now()
 

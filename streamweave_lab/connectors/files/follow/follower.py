@@ -3,11 +3,14 @@
 It polls. Each poll lists the files, matches them to the known content (`prepare`), and reads what is new.
 
 - An `Entry` is a file in a listing. Its `log` names its family: app.log for app.log and app.log.1.gz.
-- A `Track` is one file's content, wherever rotation moves it. `track.text` parses it; it is None if it is not to be
-  read.
+- A `Track` is one file's content, wherever rotation moves it. `track.text` is its parser, or None if the content is
+  not to be read. `is_read` says that all listed bytes were read, and `fingerprint.read` how many bytes identify it. A
+  track that is not `is_listed` was deleted or moved away, and can be reached only through its open `file`.
 - A `Split` queues the items of one track. `Splits` merges all of them by event time, and runs a split's `steps` when it
   needs more items from there.
+- A `Matching` finds the entry of each track. Files without a track are `new`, or `left_out` if not to be read.
 
+The base class gives `_node` (the source), `_files`, `_splits`, and `_hand_over`, which moves parsed items to a split.
 Everything runs on the event loop. Methods that return `Steps` are generators that yield the seconds to wait.
 """
 
@@ -69,7 +72,7 @@ class Follower(TextReader):
         self._root = files.root
         self._single_name = None if self._is_multi_file else files.places[0].name
         """The name of the only file; None for a folder, a pattern or a list."""
-        shards = files.part[1] if files.part else 1
+        shards = files.part[1] if files.part else 1  # `part` is (index, count) if workers share the files
         self._max_open = max(1, MAX_OPEN // shards)
         self._tracks: list[Track] = []
         self._is_first_listing = True
@@ -80,11 +83,12 @@ class Follower(TextReader):
         self._listed_at = -inf
         """When the last listing began, by the run's clock."""
         self._has_arrivals = False
-        """Whether this poll has found a file that has only just appeared. Others of its period may follow."""
+        """Whether this poll has found a file that has just appeared. Others with the same event times may follow."""
         self._postponed_logs: set[str] = set()
         """The logs whose files have moved during this poll."""
 
     def _wanted_names(self) -> Iterable[str]:
+        """Return the names of the source's files that this shard reads."""
         return filter(self._files.is_mine, self._files.names_from_root())
 
     def _new_text_for(self, name: str) -> TextFile:
@@ -117,7 +121,8 @@ class Follower(TextReader):
         be renamed to a file of data.
         """
         text = track["text"]
-        if not text or text["offset"] or text["taken"] or track.get("is_rotated"):
+        was_partly_read = text and (text["offset"] or text["taken"])  # bytes and items
+        if not text or was_partly_read or track.get("is_rotated"):
             return True
         name = track["entry"][0]
         return self._files.could_include(name)
@@ -142,9 +147,8 @@ class Follower(TextReader):
         """Bring the tracks up to date with the disk. If files move meanwhile, list them again."""
         if self._is_multi_file and not self._has_listed:
             yield from self._sample_first_files(lambda: self._files.find().files.values())
-        self._peer_progress = (
-            self._splits.read_peer_progress()
-        )  # the event times of the other shards, which must predate the listing
+        # These are the event times of the other shards, which must predate the listing.
+        self._peer_progress = self._splits.read_peer_progress()
         self._listed_at = self._node.clock.now()
         while True:
             entries = yield from list_entries(self._root, self._wanted_names(), self._tracks)
@@ -152,6 +156,7 @@ class Follower(TextReader):
             matching = Matching(self._root, entries, self._tracks, is_first=self._is_first_listing)
             try:
                 yield from matching.match()
+                # Files may have moved while they were listed, so a second listing must confirm any change.
                 if matching.new or matching.left_out or any(_has_moved(track, matching) for track in self._tracks):
                     second_listing = yield from list_entries(self._root, self._wanted_names(), self._tracks)
                     yield from matching.confirm(second_listing)
@@ -207,7 +212,7 @@ class Follower(TextReader):
         )
         files_by_log = Counter(track.entry.log for track in self._tracks if track.text)
         for track in self._tracks:
-            if not track.is_checked:
+            if not track.is_checked:  # it is new in this run
                 self._start_track(track, now, shares_log=files_by_log[track.entry.log] > 1)
         if must_sort or self._is_resuming:
             self._tracks.sort(key=lambda track: (track.entry.log, track.is_listed, track.entry.order))
@@ -223,6 +228,7 @@ class Follower(TextReader):
         track.written_at = now - age
         if track.text is not None:
             track.split = self._splits.add(track.entry.name, marks=track.marks, is_continuation=shares_log)
+            # `Splits` calls this once it knows the first event time, because the file's turn may be far off.
             track.split.put_aside = partial(self._release_memory, track)
             if age < NEW_SPLIT_GRACE_SECONDS and self._is_multi_file:
                 self._has_arrivals = True
@@ -238,7 +244,7 @@ class Follower(TextReader):
         if track.split is not None:
             track.split.stop()
             track.split.name = entry.name
-        if entry.stamp != before.stamp:
+        if entry.stamp != before.stamp:  # the inode, the size or the modification time
             track.is_read = False
             track.written_at = track.changed_at
             track.has_grown |= entry.size > before.size > 0
@@ -263,6 +269,7 @@ class Follower(TextReader):
                     track.file = track.entry.open(self._root)
 
     def _report_replacement(self, track: Track, new: list[Track]) -> None:
+        """Report that another file has taken the name of this track, whose own file is still open."""
         path = self._root / track.entry.name
         self._node.tell("source.file_rotated", f"{path} is a new file now; the old one is read to its end first")
         if any(other.is_rotated and other.entry.log == track.entry.log for other in new):
@@ -270,6 +277,7 @@ class Follower(TextReader):
             self._node.tell("source.lines_lost", f"{text}; keep more rotated files", "warning")
 
     def _report_loss(self, track: Track, *, is_replaced: bool) -> None:
+        """Warn if lines may be lost with a track that is gone. `is_replaced` says that its name is still listed."""
         if track.text is None or not track.fingerprint.read:
             return
         path, read = self._root / track.entry.name, track.text.fingerprint.read
@@ -290,7 +298,7 @@ class Follower(TextReader):
             self._splits.update_watermarks(self._peer_progress, self._listed_at, has_arrivals=self._has_arrivals)
             self._has_arrivals = False
             self._postponed_logs = set()
-            self._kept_bytes = 0
+            self._kept_bytes = 0  # the memory that `_may_keep` has granted in this poll
             position_before = self._node.position
             yield from self._splits.read_and_merge()
             if self._splits.is_waiting:  # some items are too far ahead to be sent, so only sent items are progress
@@ -315,7 +323,7 @@ class Follower(TextReader):
                 split.idle_at = track.written_at + self._idle_timeout(
                     track, split, latest_start_by_log.get(track.entry.log, -inf)
                 )
-                if not self._splits.is_due(split):
+                if not self._splits.is_due(split):  # it has no items, and is not about to be read
                     split.rank = rank
                 has_work = not track.is_read or text.has_unparsed or track.problem or not track.is_listed
                 if split.steps is None and has_work:
@@ -331,6 +339,7 @@ class Follower(TextReader):
         The time is short if the file seems finished. `latest_start` is the latest first event time among the files of
         its log.
         """
+        # `_quiet_seconds` is the user's `idle_after`, or else its default.
         may_be_complete = self._node.idle_after is None and not track.has_grown
         is_complete = may_be_complete and self._splits.has_successor(split, latest_start)
         if is_complete or track.is_rotated or not track.is_listed:
@@ -348,7 +357,7 @@ class Follower(TextReader):
                 yield from self._read_new(track, text, split)
         except MovedMeanwhileError:
             self._postponed_logs.add(track.entry.log)
-            split.idle_at = inf
+            split.idle_at = inf  # it holds the watermark back until it is found again
 
     def _release_memory(self, track: Track) -> None:
         """Free the memory of a file whose items are not needed yet, if too much is kept. It is read again later."""
@@ -394,12 +403,13 @@ class Follower(TextReader):
         self._set_parse_limit(text, split)
         is_unread = not text.fingerprint.read
         difference = yield from text.continue_in(file)
-        if difference:
+        if difference:  # it is not the file that was read before
             raise MovedMeanwhileError
         if text.ready or text.has_lines_left:
             yield from self._parse_and_hand_over(text, split)
         while file.compression or file.offset < track.entry.size:
             chunk = file.read_unless_rewritten(text.next_size)
+            # The file was rewritten, or no longer begins as it did when it was listed.
             if chunk is None or (is_unread and not file.compression and not file.has_head_of(track.beginning)):
                 raise MovedMeanwhileError
             if not chunk:
@@ -407,12 +417,12 @@ class Follower(TextReader):
             if text.has_cut_line and chunk.lstrip(b"\0")[:1] not in b"\r\n":
                 message = f"the last line of {text.parser.path} was sent without a line end, and now it continues"
                 self._node.tell("source.line_unfinished", f"{message}; its rest comes as another line", "warning")
-            text.feed(text.without_hole(chunk), file)
+            text.feed(text.without_hole(chunk), file)  # a hole is the zeros at the start of a truncated file
             track.head = file.head
             is_unread = False
             del chunk  # free it, because hundreds of these generators may be suspended at the next line
             yield from self._parse_and_hand_over(text, split)
-        text.begin(complete=file.compression is not None)
+        text.begin(complete=file.compression is not None)  # detects the format, unless that is known
         text.parse_whole_lines()
         yield from self._catch_up(text, split)
         if file.compression:
@@ -430,6 +440,7 @@ class Follower(TextReader):
             if unchanged_seconds >= _FINISHED_AFTER:
                 self._warn_once(track, "source.file_unreadable", track.problem)
             return
+        # Wait if the file was written just now, or has changed since the listing.
         if unchanged_seconds < text_file.QUIET_AFTER or (track.file and track.file.stat().st_size != track.entry.size):
             return
         # The writer of a deleted file may go on for ever, unless a new file has taken its place.
@@ -456,6 +467,7 @@ class Follower(TextReader):
 
 
 def _has_moved(track: Track, matching: Matching) -> bool:
+    """Return whether the content of a track is gone, is in another file now, or has just left the listing."""
     entry = matching.entry_by_track.get(track)
     return entry is None or entry.inode != track.entry.inode or (track.is_listed and track in matching.unlisted)
 

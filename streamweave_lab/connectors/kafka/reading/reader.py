@@ -6,6 +6,9 @@ position, and then `read` again and again. It gets chunks: batches of items of o
 The engine may want only some partitions, because others are ahead in event time. But the consumer delivers all
 partitions in one queue. So each `Partition` has a buffer, and one whose buffer is too large is not fetched for a while.
 If the next offset of a partition is gone, the reader reports a gap and continues with what the topic still has.
+
+A `Partition` has four offsets. Its next chunk begins at `offset` (-1 until the start is known), and its buffer ends at
+`fetched`. `end` is where its log ended when Kafka was last asked. `stop` is where `follow=False` ends it, or else None.
 """
 
 from __future__ import annotations
@@ -49,7 +52,7 @@ class KafkaReader(SplitReader):
             group_id="streamweave",  # the client demands one, but it is never joined
             enable_auto_commit=False,
             enable_partition_eof=True,
-            auto_offset_reset="error",
+            auto_offset_reset="error",  # report an offset that is gone, instead of skipping it silently
             isolation_level="read_committed",
         )
         self._topics: dict[str, Topic] = {}
@@ -98,7 +101,7 @@ class KafkaReader(SplitReader):
         wanted = [each for each in self._partitions.values() if each.name in names]
         # Fetch only when the buffers are empty: messages that wait for long keep the garbage collector busy.
         if not any(each.buffer for each in wanted):
-            self._receive(0)
+            self._receive(timeout=0)
         while True:
             ready = [each for each in wanted if each.fetched > each.offset]
             if ready:
@@ -137,13 +140,14 @@ class KafkaReader(SplitReader):
                 partition.stop = None
             elif partition.stop is None:
                 partition.stop = partition.end
+            # Another id means that the topic was deleted and made again.
             if partition.topic_id == self._topic_of(partition).id:  # else `_gap_chunks` tells where it stands
                 self._start_chunks.append(partition.empty_chunk())
         self._partitions |= new
         for topic in {topic for topic, _ in new}:
             # Load the topic's metadata now. Without it, the consumer would begin to fetch only a second later.
             with suppress(KafkaException):
-                self._consumer.list_topics(topic, 1)
+                self._consumer.list_topics(topic, 1)  # waits for 1 s at most
 
     def _start_offsets(self, keys: list[PartitionKey], ends: Mapping[PartitionKey, int]) -> dict[PartitionKey, int]:
         """Return the first offset to read of each partition that has no saved position.
@@ -161,6 +165,7 @@ class KafkaReader(SplitReader):
         return {key: ends[key] if offset < 0 else offset for key, offset in offsets.items()}
 
     def _topic_of(self, partition: Partition) -> Topic:
+        """Return the topic of a partition as it was last fetched; an empty one if it is unknown."""
         return self._topics.get(partition.topic) or Topic(id="", partitions=0)
 
     def _gap_chunks(self) -> Iterator[Chunk]:

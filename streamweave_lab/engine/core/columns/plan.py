@@ -3,6 +3,9 @@
 Columns begin at a source that can give them, if a node directly after it can take them. They go on through all nodes
 that take and send columns. At the first node that does not, "rows begin": the channel converts each batch, and all
 later nodes get rows. The plan keeps a note for each node that says where this happens and why.
+
+In a run on workers, hidden nodes carry items between shards (copies of the graph). The sending node is recognised by
+its flag `hears_marks`, and the receiving source by `gives_marks`. Notes name a neighbour instead of such a node.
 """
 
 from __future__ import annotations
@@ -92,7 +95,7 @@ class ColumnPlan:
         named_time = named_time_of(source.time)
         fields = self._fields_read(source, takers)
         if named_time is not None:
-            fields = fields.union(named_time.expression.fields)
+            fields = fields.union(named_time.expression.fields)  # those that `time=` names
         wanted = Wanted(fields, becomes_rows=bool(refusals))
         if why := _why_rows(source, wanted) or _missing_library():
             place = f"before {next(iter(takers))}" if source.gives_marks else "at the source"
@@ -131,11 +134,11 @@ class ColumnPlan:
         for name, node in reversed(self._nodes.items()):
             if name in takers and isinstance(node, TakesColumns):
                 later = read_after(name) if node._sends_columns else frozenset()
-                read[name] = takers[name] | node._fields_before(later)
+                read[name] = takers[name] | node._fields_before(later)  # the inputs from which `later` are made
         return read_after(source.name)
 
     def _note_steps(self) -> None:
-        """Say where rows begin: at that node, at the one before it, and at later ones that could take columns."""
+        """Note where rows begin. That node gets the note, and the one before it, and later ones that accept columns."""
         # By node that gets or gives rows: the sentence that says where they began.
         row_notes = {name: note for name, note in self._notes.items() if note.startswith("Rows")}
         for name, node in self._nodes.items():
@@ -155,6 +158,7 @@ class ColumnPlan:
 
 
 def _sends_columns(node: Node) -> bool:
+    """Return whether a node that is on columns also sends columns, as such a source always does."""
     return not isinstance(node, TakesColumns) or node._sends_columns
 
 
@@ -176,6 +180,7 @@ def _why_rows(source: Source[Any], wanted: Wanted) -> str | None:
     if not _is_built_in(source):
         return _SUBCLASS
     named_time = named_time_of(source.time)
+    # `time=` is a function, or a tuple of several names.
     if source.time is not None and (named_time is None or named_time.expression.symbol == "tuple"):
         return "time= is not the name of one column"
     return source._why_rows(wanted)

@@ -19,7 +19,7 @@ class Silence:
         self.tick = min(max(after / 4, _SHORTEST_TICK), _LONGEST_TICK)
         """Seconds between two counts."""
         self.is_due = False
-        """Whether a count was put off until the source has been polled once more."""
+        """Set by the runner: whether it has put off a count until the source has been polled once more."""
         self.begin(now)
 
     def begin(self, now: float) -> None:

@@ -7,6 +7,9 @@ A failure is handled in two steps, because a node cannot be closed in the middle
 called at once, and drops the items. `Restarts.handle_failures` is called after the turn, and asks the `Supervisor` for
 a decision. A node that is to restart gets no turns during a backoff, which doubles with each failure. It is then
 closed, and opened again from its last snapshot.
+
+A *runner* drives one node for the `core`, the run's scheduler. `runner.taken` counts the items of the turn in progress,
+and `runner.drop(cause, n)` counts n items as lost. The core keeps sets of nodes as bit masks, made of `runner.bit`.
 """
 
 from __future__ import annotations
@@ -47,7 +50,7 @@ class Supervisor:
         self._supervisions = supervisions
         self._jitter = jitter
         self._failures: dict[str, tuple[int, float]] = {}
-        """By node or group: how often it has failed since its last quiet time, and when it last did."""
+        """By node or group: how often it has failed, and when it last did. `quiet` seconds without failure reset it."""
 
     def policy(self, node: str) -> Policy:
         """Return the policy that the graph has for `node`."""
@@ -113,7 +116,7 @@ class Restarts:
         """
         core, name = self._core, runner.node.name
         policy = self._supervisor.policy(name)
-        # After a failure in a barrier or watermark, that is lost, and other nodes would wait for it for ever.
+        # `marking`: the node was handling a barrier or watermark. That is lost, and others would wait for it for ever.
         if runner.marking and not items:
             return False
         if policy == "escalate" or (policy == "skip" and not items):
@@ -127,7 +130,7 @@ class Restarts:
             runner.drop("failure", lost)
         failure = Failure(name, item, error)
         if policy != "skip" and not any(failing.runner is runner for failing in core.failing):
-            core.failing.append(Failing(runner, failure, items > 0, lost))
+            core.failing.append(Failing(runner, failure, on_item=items > 0, lost=lost))
         if items:
             core.refused(failure, kind_of_error(error, runner.error_kinds), dropped=True)
         return True
@@ -146,7 +149,7 @@ class Restarts:
                 runner.taken = lost
                 core.fail(runner.node.name, error, entry.failure.item if entry.on_item else NO_ITEM, decision.why)
             elif decision.policy == "stop":
-                runner.discard = True
+                runner.discard = True  # all items that still come are dropped
                 name, error_text = runner.node.name, core.graph.error_shown(error)
                 core.report(
                     "node.stopped", f"{name} is stopped: {error_text}", level="error", node=name, quotes=error_text
@@ -190,6 +193,7 @@ class Restarts:
                 quotes=error_text,
             )
         waiting = _Backoff(runners, bits)
+        # `guarded` calls `self._end_backoff(waiting)`, and handles an interrupt from a notebook during that call.
         waiting.alarm = core.host.call_at(when, partial(guarded, core, decision.nodes[0], self._end_backoff, waiting))
         self.backoffs.append(waiting)
 
@@ -211,7 +215,7 @@ class Restarts:
             # A source that was drained need not be restarted. After a failure the whole group waits again.
             if not runner.finished and not self._restart(runner):
                 break
-        core.mark_changed(waiting.bits)
+        core.mark_changed(waiting.bits)  # the scheduler looks again whether these nodes can run
 
     def _restart(self, runner: NodeRunner) -> bool:
         """Restart a node, and return whether that has worked. If not, it waits for the next try, or the run fails."""
@@ -224,6 +228,7 @@ class Restarts:
             core.fail(failed.failure.node, failed.failure.error, failed.failure.item)
         except user_failure() as error:
             # No later try helps a node that cannot say what it restarts from, or a source that has no `seek`.
+            # In the first case the restart has not closed the node yet, so `reopening` is None.
             if runner.reopening is None or isinstance(error, NotImplementedError):
                 core.fail(name, error)
             elif (decision := self._supervisor.decide(name, core.clock.now(), is_closed=True)).policy == "restart":

@@ -10,6 +10,7 @@ barrier of the next checkpoint, so the runner acts on that barrier by itself.
 
 The underscored methods mostly override hooks of the base runners. `core` is the scheduler: its `awaited` is the barrier
 under way, `missing` has the nodes that have not passed it, and barriers are numbered by their `epoch`.
+`_met_epoch` is the last one that this node has passed on. The barrier for the end of the input has `last` set.
 """
 
 from __future__ import annotations
@@ -39,6 +40,7 @@ class _Write:
     is_timed_out: bool = False
 
     def suspects(self) -> list[Any]:
+        """Return the items to blame if the call hangs. None are known."""
         return []
 
 
@@ -46,7 +48,7 @@ class DestinationRunner(SelectiveRunner):
     """Runs a `DestinationSink`."""
 
     node: DestinationSink
-    works_apart = True
+    works_apart = True  # it can be busy, in its thread, without needing a turn
 
     driver: Driver | None = None
     """Set when the sink is open."""
@@ -60,13 +62,14 @@ class DestinationRunner(SelectiveRunner):
     def attach(self) -> Driver:
         """Note that the sink is open, and return its driver."""
         self.driver = driver = self.node._driver
-        self.slot_count = 1 if driver.writes_in_thread else 0
+        self.slot_count = 1 if driver.writes_in_thread else 0  # how many things it works on between its turns
         if self.node._call_timeout is not None and driver.writes_in_thread and self._calls is None:
             self._calls = CallWatch(self.core, self, self._writes, self._time_out)
             self._calls.start_timer()
         return driver
 
     def _writes(self) -> Iterator[_Write]:
+        """Yield the write that is under way, if there is one. Otherwise `writing_since` is inf."""
         if self.driver is not None and (began := self.driver.writing_since) < inf:
             yield _Write(began)
 
@@ -124,7 +127,7 @@ class DestinationRunner(SelectiveRunner):
 
     def close(self) -> None:
         """Close the sink, or the driver that it has kept for a restart that never succeeded."""
-        is_left_open = self.reopening is not None
+        is_left_open = self.reopening is not None  # a restart has closed the node, and not opened it again
         super().close()
         if is_left_open and self.driver is not None:
             self.driver.close()
@@ -141,6 +144,7 @@ class DestinationRunner(SelectiveRunner):
     def _handle_wakeup(self) -> None:
         """Try again to pass the waiting barrier on, and take part in a checkpoint that the sink's rows wait for."""
         super()._handle_wakeup()
+        # `long_work` is true while the node has work that takes several turns.
         if self._waiting_barrier is not None and not self.long_work:
             self._forward_barrier(self._waiting_barrier)
         if self._waiting_barrier is not None and not self.long_work and self._must_join_checkpoint():
@@ -156,11 +160,13 @@ class DestinationRunner(SelectiveRunner):
     def _must_join_checkpoint(self) -> bool:
         """Return whether the sink must join a checkpoint by itself: its input has ended, and rows need a commit."""
         core, waiting = self.core, self._waiting_barrier
+        # `holds_items`: some items cannot become rows yet, so a snapshot would lack them.
         is_after_commit = isinstance(self.driver, AfterCommit) and not self.driver.holds_items
         waits_for_commit = waiting is not None and waiting.last and is_after_commit
         return waits_for_commit and self.index in core.missing and self._met_epoch != core.awaited.epoch
 
     def _would_take(self, channel: Channel) -> bool:
+        """Return whether the next entry of this input can be taken now. None can while a barrier waits."""
         return self._waiting_barrier is None and super()._would_take(channel)
 
     def _must_take(self) -> bool:

@@ -39,14 +39,14 @@ _WATCH_EVERY = 0.25
 _ALWAYS_FRESH = 200
 """Up to so many splits are described anew for each Status."""
 _SECONDS_FOR_EACH = 0.0001
-"""For each further split a description is reused so much longer: 10,000 are described once a second."""
+"""Each split beyond those adds so many seconds to the time for which a description is reused: 1 s for 10,000."""
 
 
 class SplitsRunner(SourceRunner):
     """Runs a source in splits."""
 
     source: InSplits[Any]
-    empty_seconds = 0.0
+    empty_seconds = 0.0  # no wait before the source is polled again after an empty list
 
     def __init__(self, core: Turns, index: int, node: InSplits[Any]) -> None:
         super().__init__(core, index, node)
@@ -69,6 +69,7 @@ class SplitsRunner(SourceRunner):
             self._watch()
 
     def _watch(self) -> None:
+        """Have the source check its server, note the backlog when that is due, and set the timer for the next call."""
         if not self.finished and not self.core.halted:
             self._call_at("watch", self.core.clock.now() + _WATCH_EVERY, self._watch)
             self.source._watch()
@@ -93,7 +94,7 @@ class SplitsRunner(SourceRunner):
         now = self.core.clock.now()
         is_over = self.finished or self.core.halted
         if self._description is None or now >= self._description_expires or is_over:
-            since = self.core.held_clock.now() - _QUIET_AFTER
+            since = self.core.held_clock.now() - _QUIET_AFTER  # this clock stands still during a pause
             recent_senders = chain.from_iterable(group for at, group in tuple(self._recent_sends) if at > since)
             until = now + _SECONDS_FOR_EACH * max(0, len(splits.all) - _ALWAYS_FRESH)
             wall = self.core.clock.wall() if isinstance(self.source, SplitSource) and not is_over else None
@@ -129,6 +130,7 @@ class SplitsRunner(SourceRunner):
         super().inject(barrier)
 
     def _deliver_stamped(self, items: list[Any], times: list[float] | None = None) -> None:
+        """Send items with watermarks between them, which must not pass the slowest split."""
         splits = self._timed_splits
         self.watermarker.time_cap = inf if splits is None else splits.low
         known_times = None
@@ -157,6 +159,7 @@ class SplitsRunner(SourceRunner):
             silence.begin(self.core.clock.now())
 
     def _advance_by_silence(self, seconds: float) -> None:
+        """Move event time forward by `seconds` of silence, counted from the newest item of all splits."""
         if splits := self._timed_splits:
             self.watermarker.newest = max(self.watermarker.newest, splits.high)
         super()._advance_by_silence(seconds)
@@ -164,9 +167,10 @@ class SplitsRunner(SourceRunner):
     def _advance_without_items(self) -> None:
         """Send a watermark without an item if a slow split has ended or is idle, or other shards have advanced."""
         splits = self._timed_splits
+        # `progress` is the event time that all splits of this shard have come to.
         if splits is None or (reached := splits.progress) <= self.watermarker.newest:
             return
-        # `reached` is the event time that all splits of this shard have come to.
+        # Note when event time last rose, and how many items had been sent by then.
         self.advanced_at = self.core.clock.now()
         self.sent_when_advanced = self.items_out["out"]
         if reached > splits.high:  # the source has items, though not on this shard

@@ -75,7 +75,7 @@ def _make_node(name: str, kind: str, registry: Registry, line: int) -> Node:
 def _ports_meant(label: str, source: Node, target: Node, line: int) -> tuple[str, str]:
     """Return the output and the input port of an edge whose label names one of them."""
     if label in source.outputs:
-        if label in target.inputs and "in" not in target.inputs:
+        if label in target.inputs and "in" not in target.inputs:  # so the label must mean both ends
             return label, label
         return label, "in"
     if label in target.inputs:

@@ -73,8 +73,9 @@ class RowLayout:
                 raise _clash(owner, column, taken[column], origin)
             taken[column] = origin
         self.names = tuple(taken)
-        """The columns, without those of whole items, which only the items show."""
-        # A whole item, as from sw.max_by, gets the columns `name_<field>`. Its fields are not known yet.
+        """The names of the columns. Those of whole items are missing, because they depend on the items."""
+        # A fold with `columns == ()` gives a whole item, as sw.max_by does. Its columns are `name_<field>`, but its
+        # fields are not known yet.
         whole_items = [name for name, part in parts.items() if part.columns == ()]
         for name in whole_items:
             for column, origin in taken.items():
@@ -91,16 +92,17 @@ class RowLayout:
         cells = [f"key{n}: key[{n}]" if self._splits_key else f"key{n}: key" for n in range(len(self.keys))]
         if self._timed:
             cells += ['"start": moment(start)', '"end": moment(end)']
-        lines = [f"{listed('a', len(self._parts))} = seen"]
+        lines = [f"{listed('a', len(self._parts))} = seen"]  # "a0, a1, = seen"
         learners: dict[str, _ItemColumns | _Sum] = {}
         for n, (name, part) in enumerate(self._parts.items()):
             result = part.result
-            if part.name == "sum" and (summed := expression_of(part.of)) is not None:
+            if part.name == "sum" and (summed := expression_of(part.of)) is not None:  # not for a user's function
                 sum_learner = learners[name] = _Sum(summed)
                 result = sum_learner.result
             names[f"result{n}"] = result
             value = f"a{n}" if result is None else f"result{n}(a{n})"
-            if copies and not part.plain and part.check is None:  # a user's fold, which may change its value
+            # This is a user's fold, which may change its value in place. Built-in folds are `plain` or have a `check`.
+            if copies and not part.plain and part.check is None:
                 value = f"deepcopy({value})"
             columns = _columns(name, part)
             names |= {f"name{n}_{m}": column for m, column in enumerate(columns)}

@@ -4,8 +4,9 @@ Each window has its own pane (accumulator) for each key, so each row is repeated
 an interval of time whose rows all have the same windows. If rows 0 and 1 are in a cell with the windows A and B, and
 row 2 in one with B and C, then the rows [0, 0, 1, 1, 2, 2] go to [A, B, A, B, B, C].
 
-`Groups` divides rows: it has the group `of_row`, and the `first_rows` of the groups. `NeedsRows` is raised if columns
-cannot give exactly the result of rows. The code for sliced windows uses `take_part` and `report_late` too.
+`Groups` divides rows: `of_row` has the group of each row, and `first_rows` the first row of each group. `NeedsRows` is
+raised if columns cannot give exactly the result of rows. The code for sliced windows uses `take_part` and
+`report_late` too.
 """
 
 from __future__ import annotations
@@ -36,14 +37,17 @@ _ROWS_OF_A_PANE = 6
 
 def take_sliding(state: SlidingState, columns: Columns, times: Times) -> None:
     """Add each row to its windows, with the same result as `state.take` has for rows."""
-    max_rows = _MOST_COPIES // state.options.size.overlap
+    max_rows = _MOST_COPIES // state.options.size.overlap  # the most windows that one instant is in
     for start in range(0, len(columns), max_rows):
         part = slice(start, start + max_rows)
         take_part(state, _take, columns[part], times[part])
 
 
 def take_part(state: S, take: Callable[[S, Columns, Times], None], columns: Columns, times: Times) -> None:
-    """Take a part of a batch as columns, or else as rows. It cannot raise NeedsRows, as other parts may be done."""
+    """Take a part of a batch as columns, by `take`. If the part is small, or `take` raises NeedsRows, take it as rows.
+
+    NeedsRows must not reach the caller, because other parts of the batch may have been added already.
+    """
     if not are_few(state, len(columns)):
         try:
             return take(state, columns, times)
@@ -78,10 +82,10 @@ def _take(state: SlidingState, columns: Columns, times: Times) -> None:
         state.take_rows(rows_for(state, columns), times.tolist())
         return
     cells = [state.cell_of(time) for time in times.seconds[by_cell.first_rows].tolist()]
-    if any(cell.sent for cell in cells):
+    if any(cell.sent for cell in cells):  # those of its windows whose results were sent already
         raise NeedsRows("an item within allowed_lateness sends its windows again")
     _add_copies(state, columns, by_cell.of_row, [cell.windows for cell in cells])
-    # An item counts as waiting in the node until its last window is sent. A cell without one has only late rows.
+    # An item counts as waiting in the node until its last window is sent. `last` is None if all are closed.
     for cell, count in zip(cells, np.bincount(by_cell.of_row).tolist(), strict=True):
         if cell.last is not None:
             cell.last.item_count += count

@@ -22,7 +22,7 @@ from streamweave_lab.state.store import Checkpoint
 _CRC_BYTES = 4
 
 Fetch = Callable[[str, int], Iterable[bytes | None]]
-"""Yields the first so many pieces of a log as they are stored, and None for one that is missing."""
+"""`fetch(log, count)` yields the first `count` pieces of a log as they are stored; None for one that is missing."""
 States = Mapping[str, bytes | None]
 """Bytes by the name of the node; None where they are missing."""
 
@@ -34,7 +34,10 @@ def new_pieces(pieces: Pieces) -> Iterator[tuple[int, bytes]]:
 
 
 def check_earlier(pieces: Pieces, are_there: Callable[[str, set[int]], bool], *, node: str, where: str) -> None:
-    """Raise LostPiecesError unless a store has the first and the last of the pieces that are not new."""
+    """Raise LostPiecesError unless a store has the first and the last of the pieces that are not new.
+
+    `are_there(log, numbers)` asks the store. `where` names the store in the message.
+    """
     earlier = pieces.count - len(pieces.new)
     if earlier > 0 and not are_there(pieces.log, {0, earlier - 1}):
         raise LostPiecesError(
@@ -72,7 +75,11 @@ class _CheckedLog:
 
 
 class PieceReader:
-    """Reads and verifies states during one call of a store. Given the newest checkpoint first, it checks a log once."""
+    """Reads and verifies states during one call of a store.
+
+    It remembers the logs that it has checked. So if it gets the newest checkpoint first, it checks each log only once.
+    `logs_in(manifest)` gives the Pieces of each node, and `find_damage` checks the tails.
+    """
 
     def __init__(self, fetch: Fetch) -> None:
         self._fetch = fetch

@@ -1,7 +1,8 @@
 """Open Parquet and Arrow files with pyarrow, and read their record batches from any row on.
 
 `open_parquet` and `open_arrow` both give a `ColumnarFile`, which hides the difference between Parquet, Arrow files and
-Arrow streams. The sources of these formats call them in a background thread; `stop` ends a wait for input.
+Arrow streams. The sources of these formats call them in a background thread; `stop` ends a wait for input. A `Content`
+gives the bytes of one local or remote file, and is told how many records the file is estimated to have.
 
 A source that merges files by event time may have hundreds open at once. So Parquet is decoded in small batches, and all
 decoders of the process share a memory budget. A file that ends too early raises CutOffError, because it may still be
@@ -30,14 +31,15 @@ from streamweave_lab.connectors.files.places import Content, is_pipe, temporary_
 from streamweave_lab.connectors.files.read.records.batches import identify
 
 _PARQUET_ROWS = 1024
+"""The most rows in a normal batch of Parquet."""
 _PARQUET_BYTES = 512 * 1024
-"""A batch of Parquet has fewer rows if these would have more bytes."""
+"""About the most bytes in such a batch."""
 _GROWTH = 128
 """How many times as many rows a large batch may have. Batches are large if the graph takes columns, not dicts."""
 _LARGE_BYTES = 8 * 2**20
 """How many bytes a large batch may have."""
 _DICTIONARY_ROWS = 4096
-"""From so many rows on, dictionaries save more than a second reader costs."""
+"""From so many rows in a row group on, reading texts dictionary-encoded saves more than a second reader costs."""
 _LARGE_READ_BYTES = 512 * 1024
 """The bytes of one read for large batches. Each read of a Python file must wait for the GIL, and switches threads."""
 _COLUMN_BYTES = 2 * 2**20
@@ -76,7 +78,7 @@ class ColumnarFile(NamedTuple):
     batches: Callable[[list[str] | None, int, bool], Generator[Batch, None, None]]
     """`batches(columns, start, may_grow)` yields at least these columns (None for all) and the rows after `start`.
 
-    With `may_grow`, batches may be large, and texts may come as dictionaries.
+    With `may_grow`, batches may be large, and texts may be dictionary-encoded.
     """
 
 
@@ -127,6 +129,7 @@ class _ParquetFile:
                     batch_rows = max(8, min(_PARQUET_ROWS, rows_that_fit))
                     column_count = len(columns) if columns else group.num_columns
                     is_large = may_grow and group.num_rows >= _DICTIONARY_ROWS
+                    # Estimate the memory of a decoder for this row group.
                     decoder_bytes = min(
                         group.total_byte_size + CHUNK_BYTES * column_count, _COLUMN_BYTES * column_count
                     )
@@ -144,6 +147,7 @@ class _ParquetFile:
         """Yield the batches of one row group, which begins at row `first` of the file, from the row `start` on.
 
         A batch has `min_rows` rows, or more if it `may_grow`. A second reader reads the INT96 columns in nanoseconds.
+        `reader` is a pyarrow ParquetFile, and `group` the number of the row group.
         """
         int96_columns = self._int96_columns(columns)
         batch_rows = self._large_batch_rows(min_rows) if may_grow else min_rows
@@ -163,7 +167,7 @@ class _ParquetFile:
                 ahead = ahead[rows.num_rows :]
             if may_grow and not ahead:
                 self._row_bytes = (1 + rows.get_total_buffer_size()) / max(1, rows.num_rows)
-                for each in readers:
+                for each in readers:  # pyarrow lets the size change between two batches
                     each.reader.set_batch_size(self._large_batch_rows(min_rows))
 
     def _large_batch_rows(self, min_rows: int) -> int:
@@ -233,6 +237,7 @@ def open_arrow(content: Content, stop: Event) -> Iterator[ColumnarFile]:
         chunks = stack.enter_context(closing(content.chunks(stop)))
         stream = _Stream(chunks)
         format_error = partial(wrong_format, wanted="an Arrow file or stream", own_source="Arrow")
+        # A stream is read once from its beginning. A file has its index at its end, so it must be able to seek.
         if stream.peek(8).startswith(_STREAM_MAGIC):
             with _explain_end(content, stream):
                 reader = ipc.open_stream(stream, options=ipc.IpcReadOptions(use_threads=False))
@@ -284,8 +289,9 @@ class _ArrowFile:
             first = 0  # how many rows are before the current batch
             rows_in_last = 0
             with suppress(Exception):  # damage is reported when that batch is read
-                rows_in_last = self._rows_in(last) if last > 0 else 0  # the others mostly have one size
+                rows_in_last = self._rows_in(last) if last > 0 else 0  # for the estimate: it is often shorter
             for number in range(last + 1):
+                # Skip a batch that lies wholly before `start`.
                 if first < start and first + (count := self._rows_in(number)) <= start:
                     first += count
                     continue
@@ -343,7 +349,7 @@ def _checksum(content: Content, file: IO[bytes], magic: bytes, format_error: Cal
     head, tail, checksum = identify(file)
     if not head.startswith(magic):
         raise format_error(content.name, head)
-    if not tail[len(magic) :].endswith(magic):
+    if not tail[len(magic) :].endswith(magic):  # in a tiny file, the opening bytes must not count as the closing ones
         raise _cut_off(content)
     return checksum
 
@@ -370,7 +376,7 @@ def _explain_damage(content: Content) -> Iterator[None]:
     try:
         yield
     except (pa.ArrowException, OSError, UnicodeError) as error:
-        if str(error).startswith(content.name):
+        if str(error).startswith(content.name):  # it is explained already
             raise
         raise OSError(
             f"{content.name} cannot be read: {str(error).strip()}; if it is damaged, copy it again"

@@ -6,7 +6,8 @@ yield the seconds to wait. Here they request reads from the thread, and put the 
 much a request reads, so that thousands of files can be merged in bounded memory.
 
 A file is known by its name, and has a *version* (such as size and modification time) that shows when it changes. With
-`follow`, the folder is listed again every second.
+`follow`, the folder is listed again every second. On workers, each *shard* (a copy of the graph) reads some of the
+files. The base class gives `_node` (the source), `_files`, `_splits`, and the event `_stop`, which ends slow reads.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ _READS_AHEAD = 3
 _RECORDS_PER_READ = 128
 """How many records a normal read returns at least. A file with fewer is read in one go."""
 _PEEKED_RECORDS = 400
-"""How many records are read, and kept until its turn, before a file is closed again."""
+"""How many records a *peek* keeps. A peek opens a file to learn its first event time, and closes it until its turn."""
 _MAX_KEPT_BYTES = 100 * 2**20
 """How many bytes all such records may take. Beyond that, only the first record of each file is kept."""
 _MAX_OPEN_FILES = 512
@@ -65,7 +66,7 @@ _SMALL_PORTION = 1 / 16
 _POLL_SECONDS = 1.0
 """After how many seconds a followed folder is listed again."""
 _MAX_LISTING_AGE = 5.0
-"""After how many seconds of reading it is listed for the backlog."""
+"""After how many seconds without a listing `count_unread` lists the files itself."""
 
 
 class _Mode(Enum):
@@ -82,7 +83,7 @@ class _Mode(Enum):
 
 
 def _mode_of(split: Split) -> _Mode:
-    """Return the mode for a split's share of the memory, which the merge sets to 1 / the files read in turns, or 0."""
+    """Return the mode for a split. Its `portion` is 1 / the number of files read in turns; 0 if one record will do."""
     if split.portion == 0:
         return _Mode.PEEK
     if split.portion < _SMALL_PORTION:
@@ -98,7 +99,10 @@ class _FileState:
 
     split: Split
     progress: Progress
-    """After the last record that the split got."""
+    """The position after the last record that the split got.
+
+    `taken` counts the records. `version` is None until the file has been read to its end, and then its version or "".
+    """
     file: File | None = None
     """None if only a checkpoint has named it so far, or it needs no reading."""
     version: str = ""
@@ -134,7 +138,7 @@ class RecordReader(Reader):
         self._is_pipe = files.is_pipe
         self._is_local = files.is_local
         self._state_by_name: dict[str, _FileState] = {}
-        """By name. The name of a source's only file is ""."""
+        """The name of a source's only file is ""."""
         self._thread = OwnThread("streamweave-read-ahead")
         self._upcoming: deque[_FileState] = deque()
         """The files that will probably be opened next."""
@@ -153,7 +157,7 @@ class RecordReader(Reader):
 
     @property
     def detected_format(self) -> dict[str, str]:
-        """The findings about the file that was read last."""
+        """What was detected about the format of the file that was read last."""
         return self._detected
 
     def estimate_total_items(self) -> float | None:
@@ -184,6 +188,7 @@ class RecordReader(Reader):
         for tracked in self._state_by_name.values():
             split = tracked.split
             is_unfinished = split.items or not split.has_ended
+            # `split.newest` is the newest event time that this file has sent, and `high` that of all files.
             if split.newest > -inf and (is_unfinished or split.newest == self._splits.high):
                 marks[split.name] = split.marks()
         files = [[name, *tracked.sent_progress()] for name, tracked in self._state_by_name.items()]
@@ -213,7 +218,7 @@ class RecordReader(Reader):
             results = [future.result() for future in tracked.pending_reads if future.done()]
             items = len(tracked.split.items) + sum(len(batch.items) for result in results for batch in result.batches)
             if items:
-                self._node._outbox_for("tell").left_in_pipe(items)
+                self._node._outbox_for("tell").left_in_pipe(items)  # counts them as lost
             if items or not tracked.split.has_ended:
                 pipe = self._files.places[0]
                 text = f"the run has ended before the pipe {pipe}, so records that were read ahead are lost"
@@ -221,7 +226,6 @@ class RecordReader(Reader):
 
     def _in_thread(self, call: Callable[[], T]) -> Future[T]:
         """Run a function in the thread. In virtual time run it at once, so that results do not depend on timing."""
-        # In virtual time, results must not depend on the speed of a thread.
         is_direct = isinstance(self._node.clock, VirtualClock) and not self._is_pipe
         return outcome_of(call) if is_direct else self._thread.submit(call)
 
@@ -231,9 +235,8 @@ class RecordReader(Reader):
         """Read the files that are there; with `follow`, again and again."""
         while True:
             self._kept_bytes = 0
-            peer_progress = (
-                self._splits.read_peer_progress()
-            )  # the event times of the other shards, which must predate the listing
+            # These are the event times of the other shards, which must predate the listing.
+            peer_progress = self._splits.read_peer_progress()
             now = self._node.clock.now()
             listing, versions = yield from result_of(self._in_thread(self._list))
             has_arrivals = yield from self._apply_listing(listing, versions)
@@ -255,7 +258,8 @@ class RecordReader(Reader):
             # Every shard samples the same first files, so that all of them detect the same columns and types.
             for file in islice(listing.files.values(), SAMPLED_FILES):
                 with closing(self._open_file(file, Progress())) as opened:
-                    opened.read(1, 1)  # an error is reported later, when the file is really read
+                    # An error is reported later, when the file is really read.
+                    opened.read(min_records=1, max_batch_records=1)
         own_files = (file for file in listing.files.values() if self._files.is_mine(file.name))
         return listing, {file.name: "" if self._is_pipe else version_of(file.place) for file in own_files}
 
@@ -298,6 +302,7 @@ class RecordReader(Reader):
 
     def _forget_gone(self, listed_names: Collection[str]) -> None:
         """Report and end the files that are no longer listed. Their progress is kept while there is room for it."""
+        # A split that `is_due` still has records, or is to be read.
         gone = [
             name
             for name, tracked in self._state_by_name.items()
@@ -319,7 +324,7 @@ class RecordReader(Reader):
             tracked.file = file
             tracked.version = version
             split.has_ended = False
-            split.idle_at = inf
+            split.idle_at = inf  # it holds the source's event time back until it is read
             split.steps = self._read(tracked, file)
             self._upcoming.append(tracked)
             self._splits.wake(split)
@@ -331,7 +336,7 @@ class RecordReader(Reader):
         split = tracked.split
         peek: Peek | None = None
         while True:
-            if peek is not None and peek.pickled_others:
+            if peek is not None and peek.pickled_others:  # the records that the peek has kept after the first
                 result = peek.others()
                 peek = None
             else:
@@ -437,6 +442,7 @@ class RecordReader(Reader):
             if tracked.cut_off_version is None:
                 node.tell("source.file_incomplete", f"{error}; it will be tried again when it changes", "warning")
             tracked.cut_off_version = tracked.version
+            # The file holds the source's event time back only for `idle_after` seconds, or their default.
             tracked.split.idle_at = node.clock.now() + self._node._quiet_seconds
         elif isinstance(error, OtherFileError) and follow:
             text = f"{file.place} was replaced; the new file is read from its beginning"
