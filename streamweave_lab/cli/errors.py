@@ -31,6 +31,7 @@ from streamweave_lab.errors import (
     StoreHeldError,
     StreamweaveError,
 )
+from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.showing import how_many
 
 CLI_OPTIONS = {
@@ -53,7 +54,6 @@ CLI_OPTIONS = {
 A test finds entries that no message matches any more.
 """
 
-_PACKAGE = Path(__file__).parents[1]
 _STDLIB = Path(traceback.__file__).parent
 
 _PERMANENT_ERRORS = (FileExistsError, FileNotFoundError, IsADirectoryError, NotADirectoryError, PermissionError)
@@ -157,7 +157,7 @@ def _user_code_that_exits(error: SystemExit) -> str:
 
 
 def _is_in_package(file: str) -> bool:
-    return Path(file).is_relative_to(_PACKAGE)
+    return Path(file).is_relative_to(PACKAGE_FOLDER)
 
 
 def _is_library(file: str) -> bool:

@@ -39,6 +39,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.checks import skipping_file_checks
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.typehints import signature_of
 
 
@@ -203,7 +204,7 @@ def _error_location(error: BaseException) -> str:
     """Return the innermost place of an error outside this package, as "a.py, line 3: "; "" if there is none."""
     if isinstance(error, SyntaxError) and error.filename and error.lineno:
         return f"{error.filename}, line {error.lineno}: "
-    package_folder = str(Path(__file__).parents[1])
+    package_folder = str(PACKAGE_FOLDER)
     for frame in reversed(traceback.extract_tb(error.__traceback__)):
         if not frame.filename.startswith((package_folder, "<")) and "importlib" not in frame.filename:
             return f"{frame.filename}, line {frame.lineno}: "

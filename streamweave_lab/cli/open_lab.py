@@ -15,12 +15,13 @@ from pathlib import Path
 from urllib.parse import quote
 
 from streamweave_lab.extras import needing
+from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.jupyter.lab.quickstart import TAG
 
-_CONFIG_FOLDER = Path(__file__).parent / "jupyter"
+_CONFIG_FOLDER = PACKAGE_FOLDER / "cli" / "jupyter"
 """A folder with Jupyter settings that turn off JupyterLab's announcements, for this launch only."""
 
-_EXTENSION = Path(__file__).parents[1] / "jupyter" / "lab"
+_EXTENSION = PACKAGE_FOLDER / "jupyter" / "lab"
 """The package's own copy of the extension. In a checkout it may be newer than the one that pip has installed."""
 
 _PAGE_CONFIG_KEY = "streamweaveQuickstart"

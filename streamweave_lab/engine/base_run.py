@@ -277,6 +277,9 @@ class BaseRun(AnyRun, Run):
         The file may be replaced, be a link in a mounted folder, or be missing for a while. A configuration that cannot
         be applied is refused once, and the old one stays. Each change is watched for `verify` seconds, as in `reload`.
 
+        A changed file is read once it has been left alone for a second. If it looks unfinished or is still open for
+        writing, the run waits 5 or 10 seconds and then reads it anyway.
+
         Returns: a Watch with `.close()`. Raises: ConfigError if the configuration was not loaded from a file;
         MissingExtraError.
         """
@@ -318,9 +321,12 @@ class BaseRun(AnyRun, Run):
         """Read the configuration's file and environment again, and apply all changes or none.
 
         With `verify` the run is watched for so many seconds afterwards. The earlier version is restored if the run is
-        no longer ready, a node fails and restarts, or a node rejects a clearly larger share of its items (more than
-        twice, and at least 3 items); the report then says why. Watching ends early if the run is paused or drained, or
-        if another change is requested; if that one is watched too, both are judged together.
+        no longer ready, a node fails and restarts, or a node rejects a clearly larger share of its items (at least 3
+        items, and over twice its usual share plus 1 %); the report then says why. Watching ends early if the run is
+        paused or drained, or if another change is requested; if that one is watched too, both are judged, and rolled
+        back, together. A repeated request shares the verdict of the first.
+
+        A node that fails without supervision still fails a run on one loop. On workers, all shards roll back instead.
 
         A paused run refuses the reload now, and makes up for it when it is resumed.
         """
