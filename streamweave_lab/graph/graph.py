@@ -283,8 +283,13 @@ class Graph(OwnNames):
         time passes at its real speed, so timeouts are true. With `deterministic=False` all time is real. `store`,
         `resume`, `allow_changed`, `at_end` and `record` are as for `start`.
 
-        Functions are called in this thread and see its context variables. Async ones run on an event loop of their own.
-        An interrupt ends the run, and is raised here.
+        Functions are called in this thread, also in a notebook. So they can use its `sqlite3` connections, and see its
+        context variables, `decimal` context and `numpy.errstate`. Async functions run on an event loop of their own,
+        while the notebook's loop waits. A client that belongs to another loop does not work there: make it inside the
+        function or node, or use `start`.
+
+        Ctrl-C, or the kernel's interrupt, ends the run even in a function that never returns, and is raised here. Async
+        functions get 5 s to clean up. A call in `to_thread` cannot be ended, and goes on in its thread.
 
         `shards=4` runs the graph in four parts, as on a cluster, but in this process and in virtual time.
 

@@ -1,1 +1,5 @@
-"""Pure functions of the Status document: explain it, judge it, count it."""
+"""The Status, a document that describes a run at one moment, and the answers that are computed from it.
+
+Read `document.py` first. The console, the commands, the HTTP probes and the metrics all use this folder, so that they
+say the same about a run.
+"""

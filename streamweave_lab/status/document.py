@@ -1,4 +1,19 @@
-"""Status: the state of a run at one moment, as one document. Everything that shows or measures a run reads it."""
+"""Status: the state of a run at one moment, as one document. Everything that shows or measures a run reads it.
+
+`run.status()` returns it, and `GET /status` sends it as JSON. The fields are a public format that older and newer
+releases read too. Start at the class `Status`; the classes above it are its parts, and the functions below print it.
+
+A run executes a graph of nodes (sources, steps and sinks), whose ports are joined by edges. The fields use these terms:
+
+- Event time is the timestamp in an item. A source's watermark promises that no earlier item will follow. A node's
+  frontier is the earliest watermark of its inputs.
+- A split is a part of a source with its own watermark, such as a file or a partition.
+- A barrier is a marker that travels with the items, and carries a checkpoint, a new configuration or a suspend. An
+  epoch is the time between two barriers.
+- A drain finishes all items and ends the run. A suspend saves a checkpoint and ends the run.
+- A shard is one of several parallel copies of the graph. A slot is room for one concurrent call in a node.
+- `redact` is the graph's setting for how much of an item may be shown.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +26,7 @@ from pydantic import BaseModel, ConfigDict, computed_field
 from streamweave_lab.graph.split_facts import SplitState
 from streamweave_lab.showing import how_many, printable, raised_where
 from streamweave_lab.status.lateness.figures import LateFigures
-from streamweave_lab.status.losses import (
-    Loss,
-    losses_of_node,
-)
+from streamweave_lab.status.losses import Loss, losses_of_node
 from streamweave_lab.status.outside import Delivery, ServerStatus, SplitLag
 from streamweave_lab.status.run_end import RunEnd
 
@@ -30,10 +42,23 @@ EndCause = Literal["finished", "suspended", "stopped", "not_suspended", "not_beg
 """Why a run stopped: its sources ended, it was suspended, it was stopped, its suspend took too long, or it was replaced
 before it had begun."""
 ReasonCause = Literal[
-    "state", "starting", "draining", "failed", "replaced", "pause", "stalled_loop", "stuck", "lost_store", "no_news",
-    "quorum", "config_skew", "outage", "hanging_item",
-]  # fmt: skip
-"""Why a run is not ready. "state" means that the reason only names the state of the run."""
+    "state",
+    "starting",
+    "draining",
+    "failed",
+    "replaced",
+    "pause",
+    "stalled_loop",
+    "stuck",
+    "lost_store",
+    "no_news",
+    "quorum",
+    "config_skew",
+    "outage",
+    "hanging_item",
+]
+"""Why a run is not ready. "state" means that the reason only names the state of the run, and "no_news" that its
+process does not answer."""
 
 
 class _Document(BaseModel):
@@ -63,7 +88,7 @@ class RefusalStatus(_Document):
     """Where it was raised, such as "flights.py:12"; empty if that is not known."""
     count: int
     traceback: str | None = None
-    """That of the first of these items."""
+    """The traceback of the first of these items."""
     examples: tuple[RefusedItem, ...] = ()
     """At most five, newest first."""
 
@@ -77,10 +102,16 @@ class SplitStatus(_Document):
 
     name: str
     state: SplitState
-    """Its items are being sent ("reading"), or wait for splits that are behind in event time ("ahead"); its turn has
-    not come ("unopened"); it has just appeared, and event time waits for others of its period ("new"); it has had
-    nothing for 2 s, and counts for event time ("quiet") or no longer does ("idle"); or all its items were sent
-    ("ended")."""
+    """One of these:
+
+    - "reading": its items are being sent.
+    - "ahead": its items wait for splits that are behind in event time.
+    - "unopened": its turn has not come.
+    - "new": it has just appeared, and event time waits for other splits of its period.
+    - "quiet": it has had no item for 2 s, and event time still waits for it.
+    - "idle": it has had no item for so long that event time no longer waits for it.
+    - "ended": all its items were sent.
+    """
     items: int
     """Items it has sent."""
     watermark: float | None = None
@@ -154,7 +185,7 @@ class NodeStatus(_Document):
     quiet_seconds: float | None = None
     """Of a running source: seconds since its last item, or since the start of the run."""
     quiet_limit: float | None = None
-    """Of a running source: how many `quiet_seconds` are in order at this moment; None if it may always be quiet."""
+    """Of a running source: how many `quiet_seconds` are acceptable at this moment; None if it may always be quiet."""
     resting_seconds: float | None = None
     """Of a node that has failed and will be restarted: seconds until then."""
     oldest_seconds: float | None = None
@@ -319,7 +350,7 @@ class CheckpointStatus(_Document):
     last_id: int | None
     """The newest checkpoint that this run has written."""
     last_at: float | None
-    """When that was, as wall time in seconds. A shard at rest renews it, because its checkpoint is still up to date."""
+    """When that was, as wall time in seconds. An idle shard renews it, because its checkpoint is still up to date."""
     problem: str | None
     """Why the last checkpoint could not be written; None if it was written."""
     resumed_from: int | None
@@ -390,15 +421,17 @@ class ProgressStatus(_Document):
     """How much of its input a run has finished with, in items of its sources."""
 
     done: int
-    """Items that have passed the whole graph, also before a resume. Those that are only read do not count."""
+    """Items that have passed the whole graph, also before a resume. Those that are only read do not count.
+    With several branches, the slowest counts."""
     total: int | None = None
-    """None if a source cannot tell."""
+    """None if a source cannot tell, as with pipes, followed files and generators. For local files it is estimated."""
     estimated: bool = False
     """Whether `total` is estimated from the size of files."""
     rate: float | None = None
     """Items done a second: recently, or on average if the run has ended."""
     seconds_left: float | None = None
-    """None unless the run is running, has a total, and advances."""
+    """None unless the run is running, has a total, and advances. It assumes that the remaining items take as long as
+    those of the last 10 to 60 seconds."""
 
 
 class PauseStatus(_Document):
@@ -570,26 +603,27 @@ class Status(_Document):
 
     __repr__ = __str__
 
-    @computed_field  # type: ignore[prop-decorator]
+    @computed_field  # type: ignore[prop-decorator]  # mypy does not support decorators on a property
     @property
     def losses(self) -> tuple[Loss, ...]:
         """Everything that the run has dropped, by place and cause; empty if nothing is lost."""
         in_nodes = (loss for node in self.nodes for loss in losses_of_node(node.name, node.dropped, node.dropped_by))
-        return (*in_nodes, *(Loss(f"{e.source} -> {e.target}", "end", e.dropped) for e in self.edges if e.dropped))
+        on_edges = (Loss(f"{edge.source} -> {edge.target}", "end", edge.dropped) for edge in self.edges if edge.dropped)
+        return (*in_nodes, *on_edges)
 
     def node(self, name: str) -> NodeStatus:
         """Return the node named `name`. Raises: KeyError."""
-        return _found(name, {node.name: node for node in self.nodes})
+        return _look_up(name, {node.name: node for node in self.nodes})
 
     def edge(self, source: str, target: str) -> EdgeStatus:
         """Return the edge between two ports, such as ("parse.out", "delays.in"). Raises: KeyError."""
-        return _found(f"{source} -> {target}", {f"{edge.source} -> {edge.target}": edge for edge in self.edges})
+        return _look_up(f"{source} -> {target}", {f"{edge.source} -> {edge.target}": edge for edge in self.edges})
 
 
-def _found(name: str, there: dict[str, T]) -> T:
-    if name not in there:
-        raise KeyError(f"there is no {name!r}; there is {', '.join(there)}")
-    return there[name]
+def _look_up(name: str, by_name: dict[str, T]) -> T:
+    if name not in by_name:
+        raise KeyError(f"there is no {name!r}; there is {', '.join(by_name)}")
+    return by_name[name]
 
 
 # --- A Status as plain text ---
@@ -608,10 +642,10 @@ def text_of(status: Status) -> str:
     If the run has shards, one line counts them. The text has no clock and no rate, so that it changes only when
     something happens.
     """
-    lines = [_run(status), *_columns([_node(node) for node in status.nodes])]
+    lines = [_run_line(status), *_aligned_lines([_node_cells(node) for node in status.nodes])]
     if status.shards:
         lines.insert(1, f"  {shards_text(status)}")
-    lines += [f"  {edge}" for edge in filter(None, map(_edge, status.edges))]
+    lines += [f"  {edge}" for edge in filter(None, map(_edge_line, status.edges))]
     return printable("\n".join(lines))
 
 
@@ -622,12 +656,18 @@ def shards_text(status: Status, *, states: bool = True) -> str:
     """
     if not status.shards:
         return ""
-    ended = status.state in ("stopped", "failed")  # then the workers may be gone
-    there = {shard.worker for shard in status.shards} if status.cluster is None or ended else status.cluster.workers
-    workers = len(there)
-    size = how_many(len(status.shards), "shard") + (f" on {how_many(workers, 'worker')}" if workers else "")
-    counts = Counter(shard.state for shard in status.shards)
-    return size + (": " + ", ".join(f"{count} {state}" for state, count in counts.most_common()) if states else "")
+    has_ended = status.state in ("stopped", "failed")  # then the workers may be gone
+    if status.cluster is None or has_ended:
+        workers = len({shard.worker for shard in status.shards})
+    else:
+        workers = len(status.cluster.workers)
+    text = how_many(len(status.shards), "shard")
+    if workers:
+        text += f" on {how_many(workers, 'worker')}"
+    if states:
+        counts = Counter(shard.state for shard in status.shards)
+        text += ": " + ", ".join(f"{count} {state}" for state, count in counts.most_common())
+    return text
 
 
 def why_not_ready(status: Status) -> list[str]:
@@ -641,39 +681,48 @@ def slow_barrier(status: Status) -> str | None:
     awaited = status.awaited
     if awaited is None or awaited.seconds < LONG_SECONDS:
         return None
-    waiting = {reason.partition(" waits: ")[0] for reason in status.reasons}
-    writers = ", ".join(node.name for node in status.nodes if node.role == "sink" and node.name in waiting)
-    by = f"{', '.join(awaited.nodes)}, not yet at its barrier" if awaited.nodes else writers or "the store"
-    return f"{BARRIER_NAMES[awaited.purpose]} waits for {by}"
+    if awaited.nodes:
+        cause = f"{', '.join(awaited.nodes)}, not yet at its barrier"
+    else:  # the barrier has passed all nodes, so a sink or the store is still writing
+        waiting = {reason.partition(" waits: ")[0] for reason in status.reasons}  # "<node> waits: <why>"
+        sinks = ", ".join(node.name for node in status.nodes if node.role == "sink" and node.name in waiting)
+        cause = sinks or "the store"
+    return f"{BARRIER_NAMES[awaited.purpose]} waits for {cause}"
 
 
-def _run(status: Status) -> str:
+def _run_line(status: Status) -> str:
     if status.stale_seconds is not None:  # the one clock in the text: here the age is what matters
         return f"{status.graph}: {status.state} when it was last heard of, {status.stale_seconds:.0f} s ago"
     reasons = why_not_ready(status)
-    ready = "ready" if status.ready else f"not ready: {'; '.join(reasons)}" if reasons else ""
+    readiness = ""
+    if status.ready:
+        readiness = ", ready"
+    elif reasons:
+        readiness = f", not ready: {'; '.join(reasons)}"
     version = f", configuration version {status.config.version}" if status.config else ""
-    return f"{status.graph}: {status.state}{ready and ', '}{ready}{version}{_checkpoints(status)}"
+    return f"{status.graph}: {status.state}{readiness}{version}{_checkpoint_problems(status)}"
 
 
-def _checkpoints(status: Status) -> str:
+def _checkpoint_problems(status: Status) -> str:
     """Return what is wrong with the checkpoints, or an empty string."""
-    kept, said = status.checkpoint, ""
-    if kept is not None and kept.problem is not None:
-        said = f"; the last checkpoint failed ({kept.failed:,} so far): {kept.problem}"
+    checkpoint = status.checkpoint
+    text = ""
+    if checkpoint is not None and checkpoint.problem is not None:
+        text = f"; the last checkpoint failed ({checkpoint.failed:,} so far): {checkpoint.problem}"
     slow = slow_barrier(status)
-    return said if slow is None else f"{said}; {slow}"
+    return text if slow is None else f"{text}; {slow}"
 
 
-def _node(node: NodeStatus) -> list[str]:
-    facts = [_ports("in", node.items_in), _ports("out", node.items_out), *_exceptions(node)]
+def _node_cells(node: NodeStatus) -> list[str]:
+    facts = [_port_counts("in", node.items_in), _port_counts("out", node.items_out), *_unusual_counts(node)]
     state = "running" if node.state in _RUNNING else node.state
     return [node.name, node.kind, state, " · ".join(fact for fact in facts if fact)]
 
 
-def _exceptions(node: NodeStatus) -> list[str]:
+def _unusual_counts(node: NodeStatus) -> list[str]:
     """Return the counts that are 0 in a run without trouble."""
-    lost, results = node.workers_lost or 0, "windows" if node.kind == "Window" else "results"
+    lost = node.workers_lost or 0
+    results = "windows" if node.kind == "Window" else "results"
     counts = [
         (node.errors, how_many(node.errors, "error")),
         (node.late, f"{node.late:,} late"),
@@ -683,23 +732,23 @@ def _exceptions(node: NodeStatus) -> list[str]:
         (node.partly_late, f"{node.partly_late or 0:,} late for some {results}"),
         (node.unmatched, f"{node.unmatched or 0:,} without a match"),
     ]
-    return [said for count, said in counts if count]
+    return [text for count, text in counts if count]
 
 
-def _ports(way: str, items: dict[str, int]) -> str:
-    """Return the items by port, such as `in 12`, or `out 12, rest 3` if several ports have seen items."""
-    seen = {port: count for port, count in items.items() if count or port == way}
-    return ", ".join(f"{port} {count:,}" for port, count in seen.items())
+def _port_counts(default_port: str, items: dict[str, int]) -> str:
+    """Return the items by port, such as `in 12`, or `out 12, late 3` if several ports have seen items."""
+    shown = {port: count for port, count in items.items() if count or port == default_port}
+    return ", ".join(f"{port} {count:,}" for port, count in shown.items())
 
 
-def _edge(edge: EdgeStatus) -> str | None:
+def _edge_line(edge: EdgeStatus) -> str | None:
     if not (edge.queued or edge.dropped):
         return None
     dropped = f", {edge.dropped:,} dropped" if edge.dropped else ""
     return f"{edge.source} -> {edge.target}: {edge.queued:,} of {edge.capacity:,} queued{dropped}"
 
 
-def _columns(rows: list[list[str]]) -> list[str]:
+def _aligned_lines(rows: list[list[str]]) -> list[str]:
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     return [
         "  " + "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows

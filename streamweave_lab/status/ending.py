@@ -1,4 +1,12 @@
-"""How did a run end? One answer for the console, `%weave`, the commands and runs in other processes."""
+"""Tell from the last Status of a run how the run ended, and put that into words.
+
+The console, the notebook magic `%weave`, the commands and the clients of remote runs all ask here, so that they agree.
+`how_ended` classifies the end; `ended_text` makes a sentence of it, and `ending` the banner of the console.
+
+A run ends when its sources have ended, when it fails, or on request. A drain finishes the items in flight first; a
+suspend saves a checkpoint to resume from; a stop drops what is in flight. The state says only "stopped" or "failed", so
+the rest is read from `status.events`, which are ordered newest first.
+"""
 
 from __future__ import annotations
 
@@ -7,11 +15,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
 from streamweave_lab.showing import duration
-from streamweave_lab.status.losses import (
-    advice_of,
-    by_the_end,
-    losses_text,
-)
+from streamweave_lab.status.losses import advice_of, by_the_end, losses_text
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import EventStatus, Status
@@ -25,15 +29,19 @@ End = Literal["finished", "drained", "timed_out", "suspended", "not_suspended", 
 KILLED = "run.killed"
 """The event that is added to the last Status of a killed run when that is shown."""
 
-_BY_EVENT: dict[str, End] = {
+_END_BY_EVENT: dict[str, End] = {
     "run.failed": "failed",
     "run.drained": "drained",
     "run.drain_timed_out": "timed_out",
     "run.ended_by_force": "timed_out",
 }
-_BY_CAUSE: dict[str, End] = {"finished": "finished", "suspended": "suspended", "not_suspended": "not_suspended"}
-_END_EVENTS = frozenset({"run.stopped", *_BY_EVENT})
-_PLACE = re.compile(r'File "([^"]+)", line (\d+), in (.+)')
+_END_BY_STOP_CAUSE: dict[str, End] = {
+    "finished": "finished",
+    "suspended": "suspended",
+    "not_suspended": "not_suspended",
+}
+_END_EVENTS = frozenset({"run.stopped", *_END_BY_EVENT})
+_TRACEBACK_FRAME = re.compile(r'File "([^"]+)", line (\d+), in (.+)')
 
 
 def how_ended(status: Status) -> End | None:
@@ -42,7 +50,7 @@ def how_ended(status: Status) -> End | None:
         return None
     if status.state == "failed":
         return "failed"
-    newest = _newest(status)
+    newest = _newest_events(status)
     stopped = newest.get("run.stopped")
     if "run.drain_timed_out" in newest:
         return "timed_out"
@@ -50,26 +58,26 @@ def how_ended(status: Status) -> End | None:
         return "drained"
     if stopped is not None and stopped.cause in ("finished", "suspended", "not_suspended"):
         return stopped.cause
-    was_cut = any(loss.cause == "end" for loss in status.losses)
+    dropped_in_flight = any(loss.cause == "end" for loss in status.losses)
     if "run.suspending" in newest:  # it was stopped meanwhile, perhaps after its checkpoint was written
-        return "suspended" if _was_saved(status) and not was_cut else "not_suspended"
+        return "suspended" if _was_saved(status) and not dropped_in_flight else "not_suspended"
     if status.drain is not None and stopped is None:  # the report of the drain follows in a moment
-        return "timed_out" if was_cut else "drained"
+        return "timed_out" if dropped_in_flight else "drained"
     return "stopped"
 
 
 def how_told(event: str, cause: str | None) -> End | None:
-    """Return the way of ending that one event tells of, given its name and its `cause`; None if it is no last event."""
+    """Return the way of ending that an event reports, given its name and `cause`; None if it reports no end."""
     if event == "run.stopped":
-        return _BY_CAUSE.get(cause or "", "stopped")
-    return _BY_EVENT.get(event)
+        return _END_BY_STOP_CAUSE.get(cause or "", "stopped")
+    return _END_BY_EVENT.get(event)
 
 
 def dropped_at_end(status: Status) -> dict[str, int]:
     """Return how many items were dropped because the run ended, by edge or node."""
     # An older release tells what nodes held only in its last event.
-    told = next((event.dropped for event in status.events if event.event in _END_EVENTS and event.dropped), None)
-    return told or by_the_end(status.losses)
+    reported = next((event.dropped for event in status.events if event.event in _END_EVENTS and event.dropped), None)
+    return reported or by_the_end(status.losses)
 
 
 def error_of(status: Status) -> str:
@@ -83,17 +91,19 @@ def error_of(status: Status) -> str:
 
 def failure_of(status: Status) -> EventStatus | None:
     """Return the event that says why a run failed: that of the node, or of the run if no node failed."""
-    newest = _newest(status)
+    newest = _newest_events(status)
     return newest.get(KILLED) or newest.get("node.failed") or newest.get("run.failed")
 
 
 def failed_at(status: Status) -> list[tuple[str, int, str]]:
     """Return the file, line and function of each frame in the traceback of a run's failure."""
     failed = failure_of(status)
-    return [(file, int(line), name) for file, line, name in _PLACE.findall((failed and failed.traceback) or "")]
+    if failed is None or not failed.traceback:
+        return []
+    return [(file, int(line), name) for file, line, name in _TRACEBACK_FRAME.findall(failed.traceback)]
 
 
-def _newest(status: Status) -> dict[str, EventStatus]:
+def _newest_events(status: Status) -> dict[str, EventStatus]:
     """Return the newest event of each name."""
     return {event.event: event for event in reversed(status.events)}
 
@@ -109,36 +119,44 @@ def _was_saved(status: Status) -> bool:
 
 def ended_text(status: Status) -> str:
     """Return how a run ended, in words that follow its name, such as "was drained; nothing was dropped"."""
-    how, losses = how_ended(status), status.losses
-    lost = f"; {losses_text(losses, places=True)}" if losses else ""
+    how = how_ended(status)
+    losses = status.losses
+    losses_clause = f"; {losses_text(losses, places=True)}" if losses else ""
     if how == "failed":
-        return f"has failed: {error_of(status)}{_raised_at(status)}{lost if advice_of(losses) else ''}"
-    problem = status.checkpoint and status.checkpoint.problem
+        if not advice_of(losses):  # every failure drops the items in flight, so that alone is not mentioned
+            losses_clause = ""
+        return f"has failed: {error_of(status)}{_raised_at(status)}{losses_clause}"
+    problem = status.checkpoint.problem if status.checkpoint else None
     unsaved = f"its end is not in a checkpoint: {problem}" if problem else ""
     if dropped_at_end(status) and how not in ("suspended", "drained"):
-        return (
-            f"ended before all items were finished; dropped: {', '.join(map(str, losses))}{unsaved and '; '}{unsaved}"
-        )
-    if how == "suspended" and status.checkpoint is None:
-        return f"has handed its state over to a newer run{lost}"
-    if how == "suspended" and status.checkpoint is not None:
-        return f"was suspended; its state is in checkpoint {status.checkpoint.last_id}{lost}"
+        text = f"ended before all items were finished; dropped: {', '.join(map(str, losses))}"
+        return f"{text}; {unsaved}" if unsaved else text
+    if how == "suspended":
+        if status.checkpoint is None:
+            return f"has handed its state over to a newer run{losses_clause}"
+        return f"was suspended; its state is in checkpoint {status.checkpoint.last_id}{losses_clause}"
     if how == "not_suspended":
-        return f"was suspended, but its state is not in a checkpoint: {problem or 'the time was up'}{lost}"
-    said = {"drained": "was drained", "timed_out": "was not drained in time", "stopped": "was stopped"}.get(how or "")
-    said = said + (lost or "; nothing was dropped") if said else f"has finished{lost}"
-    return f"{said}{unsaved and ', but '}{unsaved}"
+        return f"was suspended, but its state is not in a checkpoint: {problem or 'the time was up'}{losses_clause}"
+    verbs = {"drained": "was drained", "timed_out": "was not drained in time", "stopped": "was stopped"}
+    if how is not None and how in verbs:
+        text = verbs[how] + (losses_clause or "; nothing was dropped")
+    else:
+        text = f"has finished{losses_clause}"
+    return f"{text}, but {unsaved}" if unsaved else text
 
 
 def _raised_at(status: Status) -> str:
     """Return the last line of the user's own code before the error."""
-    own = [place for place in failed_at(status) if "streamweave_lab/" not in place[0].replace("\\", "/")]
-    return "" if not own else "; raised in {}, line {}, in {}".format(*own[-1])
+    for file, line, function in reversed(failed_at(status)):
+        if "streamweave_lab/" not in file.replace("\\", "/"):
+            return f"; raised in {file}, line {line}, in {function}"
+    return ""
 
 
 # --- In the console ---
 
 Tone = Literal["ok", "ended", "paused", "short", "failed"]
+"""Chooses the colour. "ended" is a stop on request; "short" means that items were lost or the end fell short."""
 
 
 @dataclass(frozen=True)
@@ -146,13 +164,14 @@ class Ending:
     """How the console shows the end of a run."""
 
     word: str
+    """The headline, such as "Drained"."""
     tone: Tone
     sentence: str
     """What was lost, and what to do about it. Empty if there is nothing to say."""
     cut: bool
     """Whether the run ended before its nodes had finished."""
     finished: tuple[str, ...]
-    """If it did: the sources that had finished before."""
+    """If it was `cut`: the sources that had finished before."""
 
 
 def ending(status: Status) -> Ending | None:
@@ -160,22 +179,28 @@ def ending(status: Status) -> Ending | None:
     how = how_ended(status)
     if how is None:
         return None
-    word, tone, more = _console_words(status, how)
+    word, tone, detail = _console_words(status, how)
     losses = status.losses
-    sentence = ", ".join(filter(None, (losses_text(losses, ""), more)))
-    if replaced := _replaced(status):
+    sentence = ", ".join(filter(None, (losses_text(losses, nothing=""), detail)))
+    if replaced := _replacement_reason(status):
         sentence = replaced
     sentence = ". ".join([sentence, *advice_of(losses)])
     cut = tone in ("short", "failed", "ended")
-    finished = tuple(e.node for e in status.events if e.event == "source.ended" and e.node) if cut else ()
-    return Ending(word, "short" if losses and tone in ("ok", "ended") else tone, sentence, cut, finished)
+    finished: tuple[str, ...] = ()
+    if cut:
+        finished = tuple(event.node for event in status.events if event.event == "source.ended" and event.node)
+    if losses and tone in ("ok", "ended"):
+        tone = "short"
+    return Ending(word, tone, sentence, cut, finished)
 
 
 def _console_words(status: Status, how: End) -> tuple[str, Tone, str]:
-    kept = status.checkpoint
+    """Return the headline, its tone, and a detail for the sentence below it."""
+    checkpoint = status.checkpoint
     match how:
         case "failed":
-            return "Killed" if KILLED in _newest(status) else "Failed", "failed", failure_text(status)
+            word = "Killed" if KILLED in _newest_events(status) else "Failed"
+            return word, "failed", failure_text(status)
         case "timed_out":
             return "Drain ran out of time", "short", _held_by(status)
         case "drained":
@@ -183,13 +208,17 @@ def _console_words(status: Status, how: End) -> tuple[str, Tone, str]:
         case "finished":
             return "Finished", "ok", ""
         case "suspended":
-            if kept is None:
+            if checkpoint is None:
                 return "Handed over", "ok", "a newer run continues from its state"
-            return f"Suspended: checkpoint {kept.last_id}", "paused", "to continue, start the graph with resume=True"
+            return (
+                f"Suspended: checkpoint {checkpoint.last_id}",
+                "paused",
+                "to continue, start the graph with resume=True",
+            )
         case "not_suspended":
-            why = (kept and kept.problem) or "it was stopped before its checkpoint was written"
+            why = (checkpoint and checkpoint.problem) or "it was stopped before its checkpoint was written"
             return "Not suspended", "short", why
-    stopped = _newest(status).get("run.stopped")
+    stopped = _newest_events(status).get("run.stopped")
     by = f"by {stopped.by}" if stopped is not None and stopped.by else ""
     return ("Drain cut short by Stop" if status.drain else "Stopped"), "ended", by
 
@@ -202,7 +231,7 @@ def _held_by(status: Status) -> str:
     return f"held by {by} after {duration(status.drain.seconds)}"
 
 
-def _replaced(status: Status) -> str:
+def _replacement_reason(status: Status) -> str:
     """Return the reason that names the newer run which replaced this one, or an empty string."""
     pairs = zip(status.causes, status.reasons, strict=False)
     return "; ".join(reason for cause, reason in pairs if cause == "replaced")
@@ -213,10 +242,10 @@ def failure_text(status: Status) -> str:
     failed = failure_of(status)
     if failed is None or failed.node is None:
         return "; ".join(status.reasons)
-    on = f" on item {failed.item}" if failed.item is not None else ""
-    sentence = f"{failed.node} failed{on}: {failed.error or failed.message}"
+    on_item = f" on item {failed.item}" if failed.item is not None else ""
+    sentence = f"{failed.node} failed{on_item}: {failed.error or failed.message}"
     node = next((node for node in status.nodes if node.name == failed.node), None)
     was_interrupted = (failed.error or "").startswith("KeyboardInterrupt(")
-    if on and node is not None and "error" in node.items_out and not was_interrupted:
+    if on_item and node is not None and "error" in node.items_out and not was_interrupted:
         sentence += f". Connect {failed.node}.error to a sink to keep such items and continue"
     return sentence

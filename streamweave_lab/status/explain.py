@@ -1,4 +1,12 @@
-"""Explain a run: whether it is ready, what slows it down, what holds its frontier, and what is wrong."""
+"""Build the answer of `run.explain()` from a Status: whether the run is ready, what slows it down, and what is wrong.
+
+The answer is a list of Explanations. Each has a question (a key of `QUESTIONS`), a sentence for people, and facts for
+programs. Each `_explain_…` function below yields the Explanations for one question, or none if there is nothing to say.
+
+The frontier is the event time up to which the run has finished its work. A barrier is the marker that carries a
+checkpoint through the graph. A source's backlog is the items that wait outside the graph, as on a Kafka broker, and a
+split is one of its files or partitions.
+"""
 
 from __future__ import annotations
 
@@ -26,10 +34,7 @@ from streamweave_lab.status.document import NodeStatus, ReasonCause, Status, slo
 from streamweave_lab.status.ending import error_of
 from streamweave_lab.status.lag import falls_behind, is_behind, lag_order, lag_sentence
 from streamweave_lab.status.lateness.advice import all_lateness
-from streamweave_lab.status.losses import (
-    total_of,
-    with_advice,
-)
+from streamweave_lab.status.losses import total_of, with_advice
 from streamweave_lab.status.shards.problems import shard_troubles
 
 QUESTIONS = {
@@ -53,7 +58,7 @@ QUESTIONS = {
 
 @dataclass(frozen=True)
 class Explained:
-    """The answers about one run. Times are among the facts; the text has one only for a slow barrier or a lag."""
+    """The answers about one run. Most durations are only in the `facts`, so that the printed text stays the same."""
 
     graph: str
     explanations: tuple[Explanation, ...] = field(default=())
@@ -68,7 +73,10 @@ class Explained:
 
     def __str__(self) -> str:
         width = max((len(each.question) for each in self.explanations), default=0)
-        lines = [self.graph, *(f"  {each.question.ljust(width)}  {each.sentence}" for each in self._shown())]
+        lines = [
+            self.graph,
+            *(f"  {each.question.ljust(width)}  {each.sentence}" for each in self._with_profile_hints()),
+        ]
         return printable("\n".join(lines))
 
     __repr__ = __str__
@@ -77,88 +85,89 @@ class Explained:
         rows = "".join(
             f'<tr><th style="text-align:left">{escape(QUESTIONS.get(each.question, each.question))}</th>'
             f'<td style="text-align:left">{escape(each.sentence)}{_facts_as_html(each.facts)}</td></tr>'
-            for each in self._shown()
+            for each in self._with_profile_hints()
         )
         return f"<table><caption>{escape(self.graph)}</caption><tbody>{rows}</tbody></table>"
 
-    def _shown(self) -> Iterator[Explanation]:
+    def _with_profile_hints(self) -> Iterator[Explanation]:
         """Yield the explanations, and after a slow node how to find its slow line."""
         for each in self.explanations:
             yield each
             is_slow = each.question == "bottleneck" and each.facts.get("cause") == "slow node"
             if is_slow and "trouble" not in each.facts and not self.of("blocked"):
-                how = f"await run.profile({each.facts['node']!r}) finds the slow line while the run goes on"
-                yield Explanation("profile", how)
+                hint = f"await run.profile({each.facts['node']!r}) finds the slow line while the run goes on"
+                yield Explanation("profile", hint)
 
 
 def explain(status: Status) -> Explained:
     """Return what holds the frontier, the bottleneck, and whether the run is ready; and what is wrong, if anything."""
-    spread = (
-        Explanation("spread", node.advice, {"cause": "no key", "node": node.name})
-        for node in status.nodes
-        if node.advice
+    explanations = (
+        frontier(status),
+        bottleneck(status),
+        *_explain_ready(status),
+        *_explain_pause(status),
+        *_explain_lags(status),
+        *_explain_losses(status),
+        *_explain_late(status),
+        *_explain_trouble(status),
+        *_explain_checkpoint(status),
+        *_explain_edited(status),
+        *_explain_spread(status),
+        *hot_shard_explanations(status),
+        *_explain_formats(status),
+        *_explain_blocked_loop(status),
+        *_explain_previous_run(status),
     )
-    always = (frontier(status), bottleneck(status), *_ready(status))
-    return Explained(
-        status.graph,
-        (
-            *always,
-            *_pause(status),
-            *_lags(status),
-            *_losses(status),
-            *_late(status),
-            *_trouble(status),
-            *_checkpoint(status),
-            *_edited(status),
-            *spread,
-            *hot_shard_explanations(status),
-            *_formats(status),
-            *_blocked(status),
-            *_previous(status),
-        ),
-    )
+    return Explained(status.graph, explanations)
 
 
-def _edited(status: Status) -> Iterator[Explanation]:
+def _explain_spread(status: Status) -> Iterator[Explanation]:
+    """Return the advice for each node that can use only one of several workers, because it has no key."""
+    for node in status.nodes:
+        if node.advice:
+            yield Explanation("spread", node.advice, {"cause": "no key", "node": node.name})
+
+
+def _explain_edited(status: Status) -> Iterator[Explanation]:
     """Return which code was edited, once for all nodes that use it, and how to go on with the new code."""
-    for said in dict.fromkeys(node.edited for node in status.nodes if node.edited):
-        nodes = [node.name for node in status.nodes if node.edited == said]
-        if STILL_OLD not in said:
+    for notice in dict.fromkeys(node.edited for node in status.nodes if node.edited):
+        nodes = [node.name for node in status.nodes if node.edited == notice]
+        if STILL_OLD not in notice:  # the run already calls the new code
             remedy = "earlier results are from the old code; call start() to compute all of them with the new code"
         elif status.host == "cluster":
             remedy = "to use the new code, draw the graph again and start it; with a store, pass resume=True"
         else:
             remedy = "to continue with the new code, draw the graph again and call start(resume=True)"
-        yield Explanation("edited", f"{', '.join(nodes)}: {said}; {remedy}", {"cause": "edited code", "nodes": nodes})
+        yield Explanation("edited", f"{', '.join(nodes)}: {notice}; {remedy}", {"cause": "edited code", "nodes": nodes})
 
 
-def _blocked(status: Status) -> Iterator[Explanation]:
+def _explain_blocked_loop(status: Status) -> Iterator[Explanation]:
     """Return the line at which a blocked event loop stands. A profile cannot find it, because that needs the loop."""
     if (line := status.loop.blocked_in) is not None:
-        said = f"{status.loop.blocked_by or 'something'} has stood at {line} for {status.loop.stalled_seconds:.0f} s"
-        yield Explanation("blocked", said, {"cause": "stalled loop", "line": line})
+        text = f"{status.loop.blocked_by or 'something'} has stood at {line} for {status.loop.stalled_seconds:.0f} s"
+        yield Explanation("blocked", text, {"cause": "stalled loop", "line": line})
 
 
-def _previous(status: Status) -> Iterator[Explanation]:
+def _explain_previous_run(status: Status) -> Iterator[Explanation]:
     """Return how the run before ended, if its store has a record of that."""
     if (end := status.previous_run) is not None:
         facts = {"cause": end.how, "run": end.number, "node": end.node, "process": end.process, "at": end.heard_at}
         yield Explanation("previous", f"the run before {end}", facts)
 
 
-def _lags(status: Status) -> Iterator[Explanation]:
+def _explain_lags(status: Status) -> Iterator[Explanation]:
     """Return how far each source is behind, if that is notable, and what it waits for."""
     for node in filter(is_behind, status.nodes):
         lags = sorted(node.splits.lags if node.splits else (), key=lag_order)
-        said = lag_sentence(node)
-        if lags[1:]:
-            said += f"; the split {show(lags[0].name)} is furthest behind"
+        text = lag_sentence(node)
+        if len(lags) > 1:
+            text += f"; the split {show(lags[0].name)} is furthest behind"
         if node.is_away:
-            said += "; these are the last known items, because its server is away"
+            text += "; these are the last known items, because its server is away"
         elif status.state == "paused":
-            said += "; the run is paused"
+            text += "; the run is paused"
         elif status.bottleneck_node is not None:
-            said += f"; {status.bottleneck_node} sets the pace"
+            text += f"; {status.bottleneck_node} sets the pace"
         facts = {
             "cause": "growing lag" if falls_behind(node) else "lag",
             "source": node.name,
@@ -167,48 +176,50 @@ def _lags(status: Status) -> Iterator[Explanation]:
             "growth": node.backlog_growth,
             "split": lags[0].name if lags else None,
         }
-        yield Explanation("lag", said, facts)
+        yield Explanation("lag", text, facts)
 
 
-def _losses(status: Status) -> Iterator[Explanation]:
+def _explain_losses(status: Status) -> Iterator[Explanation]:
     """Return what was dropped and what to do about it, if anything was."""
     if losses := status.losses:
         yield Explanation("losses", with_advice(losses), {"cause": "dropped items", "items": total_of(losses)})
 
 
-def _late(status: Status) -> Iterator[Explanation]:
+def _explain_late(status: Status) -> Iterator[Explanation]:
     """Return which lag would keep the late items of each node that has some."""
     for each in all_lateness(status):
         facts = {"cause": "late items", "node": each.node, "lags": each.lags, "seconds": each.delay}
         yield Explanation("late", each.sentence, facts)
 
 
-def _formats(status: Status) -> Iterator[Explanation]:
+def _explain_formats(status: Status) -> Iterator[Explanation]:
     """Return how each source of files reads them."""
     for node in status.nodes:
         if node.detected_format:
-            found = ", ".join(f"{name} {value!r}" for name, value in node.detected_format.items())
-            yield Explanation("format", f"{node.name} reads with {found}", {"cause": "none", "node": node.name})
+            settings = ", ".join(f"{name} {value!r}" for name, value in node.detected_format.items())
+            yield Explanation("format", f"{node.name} reads with {settings}", {"cause": "none", "node": node.name})
 
 
-def _ready(status: Status) -> Iterator[Explanation]:
+def _explain_ready(status: Status) -> Iterator[Explanation]:
     """Return a sentence for each reason why the run is not ready, or that it is."""
     if status.ready:
-        said = f"{status.graph} is ready: it is running, its event loop answers, and items can move"
-        yield Explanation("ready", said, {"cause": "none", "state": status.state})
+        text = f"{status.graph} is ready: it is running, its event loop answers, and items can move"
+        yield Explanation("ready", text, {"cause": "none", "state": status.state})
         return
+    # The Status of an older release has reasons without causes.
     causes = status.causes[: len(status.reasons)]
     for reason, cause in zip_longest(status.reasons, causes):
         if cause != "pause":  # that is another question
-            yield _reason(status, cause, reason)
+            yield _explain_reason(status, cause, reason)
     if not status.reasons:
         yield Explanation("ready", "it does not say why", {"cause": "other"})
 
 
-def _reason(status: Status, cause: ReasonCause | None, reason: str) -> Explanation:
+def _explain_reason(status: Status, cause: ReasonCause | None, reason: str) -> Explanation:
+    """Explain one of the reasons why the run is not ready."""
     match cause:
         case "state" | "failed" | "draining":
-            return _state(status)
+            return _explain_state(status)
         case "starting":
             return Explanation("ready", reason, {"cause": "starting", "reasons": list(status.reasons)})
         case "stalled_loop":
@@ -219,8 +230,8 @@ def _reason(status: Status, cause: ReasonCause | None, reason: str) -> Explanati
             edges = {name: edge_facts(status, name) for name in blocked_edges(status)}
             return Explanation("ready", reason, {"cause": "blocked edge", "edges": edges})
         case "no_news":
-            said = f"{reason}; the rest is as of the last Status"
-            return Explanation("ready", said, {"cause": "no connection", "seconds": status.stale_seconds})
+            text = f"{reason}; the rest is as of the last Status"
+            return Explanation("ready", text, {"cause": "no connection", "seconds": status.stale_seconds})
         case "outage":
             return Explanation("ready", reason, {"cause": "outage"})
         case "hanging_item":
@@ -230,7 +241,8 @@ def _reason(status: Status, cause: ReasonCause | None, reason: str) -> Explanati
     return Explanation("ready", reason, {"cause": "replaced" if cause == "replaced" else "other"})
 
 
-def _state(status: Status) -> Explanation:
+def _explain_state(status: Status) -> Explanation:
+    """Explain why a run in this state is not ready."""
     facts: dict[str, Any] = {"cause": status.state, "reasons": list(status.reasons)}
     if status.state == "failed":
         dropped = {name_of(edge): edge.dropped for edge in status.edges if edge.dropped}
@@ -245,90 +257,112 @@ def _state(status: Status) -> Explanation:
         queued = {name_of(edge): edge.queued for edge in status.edges if edge.queued}
         facts |= {"cause": "drain", "phase": status.drain.phase, "seconds": status.drain.seconds}
         facts |= {"held": held, "queued": queued}
-        by = f", and {', '.join(held)} still {'holds' if len(held) == 1 else 'hold'} items" if held else ""
-        if (waiting := waiting_in(status)) is not None:
-            by, facts = f"; {waiting.sentence}", facts | {"ahead": waiting.ahead.model_dump()}
-        return Explanation("ready", f"the run is draining (phase {status.drain.phase!r}){by}", facts)
-    said = {
+        detail = ""
+        if (waiting := waiting_in(status)) is not None:  # the drain takes long at some node
+            detail = f"; {waiting.sentence}"
+            facts["ahead"] = waiting.ahead.model_dump()
+        elif held:
+            detail = f", and {', '.join(held)} still {'holds' if len(held) == 1 else 'hold'} items"
+        return Explanation("ready", f"the run is draining (phase {status.drain.phase!r}){detail}", facts)
+    sentence_by_state = {
         "stopped": "the run has stopped",
         "created": "the run has not been started",
         "starting": "the run is starting",
         "suspending": "the run is being suspended",
     }
-    return Explanation("ready", said.get(status.state, f"the run is {status.state}"), facts)
+    return Explanation("ready", sentence_by_state.get(status.state, f"the run is {status.state}"), facts)
 
 
-def _trouble(status: Status) -> Iterator[Explanation]:
+def _explain_trouble(status: Status) -> Iterator[Explanation]:
     """Return a sentence for each node that waits for its server, its restart or an item; and what shards lack."""
     for node in status.nodes:
-        if (found := trouble_of(node)) is not None:
-            cause, said, facts = found
-            yield Explanation("trouble", f"{node.name} {said}", {"cause": cause, "node": node.name} | facts)
-    for cause, said, facts in shard_troubles(status):
-        yield Explanation("trouble", said, {"cause": cause} | facts)
+        if (trouble := trouble_of(node)) is not None:
+            cause, text, facts = trouble
+            yield Explanation("trouble", f"{node.name} {text}", {"cause": cause, "node": node.name} | facts)
+    for cause, text, facts in shard_troubles(status):
+        yield Explanation("trouble", text, {"cause": cause} | facts)
 
 
-def _checkpoint(status: Status) -> Iterator[Explanation]:
+def _explain_checkpoint(status: Status) -> Iterator[Explanation]:
     """Return a sentence if the last checkpoint failed, and one if a barrier takes long."""
-    kept, slow = status.checkpoint, slow_barrier(status)
-    if kept is not None and kept.problem is not None:
-        newest = "there is no earlier one" if kept.last_id is None else f"checkpoint {kept.last_id} is the newest"
-        facts = {"cause": "failed checkpoint", "failed": kept.failed, "last_id": kept.last_id, "last_at": kept.last_at}
-        yield Explanation("checkpoint", f"the last one failed, {newest}: {kept.problem}", facts)
+    checkpoint = status.checkpoint
+    if checkpoint is not None and checkpoint.problem is not None:
+        newest = (
+            "there is no earlier one"
+            if checkpoint.last_id is None
+            else f"checkpoint {checkpoint.last_id} is the newest"
+        )
+        facts = {
+            "cause": "failed checkpoint",
+            "failed": checkpoint.failed,
+            "last_id": checkpoint.last_id,
+            "last_at": checkpoint.last_at,
+        }
+        yield Explanation("checkpoint", f"the last one failed, {newest}: {checkpoint.problem}", facts)
+    barrier_text = slow_barrier(status)
+    # An estimate of the wait says more. That of a drain is given under the question "ready".
     if status.state != "draining" and (waiting := waiting_in(status)) is not None:
-        slow = waiting.sentence
-    if slow is not None and status.awaited is not None:
-        yield Explanation("checkpoint", slow, {"cause": "awaited barrier"} | status.awaited.model_dump(mode="json"))
+        barrier_text = waiting.sentence
+    if barrier_text is not None and status.awaited is not None:
+        yield Explanation(
+            "checkpoint", barrier_text, {"cause": "awaited barrier"} | status.awaited.model_dump(mode="json")
+        )
 
 
-def _pause(status: Status) -> Iterator[Explanation]:
+def _explain_pause(status: Status) -> Iterator[Explanation]:
+    """Return what the pause has cost each source, if the run is paused."""
     if status.state != "paused" or status.pause is None:
         return
-    costs = [each for node in status.nodes if node.role == "source" for each in _cost(status, node)]
-    nothing = Explanation("pause", "the pause has cost nothing so far: no source is waiting", {"cause": "none"})
-    yield from costs or [nothing]
+    costs = [each for node in status.nodes if node.role == "source" for each in _pause_cost_of(status, node)]
+    yield from costs
+    if not costs:
+        yield Explanation("pause", "the pause has cost nothing so far: no source is waiting", {"cause": "none"})
 
 
-def _cost(status: Status, node: NodeStatus) -> Iterator[Explanation]:
+def _pause_cost_of(status: Status, node: NodeStatus) -> Iterator[Explanation]:
     """Return what the pause has cost one source."""
-    assert status.pause is not None  # noqa: S101 - the caller has looked
-    name, grown = node.name, status.pause.grown.get(node.name)
+    assert status.pause is not None  # noqa: S101 - the caller has checked it
+    name = node.name
+    backlog_growth = status.pause.grown.get(node.name)
     facts: dict[str, Any] = {
         "source": name,
         "state": node.state,
         "position": node.position,
         "backlog": node.backlog,
-        "grown": grown,
+        "grown": backlog_growth,
         "seconds": status.pause.seconds,
     }
-    waits = None if node.backlog is None else f"{node.backlog:,} {'item waits' if node.backlog == 1 else 'items wait'}"
-    if grown:
-        said = f"{name} falls behind: {waits} outside, {grown:,} more than when the pause began"
-        yield Explanation("pause", said, {"cause": "falling behind"} | facts)
+    backlog_text = None
+    if node.backlog is not None:
+        backlog_text = f"{node.backlog:,} {'item waits' if node.backlog == 1 else 'items wait'}"
+    if backlog_growth:
+        text = f"{name} falls behind: {backlog_text} outside, {backlog_growth:,} more than when the pause began"
+        yield Explanation("pause", text, {"cause": "falling behind"} | facts)
     elif name in status.pause.held:
         yield Explanation("pause", f"{name} holds items that it cannot send", {"cause": "held source"} | facts)
     elif node.state == "blocked":
-        said = f"{name} has items but no room for them: it was blocked before the pause"
-        said += f"; {waits} outside" if node.backlog else ""
-        yield Explanation("pause", said, {"cause": "blocked source"} | facts)
+        text = f"{name} has items but no room for them: it was blocked before the pause"
+        if node.backlog:
+            text += f"; {backlog_text} outside"
+        yield Explanation("pause", text, {"cause": "blocked source"} | facts)
     elif node.backlog:
-        said = f"{name} is not polled: {waits} outside, no more than when the pause began"
-        yield Explanation("pause", said, {"cause": "not asked"} | facts)
+        text = f"{name} is not polled: {backlog_text} outside, no more than when the pause began"
+        yield Explanation("pause", text, {"cause": "not asked"} | facts)
     elif node.backlog is None and node.state != "ended":
-        said = f"{name} is not polled, and does not say how many items wait outside"
+        text = f"{name} is not polled, and does not say how many items wait outside"
         if node.total is not None and node.position is not None:
             left = node.total - node.position
             are = "is" if left == 1 else "are"
-            said = f"{name} is not polled: {left:,} of its {how_many(node.total, 'item')} {are} still to come"
-        yield Explanation("pause", said, {"cause": "not asked"} | facts)
+            text = f"{name} is not polled: {left:,} of its {how_many(node.total, 'item')} {are} still to come"
+        yield Explanation("pause", text, {"cause": "not asked"} | facts)
 
 
 def _facts_as_html(facts: dict[str, Any]) -> str:
-    said = "; ".join(f"{key}: {_plain(value)}" for key, value in facts.items() if value not in (None, {}, []))
-    return f"<br><small>{escape(said)}</small>" if said else ""
+    text = "; ".join(f"{key}: {_fact_text(value)}" for key, value in facts.items() if value not in (None, {}, []))
+    return f"<br><small>{escape(text)}</small>" if text else ""
 
 
-def _plain(value: Any) -> str:
+def _fact_text(value: Any) -> str:
     if isinstance(value, float):
         return f"{value:.15g}" if value.is_integer() else f"{value:.3f}"
     return value if isinstance(value, str) else json.dumps(value)

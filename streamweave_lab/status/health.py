@@ -1,4 +1,14 @@
-"""Answer the probes of a run: is it live, ready, started, and can items move? All answers follow from its Status."""
+"""Compute the answers to the HTTP health probes of a run from its Status, the document that describes the run.
+
+The first three are the probes that Kubernetes knows:
+
+- `live`: the event loop answers. If it does not, only a restart helps.
+- `ready`: the run does its work.
+- `startup`: the run has restored its state and started.
+- `flow`: items can move.
+
+Probes need no token, so `public_reasons` removes items and secrets from the reasons that they give.
+"""
 
 from __future__ import annotations
 
@@ -12,16 +22,23 @@ SILENT = 60.0
 """After this many seconds without a heartbeat of the event loop only a restart helps."""
 
 ITS_ITEM = "; its item is "
-"""In the reason for a call that hangs, the item follows this."""
+"""When a user's function hangs, the reason for not being ready ends with these words and the item."""
 
-_WAITERS = ("source", "sink", "store")
+_PARTS_WITH_OUTAGES = ("source", "sink", "store")
+"""The parts of a run that report an outage with the events "<part>.waiting" and "<part>.continued"."""
 
-GAINED = frozenset(
-    {"run.started", "run.resumed", "loop.stalled", "node.continued", *(f"{each}.continued" for each in _WAITERS)}
+_READY_EVENTS = frozenset(
+    {
+        "run.started",
+        "run.resumed",
+        "loop.stalled",
+        "node.continued",
+        *(f"{each}.continued" for each in _PARTS_WITH_OUTAGES),
+    }
 )
 """Events at which a run became ready. "loop.stalled" is reported when the stall is over."""
 
-LOST = frozenset(
+_NOT_READY_EVENTS = frozenset(
     {
         "run.draining",
         "run.paused",
@@ -29,13 +46,13 @@ LOST = frozenset(
         "run.stopped",
         "run.drained",
         "node.hanging",
-        *(f"{each}.waiting" for each in _WAITERS),
+        *(f"{each}.waiting" for each in _PARTS_WITH_OUTAGES),
     }
 )
 """Events at which a run stopped being ready."""
 
-REMEMBERED = 200
-"""How many events a Status has. If it has that many, there may have been earlier ones."""
+_MAX_EVENTS = 200
+"""A Status has only this many events, the newest first."""
 
 
 @dataclass(frozen=True)
@@ -57,28 +74,31 @@ def live(status: Status, silent: float, limit: float = SILENT) -> Health:
     """
     if status.state in ENDED or silent <= limit:
         return Health(True, since=status.started_at)
-    reason = f"the event loop has not answered for {silent:.0f} s (limit {limit:.0f} s){_culprit(status)}"
+    reason = f"the event loop has not answered for {silent:.0f} s (limit {limit:.0f} s){_blocker_clause(status)}"
     return Health(False, (reason,), status.taken_at - silent)
 
 
 def ready(status: Status) -> Health:
     """Return whether the run can do its work, with the run's own reasons if it cannot."""
-    reasons = status.reasons or (() if status.ready else (f"the run is {status.state}",))
-    return Health(status.ready, () if status.ready else reasons, _last_change(status))
+    since = _readiness_changed_at(status)
+    if status.ready:
+        return Health(True, since=since)
+    return Health(False, status.reasons or (f"the run is {status.state}",), since)
 
 
 def startup(status: Status) -> Health:
     """Return whether the run has been restored and started. This stays true, whatever happens later."""
     if status.state in ("created", "starting"):
         return Health(False, status.reasons or (f"the run is {status.state}",), status.started_at)
-    started = len(status.events) >= REMEMBERED or any(event.event == "run.started" for event in status.events)
+    has_lost_events = len(status.events) >= _MAX_EVENTS  # then "run.started" may be among the lost ones
+    started = has_lost_events or any(event.event == "run.started" for event in status.events)
     if status.state == "failed" and not started:
         return Health(False, status.reasons, status.ended_at)
     return Health(True, since=status.started_at)
 
 
 def flow(status: Status) -> Health:
-    """Return whether items can move. They can while a run drains."""
+    """Return whether items can move. Unlike `ready`, this holds while a run finishes its items in order to end."""
     if status.loop.stalled_seconds:
         return Health(False, ("nothing moves while the event loop does not answer",))
     if status.state not in ("running", "draining", "suspending"):
@@ -112,23 +132,26 @@ def hanging_calls(status: Status) -> tuple[str, ...]:
 
 
 def _without_paths(reason: str, status: Status) -> str:
+    """Shorten each server URL in a reason to its scheme and host."""
     addresses = {node.server.address for node in status.nodes if node.server is not None}
+    # The longest comes first, because one address may be the beginning of another.
     for address in sorted(addresses, key=len, reverse=True):
-        reason = reason.replace(address, "/".join(address.split("/")[:3]))
+        scheme_and_host = "/".join(address.split("/")[:3])
+        reason = reason.replace(address, scheme_and_host)
     return reason
 
 
-def _culprit(status: Status) -> str:
+def _blocker_clause(status: Status) -> str:
     return f"; {status.loop.blocked_by} blocks it" if status.loop.blocked_by else ""
 
 
-def _last_change(status: Status) -> float | None:
+def _readiness_changed_at(status: Status) -> float | None:
     """Return when the run last became ready, or stopped being ready, as far as its events go back."""
     if not status.ready and status.loop.stalled_seconds:
         return status.taken_at - status.loop.stalled_seconds
-    names = GAINED if status.ready else LOST
-    began = status.started_at if status.ended_at is None else status.ended_at
-    return next((event.at for event in status.events if event.event in names), began)
+    event_names = _READY_EVENTS if status.ready else _NOT_READY_EVENTS
+    fallback_time = status.started_at if status.ended_at is None else status.ended_at
+    return next((event.at for event in status.events if event.event in event_names), fallback_time)
 
 
 __all__ = ["Health", "flow", "live", "public_reasons", "ready", "startup"]

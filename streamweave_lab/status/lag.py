@@ -1,9 +1,13 @@
-"""How far sources are behind the systems that they read: limit the list of splits, and say whether the lag grows."""
+"""Judge and describe consumer lag: how far a source is behind the system that it reads, such as Kafka.
+
+The backlog of a source is the items that wait in that system. Lag is measured in those items, and in the seconds for
+which the oldest has waited. A source reports it for each split, that is for each partition or file. The Status, the
+console and the commands use these functions, so that they agree on when a source is behind.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from operator import attrgetter
 
 from streamweave_lab.showing import duration
 from streamweave_lab.status.document import NodeStatus
@@ -12,31 +16,38 @@ from streamweave_lab.status.outside import SplitLag
 MOST_LAGS = 1000
 """How many splits of one source have a lag of their own in a Status and in the metrics."""
 OTHERS = "(others)"
-"""The name of what is combined because there is too much of it."""
+"""The name of the one entry that stands for all entries beyond a limit."""
 
-NOTABLE_SECONDS, _NOTABLE_ITEMS = 5.0, 1000
-"""A smaller lag is ordinary work. Items count only if the source does not know the seconds."""
+NOTABLE_SECONDS = 5.0
+"""A source is behind once its oldest item has waited this long."""
+_NOTABLE_ITEMS = 1000
+"""A source that does not know the age of its items is behind once this many wait."""
 
 
 def limited(lags: Iterable[SplitLag]) -> tuple[SplitLag, ...]:
-    """Return the lags by name. Those beyond the first `MOST_LAGS` become one, so the same ones stay at each scrape."""
+    """Return the lags sorted by name, with those beyond `MOST_LAGS` summed up as `OTHERS`.
+
+    Sorting by name instead of size keeps the same splits in the metrics from one scrape to the next.
+    """
     ordered = sorted(lags, key=lambda each: (each.name == OTHERS, each.name))
-    if not (rest := ordered[MOST_LAGS:]):
+    if not (overflow := ordered[MOST_LAGS:]):
         return tuple(ordered)
-    items = [each.items for each in rest if each.items is not None]
-    return (*ordered[:MOST_LAGS], SplitLag(OTHERS, sum(items) if items else None, longest_wait(rest)))
+    items = [each.items for each in overflow if each.items is not None]
+    return (*ordered[:MOST_LAGS], SplitLag(OTHERS, sum(items) if items else None, longest_wait(overflow)))
 
 
 def longest_wait(lags: Iterable[SplitLag]) -> float | None:
     """Return for how long the oldest item of these splits has waited; None if that is not known."""
-    every = list(lags)
-    most = max((seconds for seconds in map(attrgetter("seconds"), every) if seconds is not None), default=None)
+    splits = list(lags)
+    longest = max((split.seconds for split in splits if split.seconds is not None), default=None)
     # The 0 of an empty split says nothing about one that has items of unknown age.
-    return None if not most and any(each.items and each.seconds is None for each in every) else most
+    if not longest and any(split.items and split.seconds is None for split in splits):
+        return None
+    return longest
 
 
 def is_behind(source: NodeStatus) -> bool:
-    """Return whether a running source has a lag that is worth a word."""
+    """Return whether a running source has enough lag to tell the user about it."""
     if source.state in ("ended", "failed"):
         return False
     if source.backlog_seconds is not None:
@@ -50,24 +61,29 @@ def falls_behind(source: NodeStatus) -> bool:
 
 
 def backlog_text(items: int | None, seconds: float | None) -> str:
-    """Return such as "1,200 items wait outside, the oldest for 35 s"; "" if neither is known."""
-    waits = "" if items is None else f"{items:,} {'item waits' if items == 1 else 'items wait'} outside"
-    if not seconds:
-        return waits
-    return f"{waits}, the oldest for {duration(seconds)}" if waits else f"an item has waited for {duration(seconds)}"
+    """Return a text such as "1,200 items wait outside, the oldest for 35 s"; "" if neither is known."""
+    if items is None:
+        return f"an item has waited for {duration(seconds)}" if seconds else ""
+    text = f"{items:,} {'item waits' if items == 1 else 'items wait'} outside"
+    return f"{text}, the oldest for {duration(seconds)}" if seconds else text
 
 
 def lag_sentence(source: NodeStatus) -> str:
     """Return how far a source is behind, and whether that gets better or worse."""
     growth = source.backlog_growth or 0.0
-    how = "falls behind" if growth > 0 else "catches up" if growth < 0 else "is behind"
-    said = f"{source.name} {how}: {backlog_text(source.backlog, source.backlog_seconds)}"
+    if growth > 0:
+        trend = "falls behind"
+    elif growth < 0:
+        trend = "catches up"
+    else:
+        trend = "is behind"
+    text = f"{source.name} {trend}: {backlog_text(source.backlog, source.backlog_seconds)}"
     if growth:
         speed = f"{abs(growth):,.0f}" if abs(growth) >= 10 else f"{abs(growth):.2g}"
-        said += f"; {speed} {'more' if growth > 0 else 'fewer'} each second"
-    return said
+        text += f"; {speed} {'more' if growth > 0 else 'fewer'} each second"
+    return text
 
 
 def lag_order(lag: SplitLag) -> tuple[float, int]:
-    """Sort the largest lag first."""
+    """Return a sort key that puts the largest lag first."""
     return -(lag.seconds or 0.0), -(lag.items or 0)

@@ -1,9 +1,14 @@
-"""The one account of what a run has lost. Every view and report takes its numbers and words from here."""
+"""The one account of the items that a run has dropped: where, why, how many, and what the user can do about it.
+
+The Status lists one `Loss` for each place and cause. The console, the commands and the warnings all take their numbers
+and words from the functions here, so that they agree.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from streamweave_lab.showing import how_many
 
@@ -13,36 +18,46 @@ LOSS_WARNINGS = frozenset({"node.late_dropped", "node.items_dropped", "node.part
 
 def warns_of_data(event: str, level: str) -> bool:
     """Return whether an event is a warning about input, output or the store, such as that rows may be lost."""
-    about_data = ("data.", "source.", "sink.", "store.", "node.state_lost", "run.began_anew", "run.going_back")
-    return level == "warning" and event.startswith(about_data)
+    prefixes = ("data.", "source.", "sink.", "store.", "node.state_lost", "run.began_anew", "run.going_back")
+    return level == "warning" and event.startswith(prefixes)
 
 
-_WORDS = {
-    "late": (
+class _Wording(NamedTuple):
+    """The texts for one cause of loss. In both, {0} stands for the node or edge."""
+
+    after_count: str
+    """Follows the number of items, as in "3 late in hourly"."""
+    advice: str
+
+
+_WORDING_BY_CAUSE = {
+    "late": _Wording(
         "late in {0}",
         (
             "{0} drops late items and counts them; sort the input by time, raise its lag=, "
             "or connect {0}.late to a sink to keep them"
         ),
     ),
-    "refused": ("refused by {0}", "{0} drops the items that it refuses; connect {0}.error to a sink to keep them"),
-    "failure": (
+    "refused": _Wording(
+        "refused by {0}", "{0} drops the items that it refuses; connect {0}.error to a sink to keep them"
+    ),
+    "failure": _Wording(
         "in failures of {0}",
         (
             "{0} drops the items that it has when it fails or restarts; to keep them, catch the error in the node, "
             "or leave it out of supervise= and resume from a checkpoint"
         ),
     ),
-    "stopped": (
+    "stopped": _Wording(
         "after {0} was stopped",
         (
             "{0} was stopped by its supervision, and drops the items that still come; "
             'use the policy "restart" to process them'
         ),
     ),
-    "pipe": ("from the pipe of {0}", "{0} has ended before its pipe; to lose nothing, end the writer first"),
-    "input": ("", "{0} could not read all of its input, or cannot tell; see its warnings among the events"),
-    "partly_late": (
+    "pipe": _Wording("from the pipe of {0}", "{0} has ended before its pipe; to lose nothing, end the writer first"),
+    "input": _Wording("", "{0} could not read all of its input, or cannot tell; see its warnings among the events"),
+    "partly_late": _Wording(
         "",
         (
             "{0} has sent results without items that came late; sort the input by time, "
@@ -50,9 +65,8 @@ _WORDS = {
         ),
     ),
 }
-"""By cause: the words after the number of items, and what to do."""
-_PLAIN = ("in {0}", "")
-_WITHOUT_ITEMS = {"input": "{0} may have lost input", "partly_late": "items came too late for some results of {0}"}
+_DEFAULT_WORDING = _Wording("in {0}", "")
+_TEXT_OF_UNCOUNTED = {"input": "{0} may have lost input", "partly_late": "items came too late for some results of {0}"}
 """The causes that add nothing to the number of dropped items, and what to say instead of a number."""
 
 
@@ -65,12 +79,14 @@ class Loss:
     cause: str
     """Why they were dropped:
 
-    - "late", "refused": the port `late` or `error` is not connected.
+    - "late": they came after their window had closed, and the node's port `late` is not connected.
+    - "refused": the node raised an error for them, and its port `error` is not connected.
     - "failure": a supervised node had them when it failed or restarted.
-    - "stopped": they came to a node that supervision had stopped.
+    - "stopped": they came to a node that its policy in `supervise=` had stopped after a failure.
     - "end": they were in flight when the run ended.
     - "pipe": they were written to a pipe and not sent. The writer may have had more than `items`.
-    - "input": a source may have missed input, as in a truncated file. Nobody can count it, so `items` is 0.
+    - "input": a source may have missed input, as in a truncated file or a gap in a topic. Nobody can count it, so
+      `items` is 0.
     - "partly_late": items were used, but came too late for some results. None is dropped, so `items` is 0; the
       node's `partly_late` counts them.
     - "other": an older release has counted them without a cause.
@@ -80,19 +96,21 @@ class Loss:
     @property
     def advice(self) -> str:
         """What happens and how to avoid it; empty for the causes "end" and "other"."""
-        return _WORDS.get(self.cause, _PLAIN)[1].format(self.place)
+        return _WORDING_BY_CAUSE.get(self.cause, _DEFAULT_WORDING).advice.format(self.place)
 
     def __str__(self) -> str:
-        if self.cause in _WITHOUT_ITEMS:
-            return _WITHOUT_ITEMS[self.cause].format(self.place)
-        return f"{self.items:,} {_WORDS.get(self.cause, _PLAIN)[0].format(self.place)}"
+        if self.cause in _TEXT_OF_UNCOUNTED:
+            return _TEXT_OF_UNCOUNTED[self.cause].format(self.place)
+        return f"{self.items:,} {_WORDING_BY_CAUSE.get(self.cause, _DEFAULT_WORDING).after_count.format(self.place)}"
 
 
 def losses_of_node(name: str, dropped: int, by_cause: Mapping[str, int]) -> Iterator[Loss]:
     """Yield the losses of a node, which add up to `dropped`."""
-    yield from (Loss(name, cause, items) for cause, items in by_cause.items() if items or cause in _WITHOUT_ITEMS)
-    if (rest := dropped - sum(by_cause.values())) > 0:
-        yield Loss(name, "other", rest)
+    for cause, items in by_cause.items():
+        if items or cause in _TEXT_OF_UNCOUNTED:
+            yield Loss(name, cause, items)
+    if (unexplained := dropped - sum(by_cause.values())) > 0:
+        yield Loss(name, "other", unexplained)
 
 
 def by_the_end(losses: Iterable[Loss]) -> dict[str, int]:
@@ -117,9 +135,10 @@ def losses_text(losses: Sequence[Loss], nothing: str = "nothing dropped", *, pla
     counted = [loss for loss in losses if loss.items]
     parts = [str(loss) for loss in losses if not loss.items]
     if counted:
-        least = "at least " if any(loss.cause == "pipe" for loss in counted) else ""
-        where = f" ({', '.join(map(str, counted))})" if places or any(loss.advice for loss in counted) else ""
-        parts.insert(0, f"{least}{how_many(total_of(counted), 'item')} dropped{where}")
+        at_least = "at least " if any(loss.cause == "pipe" for loss in counted) else ""
+        names_places = places or any(loss.advice for loss in counted)
+        where = f" ({', '.join(map(str, counted))})" if names_places else ""
+        parts.insert(0, f"{at_least}{how_many(total_of(counted), 'item')} dropped{where}")
     return ", ".join(parts) or nothing
 
 

@@ -1,4 +1,12 @@
-"""Define every metric, and read its numbers from a Status."""
+"""Define the metrics that a run exports to Prometheus and OpenTelemetry, and read their numbers from a Status.
+
+The table `FAMILIES` at the end lists every metric. The exporters go through it at each scrape, and call each family's
+reader with the Status, the document that describes the run at that moment. A reader returns one row for each series:
+the label values, in the order of the family's `labels`, and the number. A row whose number is None is not exported.
+
+A node's frontier is the event time up to which it has all its input. A split is one file or partition of a source, a
+shard is one parallel copy of the graph, and a drain is a graceful shutdown.
+"""
 
 from __future__ import annotations
 
@@ -22,65 +30,76 @@ RELOADS = ("applied", "rejected", "rolled_back")
 WHOLE_RUN = "(run)"
 """The label `node_id` of an event that is about no node."""
 _BY_SUPERVISION = ("refused", "failure", "stopped")
+"""The causes in `NodeStatus.dropped_by` that come from how the run handles a node's errors."""
 
 
 def of_nodes(field: str) -> Callable[[Status], Rows]:
-    """Read a field of each NodeStatus."""
+    """Return a reader for a field of each NodeStatus."""
     return lambda status: (((status.graph, node.name), getattr(node, field)) for node in status.nodes)
 
 
 def of_edges(field: str) -> Callable[[Status], Rows]:
-    """Read a field of each EdgeStatus, labelled with the input port at the end of the edge."""
+    """Return a reader for a field of each EdgeStatus, labelled with the input port at the end of the edge."""
     return lambda status: (((status.graph, *_target(edge)), getattr(edge, field)) for edge in status.edges)
 
 
 def of_checkpoint(field: str) -> Callable[[Status], Rows]:
-    """Read a field of the CheckpointStatus, if the run has a store."""
+    """Return a reader for a field of the CheckpointStatus, if the run has a store."""
     return lambda status: [((status.graph,), getattr(status.checkpoint, field, None))]
 
 
-def received(status: Status) -> Rows:
+def items_received(status: Status) -> Rows:
     """Return the items received on each input port."""
-    return (((status.graph, n.name, port), count) for n in status.nodes for port, count in n.items_in.items())
+    for node in status.nodes:
+        for port, count in node.items_in.items():
+            yield (status.graph, node.name, port), count
 
 
-def sent(status: Status) -> Rows:
+def items_sent(status: Status) -> Rows:
     """Return the items sent on each output port."""
-    return (((status.graph, n.name, port), count) for n in status.nodes for port, count in n.items_out.items())
+    for node in status.nodes:
+        for port, count in node.items_out.items():
+            yield (status.graph, node.name, port), count
 
 
-def times(status: Status) -> Rows:
+def node_times(status: Status) -> Rows:
     """Return how many seconds each node was busy, idle and blocked."""
-    return (((status.graph, n.name, state), seconds) for n in status.nodes for state, seconds in _spent(n))
+    for node in status.nodes:
+        for state, seconds in _seconds_by_state(node):
+            yield (status.graph, node.name, state), seconds
 
 
-def newest(status: Status) -> Rows:
+def newest_event_times(status: Status) -> Rows:
     """Return the newest event time seen at each node or upstream of it, which its frontier will reach."""
-    seen: dict[str, float] = {}
+    newest_by_node: dict[str, float] = {}
     senders: dict[str, list[str]] = {}
     for edge in status.edges:
-        senders.setdefault(_target(edge)[0], []).append(edge.source.rpartition(".")[0])
+        receiver, _ = _target(edge)
+        sender = edge.source.rpartition(".")[0]
+        senders.setdefault(receiver, []).append(sender)
     for node in status.nodes:  # senders first
-        times = [seen[sender] for sender in senders.get(node.name, ()) if sender in seen]
+        candidates = [newest_by_node[sender] for sender in senders.get(node.name, ()) if sender in newest_by_node]
         if node.newest is not None:
-            times.append(node.newest)
-        if times:
-            seen[node.name] = max(times)
-    return (((status.graph, name), time) for name, time in seen.items())
+            candidates.append(node.newest)
+        if candidates:
+            newest_by_node[node.name] = max(candidates)
+    return (((status.graph, name), time) for name, time in newest_by_node.items())
 
 
-def lags(status: Status) -> Rows:
+def frontier_lags(status: Status) -> Rows:
     """Return how many seconds the frontier of each node is behind the newest event time."""
     frontiers = {node.name: node.frontier for node in status.nodes}
-    for labels, time in newest(status):
-        frontier = frontiers[labels[1]]
+    for labels, time in newest_event_times(status):
+        _, node_name = labels
+        frontier = frontiers[node_name]
         if time is not None and frontier is not None:
             yield labels, max(0.0, time - frontier)
 
 
-def committed(status: Status) -> Rows:
+def committed_positions(status: Status) -> Rows:
     """Return the position of each source in the newest checkpoint, or else in the one the run was resumed from."""
     positions = {} if status.checkpoint is None else status.checkpoint.positions
+    # A position counts the items of the whole source, so the label `partition` is always "0".
     return (((status.graph, source, "0"), position) for source, position in positions.items())
 
 
@@ -93,7 +112,7 @@ def splits(status: Status) -> Iterator[Row]:
 
 
 def of_splits(field: str) -> Callable[[Status], Rows]:
-    """Read a field of the lag of each split."""
+    """Return a reader for a field of the lag of each split."""
     return lambda status: (
         ((status.graph, node.name, lag.name), getattr(lag, field))
         for node in status.nodes
@@ -116,7 +135,12 @@ def guarantees(status: Status) -> Iterator[Row]:
     """Return the weakest guarantee on the paths to each sink, and the nodes that are its cause, as labels."""
     for node in status.nodes:
         if node.role == "sink" and (delivery := node.delivery) is not None:
-            cause = ", ".join(delivery.nodes) or ("(no store)" if delivery.why else "(none)")
+            if delivery.nodes:
+                cause = ", ".join(delivery.nodes)
+            elif delivery.why:  # the guarantee is weakened, but by no node
+                cause = "(no store)"
+            else:
+                cause = "(none)"
             yield (status.graph, node.name, delivery.guarantee, cause), 1
 
 
@@ -130,12 +154,12 @@ def states(status: Status) -> Rows:
     return (((status.graph, state), int(state == status.state)) for state in get_args(RunState))
 
 
-def started(status: Status) -> Rows:
+def start_time(status: Status) -> Rows:
     """Return when the run started, as wall time."""
     return [((status.graph,), status.started_at)]
 
 
-def loop(status: Status) -> Rows:
+def loop_lag(status: Status) -> Rows:
     """Return how late the last heartbeat was, or how long the next one is overdue."""
     return [((), max(status.loop.lag_seconds, status.loop.stalled_seconds))]
 
@@ -179,7 +203,10 @@ def dropped(status: Status) -> Rows:
 
 
 def lost(status: Status) -> Iterator[Row]:
-    """Return how many items each node has dropped for good. Zeros are needed, or the first loss is no increase."""
+    """Return how many items each node has dropped for good.
+
+    Zeros are exported too, because Prometheus sees no increase in a series that begins with the first loss.
+    """
     for node in status.nodes:
         if "late" in node.items_out:
             yield (status.graph, node.name, "late"), node.dropped_by.get("late", 0)
@@ -191,7 +218,8 @@ def hanging(status: Status) -> Iterator[Row]:
     for node in status.nodes:
         if node.slots is not None:
             seconds = node.oldest_seconds or 0.0
-            yield (status.graph, node.name), seconds if seconds >= (node.hangs_after or inf) else 0.0
+            is_hanging = seconds >= (node.hangs_after or inf)
+            yield (status.graph, node.name), seconds if is_hanging else 0.0
 
 
 def standstill(status: Status) -> Iterator[Row]:
@@ -221,8 +249,9 @@ def previous_run(status: Status) -> Iterator[Row]:
 
 def bad_ends(status: Status) -> Iterator[Row]:
     """Return how many runs in a row failed or were killed just before this one."""
-    if (before := status.previous_run) is not None:
-        yield (status.graph,), before.bad_before + 1 if before.is_bad else 0
+    if (previous := status.previous_run) is not None:
+        in_a_row = previous.bad_before + 1 if previous.is_bad else 0
+        yield (status.graph,), in_a_row
 
 
 def drain_dropped(status: Status) -> Rows:
@@ -232,9 +261,9 @@ def drain_dropped(status: Status) -> Rows:
 
 def checkpoints(status: Status) -> Iterator[Row]:
     """Return how many checkpoints were written and how many failed, if the run has a store."""
-    if (kept := status.checkpoint) is not None:
-        yield (status.graph, "committed"), kept.committed
-        yield (status.graph, "failed"), kept.failed
+    if (checkpoint := status.checkpoint) is not None:
+        yield (status.graph, "committed"), checkpoint.committed
+        yield (status.graph, "failed"), checkpoint.failed
 
 
 def shards(status: Status) -> Iterator[Row]:
@@ -245,15 +274,16 @@ def shards(status: Status) -> Iterator[Row]:
 
 
 def of_cluster(field: str) -> Callable[[Status], Rows]:
-    """Read a field of the ClusterStatus as a number, if the run is on a cluster."""
+    """Return a reader for a field of the ClusterStatus as a number, if the run is on a cluster."""
     return lambda status: [((status.graph,), None if status.cluster is None else int(getattr(status.cluster, field)))]
 
 
-def _spent(node: NodeStatus) -> tuple[tuple[str, float], ...]:
+def _seconds_by_state(node: NodeStatus) -> tuple[tuple[str, float], ...]:
     return ("busy", node.busy_seconds), ("idle", node.idle_seconds), ("blocked", node.blocked_seconds)
 
 
 def _target(edge: EdgeStatus) -> tuple[str, str]:
+    """Return the node and the input port at the end of an edge."""
     node, _, port = edge.target.rpartition(".")
     return node, port
 
@@ -283,6 +313,7 @@ class Family:
     """Without the prefix, and without the suffix `_total` or `_info`."""
     kind: Kind
     what: str
+    """The help text."""
     labels: Labels
     read: Callable[[Status], Iterable[tuple[Labels, float | None]]]
     """Returns the label values and the number of each series. Series with the same labels are folded into one."""
@@ -299,12 +330,14 @@ class Family:
     @property
     def instrument(self) -> str:
         """The name in OpenTelemetry, such as "streamweave.items_in". It does not contain the unit."""
-        return f"{PREFIX}.{self.name.removesuffix('_seconds')}{'_info' if self.kind == 'info' else ''}"
+        suffix = "_info" if self.kind == "info" else ""
+        return f"{PREFIX}.{self.name.removesuffix('_seconds')}{suffix}"
 
 
+# The columns are: name, kind, help text, labels, reader, unit, fold.
 FAMILIES = (
-    Family("items_in", "counter", "Items received on an input port.", PORT, received, "{item}"),
-    Family("items_out", "counter", "Items sent on an output port.", PORT, sent, "{item}"),
+    Family("items_in", "counter", "Items received on an input port.", PORT, items_received, "{item}"),
+    Family("items_out", "counter", "Items sent on an output port.", PORT, items_sent, "{item}"),
     Family(
         "errors", "counter", "Items a node refused, and failures of the node itself.",
         NODE, of_nodes("errors"), "{error}",
@@ -331,7 +364,7 @@ FAMILIES = (
     Family(
         "node_time_seconds", "counter",
         "Time in which a node was busy, idle or blocked; the three sum to wall time.",
-        (*NODE, "state"), times, "s",
+        (*NODE, "state"), node_times, "s",
     ),
     # Not in "s": translated to Prometheus, the name would get the suffix _seconds.
     Family(
@@ -340,10 +373,10 @@ FAMILIES = (
     ),
     Family(
         "progress_newest", "gauge", "Newest event time seen at a node or on the way to it, in seconds.",
-        NODE, newest, "{second}", "max",
+        NODE, newest_event_times, "{second}", "max",
     ),
     Family(
-        "progress_lag_seconds", "gauge", "Newest event time seen minus frontier.", NODE, lags, "s", "max"
+        "progress_lag_seconds", "gauge", "Newest event time seen minus frontier.", NODE, frontier_lags, "s", "max"
     ),
     Family(
         "progress_standstill", "info", "The source whose event time does not advance, and the cause.",
@@ -392,7 +425,7 @@ FAMILIES = (
     Family(
         "source_committed_offset", "gauge",
         "Where a source would resume after a crash: all items before it are in a checkpoint.",
-        (*NODE, "partition"), committed, "{item}", None,
+        (*NODE, "partition"), committed_positions, "{item}", None,
     ),
     # Several edges may end at one input port. The labels do not say where they come from, so they are summed.
     Family(
@@ -409,7 +442,7 @@ FAMILIES = (
     ),
     Family("ready", "gauge", "1 if the run is ready, else 0.", GRAPH, ready),
     Family("run_state", "stateset", "The state of the run.", (*GRAPH, STATE), states),
-    Family("run_started_timestamp_seconds", "gauge", "When the run began.", GRAPH, started, "s"),
+    Family("run_started_timestamp_seconds", "gauge", "When the run began.", GRAPH, start_time, "s"),
     Family(
         "previous_run", "info", "How the run before it ended, if its store has a record.", (*GRAPH, "how"), previous_run
     ),
@@ -421,7 +454,7 @@ FAMILIES = (
         "last_event_timestamp_seconds", "gauge", "When an event last happened, if it is among the newest 200.",
         (*NODE, "event", "level"), last_events, "s", "max",
     ),
-    Family("event_loop_lag_seconds", "gauge", "How late the event loop is, including a stall.", (), loop, "s"),
+    Family("event_loop_lag_seconds", "gauge", "How late the event loop is, including a stall.", (), loop_lag, "s"),
     Family("config", "info", "The active configuration.", (*GRAPH, *INFO_LABELS), config_info),
     Family(
         "config_reloads", "counter", "Changes of configuration, by result.",
@@ -474,7 +507,8 @@ FAMILIES = (
         GRAPH, of_cluster("workers_lost"), "{worker}",
     ),
 )  # fmt: skip
-"""All metrics that are read from a Status. Exporters add one more: how many nodes they have folded."""
+"""All metrics that are read from a Status. Exporters add one more: how many nodes they have summed up as
+one, to limit the number of series."""
 
 
 __all__ = ["FAMILIES", "PREFIX", "Family", "Kind", "Labels"]

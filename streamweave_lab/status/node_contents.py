@@ -1,4 +1,9 @@
-"""What a node holds, as `run.state_of` tells it. All of it is text that the graph's `redact` allows."""
+"""The result of `run.state_of`, which shows the state that a node holds, and how that result prints.
+
+Most nodes keep their state by key, such as a total for each customer. So a `NodeContents` has some `KeyContents`, and
+each of these has a `KeyValue` for each open time window. The user asks either for the largest keys, or for one key,
+which is called a look-up here. Keys and values are text, already filtered by the graph's privacy setting `redact`.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +23,15 @@ class KeyValue:
     items: int | None = None
     """How many items went into it, if the node knows that."""
     basis: str = ""
-    """How it comes about, such as "15 / 3" for a mean."""
+    """How the value is computed, such as "15 / 3" for a mean."""
 
     def __str__(self) -> str:
-        about = [self.basis, "" if self.items is None else f"{self.items:,} item{'s' * (self.items != 1)}"]
-        why = "; ".join(filter(None, about))
-        return f"{self.window and self.window + ': '}{self.value}{why and f'  ({why})'}"
+        details = [self.basis] if self.basis else []
+        if self.items is not None:
+            plural = "" if self.items == 1 else "s"
+            details.append(f"{self.items:,} item{plural}")
+        text = f"{self.window}: {self.value}" if self.window else self.value
+        return f"{text}  ({'; '.join(details)})" if details else text
 
 
 @dataclass(frozen=True)
@@ -35,12 +43,13 @@ class KeyContents:
     values: tuple[KeyValue, ...] = ()
     """Its value, or one for each open window; at most 20."""
     timers: tuple[str, ...] = ()
-    """What will happen to it, and when; at most 20."""
+    """Its timers, each with what will happen and when; at most 20."""
     has_more: bool = False
     """Whether it has more windows or timers than these."""
     bytes: int | None = None
     """About how much memory it takes. None in a look-up."""
     shard: int | None = None
+    """Which of the parallel copies of the graph has the key, if there are several."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -74,36 +83,43 @@ class NodeContents:
     def __repr__(self) -> str:
         lines = [self.summary, *(f"  {name} = {value}" for name, value in self.attributes)]
         for each in self.keys:
-            lines += [
-                f"  {each.key}{_about(each) and f'  ({_about(each)})'}",
-                *(f"    {line}" for line in _lines(each)),
-            ]
+            note = _size_and_shard(each)
+            lines.append(f"  {each.key}  ({note})" if note else f"  {each.key}")
+            lines += [f"    {line}" for line in _value_lines(each)]
         return printable("\n".join(lines))
 
     def _repr_html_(self) -> str:
         rows = [(name, "", [value]) for name, value in self.attributes]
-        rows += [(each.key, _about(each), _lines(each)) for each in self.keys]
+        rows += [(each.key, _size_and_shard(each), _value_lines(each)) for each in self.keys]
         cell = '<td style="text-align:left;vertical-align:top">{}</td>'.format
         body = "".join(
-            f"<tr>{cell(escape(key))}{cell('<br>'.join(map(escape, lines)))}{cell(about)}</tr>"
-            for key, about, lines in rows
+            f"<tr>{cell(escape(key))}{cell('<br>'.join(map(escape, lines)))}{cell(note)}</tr>"
+            for key, note, lines in rows
         )
+        # The class keeps a notebook from taking the text between two dollar signs for a formula.
         return printable(f'<div class="tex2jax_ignore"><p>{escape(self.summary)}</p><table>{body}</table></div>')
 
 
 def bytes_text(size: int) -> str:
     """Return an estimate with two digits, such as "1.2 MB"."""
-    short = float(f"{size:.2g}")
+    rounded = float(f"{size:.2g}")
     for unit, factor in (("GB", 1e9), ("MB", 1e6), ("kB", 1e3)):
-        if short >= factor:
-            return f"{short / factor:g} {unit}"
-    return f"{short:g} bytes"
+        if rounded >= factor:
+            return f"{rounded / factor:g} {unit}"
+    return f"{rounded:g} bytes"
 
 
-def _about(key: KeyContents) -> str:
-    size, shard = key.bytes and bytes_text(key.bytes), key.shard is not None and f"shard {key.shard}"
-    return ", ".join(each for each in (size, shard) if isinstance(each, str))
+def _size_and_shard(key: KeyContents) -> str:
+    parts = []
+    if key.bytes:
+        parts.append(bytes_text(key.bytes))
+    if key.shard is not None:
+        parts.append(f"shard {key.shard}")
+    return ", ".join(parts)
 
 
-def _lines(key: KeyContents) -> list[str]:
-    return [*map(str, key.values), *key.timers, *["and more"] * key.has_more]
+def _value_lines(key: KeyContents) -> list[str]:
+    lines = [*map(str, key.values), *key.timers]
+    if key.has_more:
+        lines.append("and more")
+    return lines

@@ -1,4 +1,7 @@
-"""The parts of a Status about the world outside a run: servers, the items that wait there, and guarantees."""
+"""The parts of a run's Status that are about outside systems: servers, the items that wait there, and guarantees.
+
+They are plain data. The engine fills them in for each source and sink, and the console and the metrics read them.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ class ServerStatus:
     """Without a user, a password or a query."""
     is_reachable: bool | None = None
     """None before the first answer or failure, and after the node has ended. A sink knows it as of its last write.
-    On several shards it is False if one of them cannot reach the server."""
+    If the graph runs as several parallel copies (shards), it is False if one of them cannot reach the server."""
 
 
 @dataclass(frozen=True)
@@ -34,9 +37,9 @@ class Delivery:
     guarantee: str
     """One of "effectively once", "at least once", "at most once" and "best effort"."""
     promised: str
-    """What the node promises by itself, with a store and without supervision that drops items."""
+    """The node's own guarantee. It assumes that the run saves checkpoints, and that no error policy drops items."""
     nodes: tuple[str, ...] = ()
-    """The first node that may lose items, and the first that may repeat them. Empty if the run has no store."""
+    """The first node that may lose items, and the first that may repeat them. Empty without a checkpoint store."""
     why: str = ""
     """Why it is not "effectively once"; empty if it is."""
 

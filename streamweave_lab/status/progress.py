@@ -1,4 +1,10 @@
-"""The progress of a run and its time left, for the console, `top` and the commands."""
+"""Estimate the progress of a run and its time left, for the console and the commands.
+
+Progress is counted in items of the sources. `work_done` says how many of each source's items the whole graph has
+finished with. A `ProgressMeter` samples these counts each time a Status is made, and derives speeds from the samples.
+Sources whose items wait for the same slow node share its speed, so they form a group with one `_Pace`. The time left is
+that of the group which needs longest.
+"""
 
 from __future__ import annotations
 
@@ -13,17 +19,23 @@ from streamweave_lab.status.work import Input, Stage, Work, inputs_in, stages_in
 
 _SECONDS_BETWEEN_POINTS = 0.2
 _FEWEST_POINTS = 4
-_SHORTEST_SECONDS, _ENOUGH_ITEMS, _LONGEST_SECONDS = 10.0, 300, 60.0
-"""A pace is measured over ten seconds, or for up to a minute until so many items even out slow and fast calls."""
+# A speed is measured over ten seconds, or for up to a minute until enough items even out slow and fast calls.
+_SHORTEST_SECONDS = 10.0
+_LONGEST_SECONDS = 60.0
+_ENOUGH_ITEMS = 300
+_STALLED_AFTER_GAPS = 5
+"""Work has stalled if it has not advanced for this many of its usual gaps, and for `_SHORTEST_SECONDS`."""
 
 
 class _Point(NamedTuple):
+    """A sample: after `seconds` of running, `done` items were finished."""
+
     seconds: float
     done: float
 
 
 class _Pace:
-    """The recent speed of some work, measured from advance to advance, because work comes in bursts."""
+    """The recent speed of a group of sources. Work comes in bursts, so only samples that show an advance count."""
 
     def __init__(self, start: _Point) -> None:
         self._start = start
@@ -31,7 +43,10 @@ class _Pace:
         """Replaced as a whole, because any thread may ask for a Status."""
 
     def measure(self, now: _Point) -> tuple[float, float]:
-        """Return items a second, and how many seconds of work on the next burst have passed."""
+        """Add a sample. Return the items a second, and the seconds of work that have gone into the next burst.
+
+        Both are 0 if the speed is not known yet, or the work has stalled.
+        """
         points = self._points
         while points and points[-1].done > now.done:  # a node has made more work, or a shard repeats some
             points = points[:-1]
@@ -45,18 +60,24 @@ class _Pace:
         while len(points) > _FEWEST_POINTS and _is_enough(points[1], last):
             points = points[1:]
         self._points = points
-        # The time until the first item is done says little about the others.
-        first, steps = (points[0], len(points) - 1) if len(points) >= _FEWEST_POINTS else (self._start, len(points))
-        seconds, waited = last.seconds - first.seconds, now.seconds - last.seconds
+        if len(points) >= _FEWEST_POINTS:  # leave the start out: the time until the first item says little
+            first, gaps = points[0], len(points) - 1
+        else:
+            first, gaps = self._start, len(points)
+        seconds = last.seconds - first.seconds
         if seconds <= 0:
             return 0.0, 0.0
-        gap = seconds / max(1, steps)
-        if waited > max(_SHORTEST_SECONDS, 5 * gap):
+        usual_gap = seconds / max(1, gaps)
+        since_advance = now.seconds - last.seconds
+        if since_advance > max(_SHORTEST_SECONDS, _STALLED_AFTER_GAPS * usual_gap):
             return 0.0, 0.0
-        return (last.done - first.done) / (seconds + max(0.0, waited - gap)), min(waited, gap)
+        overdue = max(0.0, since_advance - usual_gap)  # a burst that is overdue lowers the speed
+        speed = (last.done - first.done) / (seconds + overdue)
+        return speed, min(since_advance, usual_gap)
 
 
 def _is_enough(first: _Point, last: _Point) -> bool:
+    """Return whether two samples are far enough apart that older ones are not needed."""
     has_many = last.done - first.done >= _ENOUGH_ITEMS
     return last.seconds - first.seconds >= (_SHORTEST_SECONDS if has_many else _LONGEST_SECONDS)
 
@@ -67,10 +88,14 @@ class ProgressMeter:
     def __init__(self) -> None:
         self._starts: dict[str, _Point] = {}
         """By source: where measuring began."""
-        self._queues: dict[str, str] = {}
+        self._awaited_nodes: dict[str, str] = {}
+        """By source: the node for which its items last waited, or else its own name."""
         self._paces: dict[tuple[str, ...], _Pace] = {}
+        """By the names of a group of sources."""
         self._setup: object = None
-        self._uptime = self._seconds = 0.0
+        # Only `follow` uses these, to keep a clock that stands still while the run starts or is paused.
+        self._last_uptime = 0.0
+        self._working_seconds = 0.0
         self._was_waiting = False
 
     def measure(
@@ -83,42 +108,52 @@ class ProgressMeter:
         *,
         counts_earlier_runs: bool = False,
     ) -> ProgressStatus:
-        """Return the progress after `seconds` without pauses. The pace is measured anew when `setup` changes."""
+        """Return the progress of a run in `state` that has worked for `seconds`, not counting pauses.
+
+        `inputs` has the counters of the sources, and `stages` those of the other nodes. `setup` is any value that
+        changes when the speed may have changed, such as the version of the configuration; measuring then begins anew.
+        `counts_earlier_runs` says that the counters include items from before a resume, which say nothing about the
+        speed.
+        """
         work = work_done(inputs, stages, seconds)
         if not self._starts and not counts_earlier_runs:
+            # `read - counted` is the number of items that were read before a resume.
             self._starts = {name: _Point(0.0, each.read - each.counted) for name, each in inputs.items()}
         elif not self._starts or setup != self._setup:
-            self._starts, self._paces = {name: _Point(seconds, each.done) for name, each in work.items()}, {}
+            self._starts = {name: _Point(seconds, each.done) for name, each in work.items()}
+            self._paces = {}
         self._setup = setup
-        queues: list[tuple[float, float]] = []
+        unfinished_groups: list[tuple[float, float]] = []  # the items left, and the speed
         for names, pace in self._paces_for(work).items():
             done = sum(work[name].done for name in names)
             expected = sum(inf if (items := inputs[name].expected) is None else items for name in names)
             if done < expected:
-                speed, waited = pace.measure(_Point(seconds, done))
-                queues.append((max(0.0, expected - done - speed * waited), speed))
+                speed, seconds_into_burst = pace.measure(_Point(seconds, done))
+                items_left = max(0.0, expected - done - speed * seconds_into_burst)
+                unfinished_groups.append((items_left, speed))
         known = [each.expected for each in inputs.values() if each.expected is not None]
         total = sum(known) if len(known) == len(inputs) else None
-        rate, left = sum(speed for _, speed in queues), None
-        if state in ENDED or not queues:
-            own = sum(work[name].done - each.read + each.counted for name, each in inputs.items())
-            rate = own / seconds if seconds > 0 and not counts_earlier_runs else 0.0
-        elif state == "running" and total is not None and all(speed > 0 for _, speed in queues):
-            left = max(items / speed for items, speed in queues)
+        rate = sum(speed for _, speed in unfinished_groups)
+        seconds_left = None
+        if state in ENDED or not unfinished_groups:  # report the average instead of the recent speed
+            done_in_this_run = sum(work[name].done - each.read + each.counted for name, each in inputs.items())
+            rate = done_in_this_run / seconds if seconds > 0 and not counts_earlier_runs else 0.0
+        elif state == "running" and total is not None and all(speed > 0 for _, speed in unfinished_groups):
+            seconds_left = max(items / speed for items, speed in unfinished_groups)
         return ProgressStatus(
-            done=int(sum(each.done for each in work.values()) + 1e-6),
+            done=int(sum(each.done for each in work.values()) + 1e-6),  # a rounding error must not cost an item
             total=total,
             estimated=total is not None and any(each.is_estimate for each in inputs.values()),
             rate=rate or None,
-            seconds_left=left,
+            seconds_left=seconds_left,
         )
 
     def _paces_for(self, work: Mapping[str, Work]) -> dict[tuple[str, ...], _Pace]:
         """Return one pace for all sources that have waited for the same node, because they share its speed."""
-        self._queues = {name: each.queue or self._queues.get(name, name) for name, each in work.items()}
+        self._awaited_nodes = {name: each.queue or self._awaited_nodes.get(name, name) for name, each in work.items()}
         groups: dict[str, tuple[str, ...]] = {}
-        for name, queue in self._queues.items():
-            groups[queue] = (*groups.get(queue, ()), name)
+        for name, awaited_node in self._awaited_nodes.items():
+            groups[awaited_node] = (*groups.get(awaited_node, ()), name)
         paces = {}
         for names in groups.values():
             start = _Point(self._starts[names[0]].seconds, sum(self._starts[name].done for name in names))
@@ -127,18 +162,26 @@ class ProgressMeter:
         return paces
 
     def follow(self, status: Status) -> ProgressStatus:
-        """Return the progress in the next Status that has none: a sum of shards, or that of an older release."""
-        inputs, is_waiting = inputs_in(status), status.state in ("starting", "paused")
-        if status.uptime < self._uptime or inputs.keys() != self._starts.keys():  # another run
-            self._starts, self._paces, self._seconds = {}, {}, status.uptime
+        """Measure the progress from a run's latest Status, for a Status that does not bring its own.
+
+        That is one which sums up the parallel copies (shards) of a graph, or one from an older release.
+        """
+        inputs = inputs_in(status)
+        is_waiting = status.state in ("starting", "paused")
+        if status.uptime < self._last_uptime or inputs.keys() != self._starts.keys():  # another run
+            self._starts = {}
+            self._paces = {}
+            self._working_seconds = status.uptime
         elif not (is_waiting or self._was_waiting):
-            self._seconds += status.uptime - self._uptime
-        self._uptime, self._was_waiting = status.uptime, is_waiting
+            self._working_seconds += status.uptime - self._last_uptime
+        self._last_uptime = status.uptime
+        self._was_waiting = is_waiting
         is_resumed = bool(status.cluster and status.checkpoint and status.checkpoint.resumed_from)
-        answering = sum(bool(shard.nodes) for shard in status.shards)  # the sums jump when one more answers
-        setup = status.config and status.config.version, answering
+        answering = sum(1 for shard in status.shards if shard.nodes)  # the sums jump when one more answers
+        config_version = status.config.version if status.config else None
+        setup = (config_version, answering)
         return self.measure(
-            inputs, stages_in(status), self._seconds, status.state, setup, counts_earlier_runs=is_resumed
+            inputs, stages_in(status), self._working_seconds, status.state, setup, counts_earlier_runs=is_resumed
         )
 
 
@@ -149,14 +192,19 @@ def progress_of(status: Status) -> ProgressStatus:
 
 def percent_done(progress: ProgressStatus) -> int | None:
     """Return the share that is done, rounded down so that 100 means all; None if the total is unknown."""
-    return None if progress.total is None else 100 * progress.done // progress.total if progress.total else 100
+    if progress.total is None:
+        return None
+    if progress.total == 0:
+        return 100
+    return 100 * progress.done // progress.total
 
 
 def progress_text(progress: ProgressStatus) -> str:
     """Return a text such as "150 of about 5,000 items, 10/s, 8:05 left"."""
-    said = how_many(progress.done, "item")
+    text = how_many(progress.done, "item")
     if progress.total is not None:
-        said = f"{progress.done:,} of {'about ' * progress.estimated}{how_many(progress.total, 'item')}"
+        about = "about " if progress.estimated else ""
+        text = f"{progress.done:,} of {about}{how_many(progress.total, 'item')}"
     if progress.rate is not None:
-        said += f", {progress.rate:,.0f}/s" if progress.rate >= 10 else f", {progress.rate:.2g}/s"
-    return said if progress.seconds_left is None else f"{said}, {duration(progress.seconds_left)} left"
+        text += f", {progress.rate:,.0f}/s" if progress.rate >= 10 else f", {progress.rate:.2g}/s"
+    return text if progress.seconds_left is None else f"{text}, {duration(progress.seconds_left)} left"

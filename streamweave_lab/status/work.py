@@ -1,7 +1,10 @@
-"""Find how many items of each source the whole graph has finished with.
+"""Estimate how many items of each source the whole graph has finished with. The progress meter shows this number.
 
-Items in flight are converted to items of the source by what each edge has carried so far: after a filter that passes
-one in ten, a queued item stands for ten.
+A source knows only how many items it has read. From that, `work_done` subtracts the items that are still in flight, on
+edges and in nodes. Nodes may drop or multiply items, so items in flight are converted to items of the source by what
+each edge has carried so far: after a filter that passes one in ten, a queued item stands for ten.
+
+The counters come as one `Input` for each source and one `Stage` for each other node, from the engine or from a Status.
 """
 
 from __future__ import annotations
@@ -19,9 +22,11 @@ class Input(NamedTuple):
     read: int
     """Items, including those before a resume."""
     counted: int
-    """Those of them that are in the counters of the edges."""
+    """Those of them that are in the counters of the edges, which begin at 0 after a resume."""
     expected: int | None
+    """How many items it has in all; None if it cannot tell."""
     is_estimate: bool
+    """Whether `expected` is only an estimate."""
 
 
 class Stage(NamedTuple):
@@ -31,6 +36,7 @@ class Stage(NamedTuple):
     edges: list[tuple[str, int, int]]
     """For each edge to it: the sender, how many items that has sent, and how many have arrived."""
     unfinished: int
+    """Items that it has received and is still working on."""
     occupied: float
     """Seconds in which it was not idle."""
 
@@ -48,33 +54,47 @@ def input_of(position: int | None, sent: int, errors: int, total: int | None, ex
     read = max(position or 0, sent)
     expected = total if expected is None else expected
     is_estimate = expected not in (total, read)
-    return Input(read, min(read, sent + errors), None if expected is None else max(expected, read), is_estimate)
+    if expected is not None:
+        expected = max(expected, read)
+    return Input(read=read, counted=min(read, sent + errors), expected=expected, is_estimate=is_estimate)
 
 
 def work_done(inputs: Mapping[str, Input], stages: Iterable[Stage], seconds: float) -> dict[str, Work]:
     """Return the work by source, on its slowest branch. `stages` are in topological order, and have run `seconds`."""
+    # By node, and then by source: how many of the source's items have passed the node.
     passed = {name: {name: float(each.counted)} for name, each in inputs.items()}
-    least = {name: float(each.counted) for name, each in inputs.items()}
-    queues = dict.fromkeys(inputs, (0.0, ""))
+    # By source: the lowest such number of any node; and its longest queue, with the node that it waits for.
+    passed_all = {name: float(each.counted) for name, each in inputs.items()}
+    longest_queue = dict.fromkeys(inputs, 0.0)
+    awaited_node = dict.fromkeys(inputs, "")
     for name, edges, unfinished, occupied in stages:
-        if len(edges) == 1 and not unfinished and edges[0][1] == edges[0][2]:
-            passed[name] = passed.get(edges[0][0], {})
-            continue
-        here = passed[name] = {}
-        in_node = unfinished / max(1, sum(received for _, _, received in edges))
-        # The first alert after a million rows does not undo them: only before a busy node does an item stand for many.
+        if len(edges) == 1 and not unfinished:
+            sender, sent, received = edges[0]
+            if sent == received:  # nothing is in flight here, so the node is as far as its sender
+                passed[name] = passed.get(sender, {})
+                continue
+        passed_here = passed[name] = {}
+        unfinished_share = unfinished / max(1, sum(received for _, _, received in edges))
+        # From 0 to 1. A node that is occupied for half of the time counts as fully loaded.
         load = min(1.0, 2 * occupied / seconds) if seconds > 0 else 1.0
         for sender, sent, received in edges:
             queued = max(0, sent - received)
-            for source, before in passed.get(sender, {}).items():
-                ratio = before / max(1, sent)
-                weight = ratio if ratio <= 1 else 1 + (ratio - 1) * load
-                after = max(0.0, before - weight * (queued + in_node * received))
-                here[source] = min(after, here.get(source, after))
-                least[source] = min(after, least[source])
-                if load == 1 and weight * queued > queues[source][0]:
-                    queues[source] = weight * queued, name
-    return {name: Work(each.read - each.counted + least[name], queues[name][1]) for name, each in inputs.items()}
+            for source, passed_sender in passed.get(sender, {}).items():
+                # For how many source items one item on this edge stands. It stands for many only before a loaded
+                # node. Otherwise one queued alert, filtered from a million rows, would set the progress back to 0.
+                weight = passed_sender / max(1, sent)
+                if weight > 1:
+                    weight = 1 + (weight - 1) * load
+                passed_edge = max(0.0, passed_sender - weight * (queued + unfinished_share * received))
+                passed_here[source] = min(passed_edge, passed_here.get(source, passed_edge))
+                passed_all[source] = min(passed_edge, passed_all[source])
+                if load == 1 and weight * queued > longest_queue[source]:
+                    longest_queue[source] = weight * queued
+                    awaited_node[source] = name
+    # The items from before a resume, `read - counted`, are all done.
+    return {
+        name: Work(each.read - each.counted + passed_all[name], awaited_node[name]) for name, each in inputs.items()
+    }
 
 
 def inputs_in(status: Status) -> dict[str, Input]:
@@ -84,21 +104,26 @@ def inputs_in(status: Status) -> dict[str, Input]:
 
 
 def stages_in(status: Status) -> Iterator[Stage]:
-    """Yield the other nodes of a Status."""
+    """Yield the steps and sinks of a Status."""
     # Unlike an edge, a port also counts the items that wait for room.
-    sent = {f"{node.name}.{port}": items for node in status.nodes for port, items in node.items_out.items()}
-    edges: dict[str, list[tuple[str, int, int]]] = {}
+    sent_by_port = {f"{node.name}.{port}": items for node in status.nodes for port, items in node.items_out.items()}
+    edges_by_receiver: dict[str, list[tuple[str, int, int]]] = {}
     for edge in status.edges:
-        counts = edge.source.rpartition(".")[0], sent.get(edge.source, edge.sent), edge.received
-        edges.setdefault(edge.target.rpartition(".")[0], []).append(counts)
-    busiest: dict[str, float] = {}
+        sender = edge.source.rpartition(".")[0]  # the ends of an edge are named "node.port"
+        receiver = edge.target.rpartition(".")[0]
+        edges_by_receiver.setdefault(receiver, []).append(
+            (sender, sent_by_port.get(edge.source, edge.sent), edge.received)
+        )
+    longest_work: dict[str, float] = {}  # by node: the most seconds that it or a step before it has worked
     for node in status.nodes:
-        if (own := edges.get(node.name)) is None:
+        if (incoming := edges_by_receiver.get(node.name)) is None:  # a source
             continue
         occupied = max(node.run_seconds, node.busy_seconds + node.blocked_seconds)
-        upstream = max(busiest.get(sender, 0.0) for sender, _, _ in own)
-        busiest[node.name] = max(upstream, node.run_seconds)
-        if upstream > 1 and occupied < upstream / 10 and not node.unfinished and status.state not in ENDED:
-            # The results of a slow step reach the next shard only with a commit, but the work on them is done.
-            own = [(sender, items, items) for sender, items, _ in own]
-        yield Stage(node.name, own, node.unfinished, occupied)
+        upstream_seconds = max(longest_work.get(sender, 0.0) for sender, _, _ in incoming)
+        longest_work[node.name] = max(upstream_seconds, node.run_seconds)
+        follows_slow_step = upstream_seconds > 1 and occupied < upstream_seconds / 10
+        if follows_slow_step and not node.unfinished and status.state not in ENDED:
+            # Between workers, the results of a slow step move on only with the next checkpoint. Nearly all work on
+            # them is done, so count them as arrived.
+            incoming = [(sender, items, items) for sender, items, _ in incoming]
+        yield Stage(node.name, incoming, node.unfinished, occupied)

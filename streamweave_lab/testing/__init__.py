@@ -1,13 +1,15 @@
-"""Test your own nodes, sources, stores and runs; `docs/extend/testing.md` has an example of each.
+"""Test your own nodes, sources, stores and runs; `docs/extend/testing.md` is the guide.
 
 - `check_source(make_source)` checks what every source must promise.
 - `check_logic(node, items)` checks what every step and sink must promise.
 - `check_destination(make, items, read)` checks that a destination stores each row once, whatever crashes.
 - `check_store(make_store)` checks what every checkpoint store must promise; `damages_of(store)` has ways to damage one.
 - `Drive(node)` drives one node by hand, without a graph or an engine.
-- `run_interleaved(graph, dice)` runs the nodes of a graph in random order; `Witness(run)` checks the run's laws.
+- `run_interleaved(graph, Random(7))` runs the nodes in random order; `Witness(run)` checks its invariants.
 - `drills` injects faults into a run on purpose.
 - `strategies` makes random graphs. Needs Hypothesis.
+
+Read `drive.py` first. Each name is imported only when it is first used.
 """
 
 from __future__ import annotations
@@ -38,7 +40,7 @@ __all__ = [
     "strategies",
 ]
 
-_LATER = {
+_MODULE_BY_NAME = {
     "Drive": "drive",
     "Witness": "laws",
     "check_destination": "destination_checks",
@@ -52,8 +54,8 @@ _LATER = {
 
 
 def __getattr__(name: str) -> Any:
-    if name in _LATER:
-        return getattr(import_module(f"{__name__}.{_LATER[name]}"), name)
+    if name in _MODULE_BY_NAME:
+        return getattr(import_module(f"{__name__}.{_MODULE_BY_NAME[name]}"), name)
     if name in __all__:
         return import_module(f"{__name__}.{name}")
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}; it has {', '.join(__all__)}")

@@ -1,4 +1,13 @@
-"""Check that a destination gets each row once, whatever happens to the processes that write to it."""
+"""Check that a destination stores each row once, whatever happens to the processes that write to it.
+
+A destination is the user's class that writes rows to an outside system. Its sink collects rows and saves them in a
+checkpoint. Once the checkpoint is committed, the sink calls the destination's `write`. After a crash, a new process
+restores the checkpoint and may repeat that write. A stale writer is a process that was thought dead, but goes on.
+
+All this is simulated in one process. `_Process` is one life of the sink, `_Trial` is a sequence of commits by such
+processes, and `_Check` runs one trial for each scenario and compares the stored rows. The scenarios are the functions
+at the end. To interrupt a `write` at any line, they use `sys.settrace`.
+"""
 
 from __future__ import annotations
 
@@ -24,13 +33,18 @@ from streamweave_lab.testing.drive import Drive
 from streamweave_lab.threads import outcome_of
 
 _BATCHES = 3
-_VISITS = 2
-"""At how many of its first visits a line is interrupted."""
+"""Into how many commits the items are divided."""
+_MAX_VISITS = 2
+"""A line that runs many times, as in a loop, is interrupted only this often."""
 _HANG_SECONDS = 0.05
 """For how long a stale writer hangs if its successor waits for it."""
 _ATTEMPTS = 5
+"""How often a write is tried if its error is temporary."""
 _LOOPS_LOSE_HANDLERS = (3, 12) <= sys.version_info < (3, 14)
 """Whether an exception from a tracer may bypass `with` and `finally` where a loop jumps back within one line."""
+
+_Commit = list[Any] | None
+"""The items that come before one checkpoint; None for the last checkpoint, at the end of the input."""
 
 
 def check_destination(
@@ -45,7 +59,8 @@ def check_destination(
     Every trial must store the same rows, and refuse as many, as one without trouble:
 
     - The process crashes before and after each checkpoint is saved, at each line of `write`, and after it. Another
-      one resumes. A crash is an exception here, so `finally` and `with` still run, and `close` is called.
+      one resumes. A crash is an exception here, so `finally` and `with` still run, `close` is called, and a missing
+      `fsync` is not found.
     - Each commit is repeated, at once and after later ones.
     - A stale writer hangs before its `write`, or at any line of it, and wakes up after its successor has written more.
 
@@ -57,7 +72,7 @@ def check_destination(
     if len(items) < _BATCHES:
         raise ValueError(f"check_destination needs at least {_BATCHES} items, not {len(items)}")
     with TemporaryDirectory(prefix="streamweave-", ignore_cleanup_errors=True) as folder:
-        _Check(make, items, read, Path(folder)).all()
+        _Check(make, items, read, Path(folder)).run_all()
 
 
 class _CrashError(BaseException):
@@ -65,29 +80,34 @@ class _CrashError(BaseException):
 
 
 class _Line(NamedTuple):
+    """A line of the destination's code, and for which time it is run, from 1."""
+
     file: str
     number: int
     visit: int
 
 
 class _Sink(DestinationSink):
-    def __init__(self, made: Destination) -> None:
+    """The sink for a bare Destination."""
+
+    def __init__(self, destination: Destination) -> None:
         super().__init__("sink")
-        self._made = made
+        self._wrapped = destination
 
     def destination(self) -> Destination:
-        return self._made
+        return self._wrapped
 
 
 class _Process(Drive):
-    """A sink that writes after each commit, as on a worker."""
+    """One life of a sink, driven by hand as `self.node`. It writes after each commit, as on a worker."""
 
-    def __init__(self, made: Destination | DestinationSink, state: Any) -> None:
-        super().__init__((made if isinstance(made, DestinationSink) else _Sink(made)).on_epoch(0, 1))
+    def __init__(self, destination: Destination | DestinationSink, state: Any) -> None:
+        sink = destination if isinstance(destination, DestinationSink) else _Sink(destination)
+        super().__init__(sink.on_epoch(shard=0, epoch=1))  # the copy of the sink that a worker would run
         if state is not None:
             self.node.restore(state)
 
-    def save(self, items: list[Any] | None) -> Any:
+    def save(self, items: _Commit) -> Any:
         """Take items, or with None the end of the input, and return the state as a store gives it back."""
         if items is None:
             self.node.finished()
@@ -99,31 +119,35 @@ class _Process(Drive):
             raise AssertionError(f"its rows and layout must be plain data, to fit into a checkpoint: {error}") from None
 
     def write(self, state: Any) -> None:
-        """Tell the sink of a commit, again if its database is locked."""
-        for left in reversed(range(_ATTEMPTS)):
+        """Notify the sink that `state` is committed, so that it writes. Retry after a temporary error."""
+        for attempts_left in reversed(range(_ATTEMPTS)):
             try:
                 self.node.committed(state)
                 break
             except Exception as error:
-                if not left or not may_pass(error):
+                if not attempts_left or not may_pass(error):
                     raise
-        self.node.woken(self.node.clock.now())
+        self.node.woken(self.node.clock.now())  # now it reports the rows that the write has refused
 
     @contextmanager
-    def watched(self, at_line: Callable[[_Line], None]) -> Iterator[None]:
+    def tracing(self, at_line: Callable[[_Line], None]) -> Iterator[None]:
         """Call `at_line` before each line in the files that define the destination."""
-        members = (each for kind in type(self.node._driver._destination).__mro__ for each in vars(kind).values())
-        files = {each.__code__.co_filename for each in members if isinstance(each, FunctionType)}
+        classes = type(self.node._driver._destination).__mro__  # the sink's driver holds the destination in use
+        members = (member for cls in classes for member in vars(cls).values())
+        files = {member.__code__.co_filename for member in members if isinstance(member, FunctionType)}
         visits: Counter[tuple[str, int]] = Counter()
-        last_lines: dict[int, int] = {}
+        last_line_by_frame: dict[int, int] = {}
 
         def trace(frame: FrameType, event: str, _: object) -> Any:
             if event == "call":
-                last_lines.pop(id(frame), None)
-            elif event == "line" and not (_LOOPS_LOSE_HANDLERS and last_lines.get(id(frame)) == frame.f_lineno):
-                last_lines[id(frame)] = frame.f_lineno
-                visits[place := (frame.f_code.co_filename, frame.f_lineno)] += 1
-                at_line(_Line(*place, visits[place]))
+                last_line_by_frame.pop(id(frame), None)  # a new frame may have the id of an old one
+            elif event == "line":
+                repeats_line = last_line_by_frame.get(id(frame)) == frame.f_lineno
+                if not (_LOOPS_LOSE_HANDLERS and repeats_line):
+                    last_line_by_frame[id(frame)] = frame.f_lineno
+                    place = (frame.f_code.co_filename, frame.f_lineno)
+                    visits[place] += 1
+                    at_line(_Line(*place, visits[place]))
             return trace if frame.f_code.co_filename in files else None
 
         before = sys.gettrace()
@@ -134,42 +158,58 @@ class _Process(Drive):
             sys.settrace(before)
 
 
-class _Job:
+class _Trial:
     """The checkpoints of one trial, and the process that takes them."""
 
-    def __init__(self, make: Callable[[], Destination | DestinationSink], commits: list[list[Any] | None]) -> None:
-        self._make, self._commits = make, commits
+    def __init__(self, make: Callable[[], Destination | DestinationSink], commits: list[_Commit]) -> None:
+        self._make = make
+        self.commits = commits
         self.saved: list[Any] = []
+        """The state of the sink in each checkpoint so far."""
         self.refused = 0
+        """How many items the sink has refused."""
         self.process = _Process(make(), None)
 
     def save(self) -> Any:
         """Take the next checkpoint, and return its state."""
-        self.saved.append(self.process.save(self._commits[len(self.saved)]))
+        self.saved.append(self.process.save(self.commits[len(self.saved)]))
         self.refused += len(self.process.failures)
         self.process.failures.clear()
         return self.saved[-1]
 
-    def go(self, commits: int | None = None, *, repeats: bool = False) -> None:
-        """Commit until there are so many checkpoints; by default to the end."""
-        while len(self.saved) < (len(self._commits) if commits is None else commits):
-            self.save()
-            for state in self.saved[-1:] + (self.saved[::-1] if repeats else []):
-                self.process.write(state)
+    def commit_until(self, commits: int | None = None, *, repeats: bool = False) -> None:
+        """Save and write until there are so many checkpoints; by default to the end.
 
-    def resume(self, *, tells: bool = True) -> _Process:
-        """Begin another process at the last checkpoint, and return the one before."""
-        before, self.process = self.process, _Process(self._make(), self.saved[-1] if self.saved else None)
-        if tells and self.saved:
+        With `repeats`, all commits so far are written again after each one, the newest first.
+        """
+        target = len(self.commits) if commits is None else commits
+        while len(self.saved) < target:
+            self.process.write(self.save())
+            if repeats:
+                for state in reversed(self.saved):
+                    self.process.write(state)
+
+    def resume(self, *, rewrites: bool = True) -> _Process:
+        """Begin another process at the last checkpoint, and return the one before.
+
+        With `rewrites`, the new process repeats that checkpoint's write at once, and otherwise only with its next
+        commit.
+        """
+        before = self.process
+        self.process = _Process(self._make(), self.saved[-1] if self.saved else None)
+        if rewrites and self.saved:
             self.process.write(self.saved[-1])
         return before
 
-    def crash(self, *, tells: bool) -> None:
+    def crash(self, *, rewrites: bool) -> None:
+        """End the process, and resume in another."""
         self.process.node.closed()
-        self.resume(tells=tells)
+        self.resume(rewrites=rewrites)
 
 
 class _Check:
+    """Runs all trials, each in a new folder."""
+
     def __init__(
         self,
         make: Callable[[Path], Destination | DestinationSink],
@@ -177,43 +217,57 @@ class _Check:
         read: Callable[[Path], Iterable[Any]],
         folder: Path,
     ) -> None:
-        self._make, self._items, self._read, self._folder = make, items, read, folder
+        self._make = make
+        self._items = items
+        self._read = read
+        self._folder = folder
         cuts = [len(items) * n // _BATCHES for n in range(_BATCHES + 1)]
-        self._commits = [[], *(items[cuts[n] : cuts[n + 1]] for n in range(_BATCHES)), [], None]
+        batches = [items[cuts[n] : cuts[n + 1]] for n in range(_BATCHES)]
+        self._commits: list[_Commit] = [[], *batches, [], None]  # a run also has checkpoints without new items
+        self._expected: tuple[Counter[str], int] = (Counter(), 0)
+        """The stored rows and the number of refused items in a trial without faults."""
 
-    def all(self) -> None:
-        self._expected = rows, refused = self._outcome(_Job.go, [self._items, [], None])
+    def run_all(self) -> None:
+        self._expected = self._outcome(_Trial.commit_until, [self._items, [], None])
+        rows, refused = self._expected
         if not 0 < rows.total() <= len(self._items) - refused:
             raise AssertionError(
                 f"read() returns {how_many(rows.total(), 'row')} after one write of {len(self._items)} items, of which "
                 f"{refused} were refused"
             )
-        self._try(f"in {_BATCHES} commits instead of one", _Job.go)
-        self._try("when commits are repeated", partial(_Job.go, repeats=True))
+        self._try(f"in {_BATCHES} commits instead of one", _Trial.commit_until)
+        self._try("when commits are repeated", partial(_Trial.commit_until, repeats=True))
         for number in range(len(self._commits)):
             self._try_commit(number)
-        lines = [(number, line) for number in (0, 2, len(self._commits) - 1) for line in self._lines_of(number)]
+        sampled_commits = (0, 2, len(self._commits) - 1)  # the first, one in the middle with items, and the last
+        lines = [(number, line) for number in sampled_commits for line in self._lines_of(number)]
         # Crashes come first, because what two threads find depends on their timing.
-        for when, play in (("after a crash at", _crash_at), ("when a stale writer has hung at", _wake_up)):
+        for when, scenario in (
+            ("after a crash at", _crash_at),
+            ("when a stale writer has hung at", _hang_as_stale_writer),
+        ):
             for number, line in lines:
                 where = f"line {line.number} of {Path(line.file).name} in the write of commit {number + 1}"
-                self._try(f"{when} {where}", partial(play, number, line))
+                self._try(f"{when} {where}", partial(scenario, number, line))
         self._try_second_run()
 
     def _lines_of(self, number: int) -> list[_Line]:
         """Return where to interrupt the write of a commit."""
         lines: list[_Line] = []
-        self._outcome(partial(_interrupted, number, lines.append), self._commits)
-        return [line for line in lines if line.visit <= _VISITS]
+        self._outcome(partial(_write_traced, number, lines.append), self._commits)
+        return [line for line in lines if line.visit <= _MAX_VISITS]
 
     def _try_second_run(self) -> None:
         """Check that a new writer's rows are not taken for those of an earlier one. It may refuse to start."""
         first, second = self._commits[1], self._commits[_BATCHES]
-        alone, _ = self._outcome(_Job.go, [second, [], None])
+        alone, _ = self._outcome(_Trial.commit_until, [second, [], None])
         folder = Path(mkdtemp(prefix="trial_", dir=self._folder))
-        self._outcome(_Job.go, [first, [], None], folder)
-        both = outcome_of(partial(self._outcome, _Job.go, [second, [], None], folder))
-        if both.exception() is None and (missing := alone - both.result()[0]):
+        self._outcome(_Trial.commit_until, [first, [], None], folder)
+        both = outcome_of(partial(self._outcome, _Trial.commit_until, [second, [], None], folder))
+        if both.exception() is not None:  # `outcome_of` returns a Future with the result or the error
+            return
+        stored, _ = both.result()
+        if missing := alone - stored:
             raise AssertionError(
                 f"in a second run that is not resumed: {how_many(missing.total(), 'row')} missing, such as "
                 f"{min(missing)}; its rows count from 0 again, so keep a count for each pending.writer"
@@ -221,15 +275,16 @@ class _Check:
 
     def _try_commit(self, number: int) -> None:
         commit = f"commit {number + 1}"
-        for tells in (True, False):
-            self._try(f"after a crash before {commit} was saved", partial(_crash_unsaved, number, tells))
-            self._try(f"after a crash between {commit} and its write", partial(_crash_unwritten, number, tells))
-            self._try(f"after a crash right after the write of {commit}", partial(_crash_written, number, tells))
-        self._try(f"when a stale writer wakes up with {commit}", partial(_wake_up, number, None))
+        for rewrites in (True, False):
+            self._try(f"after a crash before {commit} was saved", partial(_crash_unsaved, number, rewrites))
+            self._try(f"after a crash between {commit} and its write", partial(_crash_unwritten, number, rewrites))
+            self._try(f"after a crash right after the write of {commit}", partial(_crash_written, number, rewrites))
+        self._try(f"when a stale writer wakes up with {commit}", partial(_hang_as_stale_writer, number, None))
 
-    def _try(self, when: str, play: Callable[[_Job], None]) -> None:
+    def _try(self, when: str, scenario: Callable[[_Trial], None]) -> None:
+        """Run a trial with one scenario, and compare its outcome with the expected one. `when` names it in errors."""
         try:
-            rows, refused = self._outcome(play, self._commits)
+            rows, refused = self._outcome(scenario, self._commits)
         except AssertionError:
             raise
         except Exception as error:
@@ -237,8 +292,12 @@ class _Check:
         expected, expected_refused = self._expected
         if rows != expected:
             parts = (("too many", rows - expected), ("missing", expected - rows))
-            said = [f"{how_many(some.total(), 'row')} {what}, such as {min(some)}" for what, some in parts if some]
-            raise AssertionError(f"{when}: {'; '.join(said)}")
+            texts = [
+                f"{how_many(difference.total(), 'row')} {what}, such as {min(difference)}"
+                for what, difference in parts
+                if difference
+            ]
+            raise AssertionError(f"{when}: {'; '.join(texts)}")
         if refused != expected_refused:
             raise AssertionError(
                 f"{when}, {refused} items leave by the port error instead of {expected_refused}; a write that is "
@@ -246,77 +305,88 @@ class _Check:
             )
 
     def _outcome(
-        self, play: Callable[[_Job], None], commits: list[list[Any] | None], folder: Path | None = None
+        self, scenario: Callable[[_Trial], None], commits: list[_Commit], folder: Path | None = None
     ) -> tuple[Counter[str], int]:
+        """Play a scenario, finish the remaining commits, and return the stored rows and how many items were refused."""
         folder = folder or Path(mkdtemp(prefix="trial_", dir=self._folder))
-        job = _Job(partial(self._make, folder), commits)
-        job.process.node._driver.check()
+        trial = _Trial(partial(self._make, folder), commits)
+        trial.process.node._driver.check()  # as at the start of a run, the destination may refuse to begin
         try:
-            play(job)
-            job.go()
+            scenario(trial)
+            trial.commit_until()
         finally:
-            job.process.node.closed()
-        return Counter(map(repr, self._read(folder))), job.refused
+            trial.process.node.closed()
+        return Counter(map(repr, self._read(folder))), trial.refused
 
 
-def _interrupted(number: int, at_line: Callable[[_Line], None], job: _Job) -> None:
-    job.go(number)
-    state = job.save()
-    with job.process.watched(at_line):
-        job.process.node.committed(state)
-    job.process.node.woken(job.process.node.clock.now())
+def _write_traced(number: int, at_line: Callable[[_Line], None], trial: _Trial) -> None:
+    """Go on to commit `number` (from 0), and call `at_line` before each line of its write."""
+    trial.commit_until(number)
+    state = trial.save()
+    with trial.process.tracing(at_line):
+        trial.process.node.committed(state)
+    trial.process.node.woken(trial.process.node.clock.now())
 
 
-def _crash_unsaved(number: int, tells: bool, job: _Job) -> None:
-    job.go(number)
-    job.process.save(job._commits[number])
-    job.crash(tells=tells)
+def _crash_unsaved(number: int, rewrites: bool, trial: _Trial) -> None:
+    """Crash after the sink has taken the items of a commit, but before the checkpoint is saved."""
+    trial.commit_until(number)
+    trial.process.save(trial.commits[number])
+    trial.crash(rewrites=rewrites)
 
 
-def _crash_unwritten(number: int, tells: bool, job: _Job) -> None:
-    job.go(number)
-    job.save()
-    job.crash(tells=tells or number == len(job._commits) - 1)
+def _crash_unwritten(number: int, rewrites: bool, trial: _Trial) -> None:
+    """Crash after a checkpoint is saved, but before its write."""
+    trial.commit_until(number)
+    trial.save()
+    is_last = number == len(trial.commits) - 1  # then no later commit would write its rows
+    trial.crash(rewrites=rewrites or is_last)
 
 
-def _crash_written(number: int, tells: bool, job: _Job) -> None:
-    job.go(number + 1)
-    job.crash(tells=tells)
+def _crash_written(number: int, rewrites: bool, trial: _Trial) -> None:
+    """Crash right after the write of a commit."""
+    trial.commit_until(number + 1)
+    trial.crash(rewrites=rewrites)
 
 
-def _crash_at(number: int, line: _Line, job: _Job) -> None:
+def _crash_at(number: int, line: _Line, trial: _Trial) -> None:
+    """Crash at one line of the write of a commit."""
+
     def crash(at: _Line) -> None:
         if at == line:
             raise _CrashError
 
     with suppress(_CrashError):
-        _interrupted(number, crash, job)
-    job.crash(tells=True)
+        _write_traced(number, crash, trial)
+    trial.crash(rewrites=True)
 
 
-def _wake_up(number: int, line: _Line | None, job: _Job) -> None:
-    """Make a process hang in a write, or with None before it, while its successor writes this commit and more."""
-    job.go(number)
-    state, stale, taken_over = job.save(), job.process, list[Future[None]]()
+def _hang_as_stale_writer(number: int, line: _Line | None, trial: _Trial) -> None:
+    """Make a process hang at a line of a write (None: before it), while its successor writes this commit and more."""
+    trial.commit_until(number)
+    state = trial.save()
+    stale = trial.process
+    successor: list[Future[None]] = []  # gets the outcome of the successor's thread, once that is started
 
-    def succeed() -> None:
-        job.resume()
-        job.go(min(number + 3, len(job._commits) - 1))
-        job.process.node.closed()
+    def run_successor() -> None:
+        trial.resume()
+        trial.commit_until(min(number + 3, len(trial.commits) - 1))  # two more commits, but not the last
+        trial.process.node.closed()
 
     def hang(at: _Line | None) -> None:
-        if at == line and not taken_over:
-            taken_over.append(Future())
-            Thread(target=outcome_of, args=(succeed, taken_over[0]), daemon=True).start()
-            wait(taken_over, None if at is None else _HANG_SECONDS)  # it may wait for a lock of the stale one
+        if at == line and not successor:
+            successor.append(Future())
+            Thread(target=outcome_of, args=(run_successor, successor[0]), daemon=True).start()
+            # Within a write, do not wait for ever: the successor may need a lock that the stale writer holds.
+            wait(successor, timeout=None if at is None else _HANG_SECONDS)
 
-    hang(None)
-    with suppress(Exception), stale.watched(hang):  # a stale writer may be refused
+    hang(None)  # hangs here, before the write, only if `line` is None
+    with suppress(Exception), stale.tracing(hang):  # a stale writer may be refused
         stale.node.committed(state)
     stale.node.closed()
-    for future in taken_over:
+    for future in successor:
         future.result()
-    job.resume()  # this one repeats the last commit, and so finds a count that has gone back
+    trial.resume()  # this one repeats the last commit, and so finds a count that has gone back
 
 
 __all__ = ["check_destination"]

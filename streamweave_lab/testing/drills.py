@@ -5,6 +5,9 @@
 
 The graph must have `drills=True`. A drill ends after `lasting` seconds at the latest, and with the run. The run reports
 its beginning and end as the events `drill.began` and `drill.ended`.
+
+This module checks the request and times the drill; the `Fault` of each kind does the harm. A fault changes the engine's
+state, so it always begins and ends on the run's event loop, whichever thread has asked.
 """
 
 from __future__ import annotations
@@ -23,6 +26,7 @@ if TYPE_CHECKING:
     from types import TracebackType
     from typing import Self
 
+    from streamweave_lab.engine.core.interfaces import Timer
     from streamweave_lab.engine.local_run import LocalRun
 
 __all__ = ["FAULTS", "KINDS", "Drill", "Fault", "Kind", "begin", "under_way"]
@@ -39,11 +43,15 @@ class Drill:
     """A fault in a run, until it ends. As a context manager, it ends with the block."""
 
     def __init__(self, run: LocalRun, kind: Kind, node: str | None, fault: Fault) -> None:
-        self.run, self.kind, self.node = run, kind, node
+        self.run = run
+        self.kind = kind
+        self.node = node
         self.over = False
         """Whether the drill has ended."""
         self._fault = fault
         self._title = f"drill {kind!r}" + (f" on {node}" if node else "")
+        self._timer: Timer | None = None
+        """Ends the drill when its time is up. None until the drill has begun."""
 
     def __repr__(self) -> str:
         return f"<Drill {self._title}: {'over' if self.over else 'under way'}>"
@@ -64,13 +72,14 @@ class Drill:
         text = f"{self._title}: {self._fault.describe()}; at most {lasting:g} s"
         self.run.execution.events.add("drill.began", text, level="warning", node=self.node)
         self._timer = core.host.call_at(core.clock.now() + lasting, self.end)
-        self._fault.begin(self.end)
+        self._fault.begin(end_drill=self.end)
 
     def _end(self) -> None:
         if self.over:
             return
         self.over = True
-        self._timer.cancel()
+        if self._timer is not None:
+            self._timer.cancel()
         self._fault.end()
         _UNDER_WAY[self.run].remove(self)
         self.run.execution.events.add("drill.ended", f"{self._title} is over", node=self.node)
@@ -108,8 +117,8 @@ def under_way(run: LocalRun) -> tuple[Drill, ...]:
 
 
 def _begin(run: LocalRun, kind: Kind, node: str | None, seconds: float, items: int, lasting: float) -> Drill:
-    _check(run, kind, node, seconds, items, lasting)
-    runner = run.core.by_name[node] if node is not None else None
+    _check_request(run, kind, node, seconds, items, lasting)
+    runner = run.core.by_name[node] if node is not None else None  # the engine's object that runs the node
     drill = Drill(run, kind, node, FAULTS[kind](run, runner, seconds, items))
     if run not in _UNDER_WAY:
         _UNDER_WAY[run] = []
@@ -124,7 +133,8 @@ def _end_all(run: LocalRun) -> None:
         drill.end()
 
 
-def _check(run: LocalRun, kind: Kind, node: str | None, seconds: float, items: int, lasting: float) -> None:
+def _check_request(run: LocalRun, kind: Kind, node: str | None, seconds: float, items: int, lasting: float) -> None:
+    """Raise an error if this drill cannot begin now."""
     nodes = ", ".join(run.graph.nodes)
     if not run.graph.drills:
         raise DrillRefusedError(
@@ -142,22 +152,23 @@ def _check(run: LocalRun, kind: Kind, node: str | None, seconds: float, items: i
             raise DrillRefusedError(f"drill {kind!r} needs node=, one of {nodes}")
     elif node not in run.core.by_name:
         raise DrillRefusedError(f"run {run.name!r} has no node {node!r}; it has {nodes}")
-    elif other := [drill for drill in under_way(run) if drill.node == node]:
-        raise DrillRefusedError(f"{node} has the drill {other[0].kind!r} already; end it first")
-    elif run.core.by_name[node].gate is not None:
+    elif same_node := [drill for drill in under_way(run) if drill.node == node]:
+        raise DrillRefusedError(f"{node} has the drill {same_node[0].kind!r} already; end it first")
+    elif run.core.by_name[node].gate is not None:  # single-stepping of a paused run controls the node now
         raise DrillRefusedError(f"the run is taking a step; begin the drill on {node} after it")
 
 
-def _on_loop(run: LocalRun, act: Callable[[], T]) -> T:
+def _on_loop(run: LocalRun, action: Callable[[], T]) -> T:
     """Call `act` on the run's event loop, and return its result."""
     try:
         current = asyncio.get_running_loop()
     except RuntimeError:
         current = None
+    # A run that has not started, or has ended (`settled`), may have no loop to do it.
     if run.loop is None or run.settled or run.loop is current:
-        return act()
+        return action()
 
-    async def act_there() -> T:
-        return act()
+    async def call_on_loop() -> T:
+        return action()
 
-    return asyncio.run_coroutine_threadsafe(act_there(), run.loop).result()
+    return asyncio.run_coroutine_threadsafe(call_on_loop(), run.loop).result()

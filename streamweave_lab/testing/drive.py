@@ -1,4 +1,12 @@
-"""Drive one node by hand, without a graph or an engine."""
+"""Drive one node by hand in a test, without a graph or an engine.
+
+    drive = Drive(node).batch(["a", "b"], times=[1.0, 2.0]).advance(10.0).finish()
+    drive.out["out"]  # the items that the node has sent
+
+A Drive plays both sides of the engine. It calls the node's hooks, and it is the node's outbox, the object to which a
+node hands its output. Items may have event times (timestamps in seconds). The frontier is a promise that no earlier
+item will follow: the node gets one for its input, and gives one for its output.
+"""
 
 from __future__ import annotations
 
@@ -40,6 +48,7 @@ class Drive(OwnNames):
         self.failures: list[Failure[Any]] = []
         """Items that the node has rejected."""
         self.late_items: list[Any] = []
+        """Items that the node has found too late to use."""
         self.late_times: list[float] = []
         self.frontier = -math.inf
         """The frontier that `advance` last gave the node."""
@@ -47,13 +56,15 @@ class Drive(OwnNames):
         """The frontier that the node promises downstream."""
         self.behind: set[float] = set()
         """The event times of items that came behind the frontier."""
-        self._broken: list[str] = []  # raised after the call, so that a node which catches errors cannot hide it
+        self._broken: list[str] = []
+        """Broken promises. They are raised after the call, so that a node which catches errors cannot hide them."""
         self.sated = False
         """Whether the node has said that it needs no more items."""
         self.alarms: list[float] = []
         """When the node wants to be woken, in seconds of its clock, the earliest first."""
         self.events: list[tuple[str, str, str]] = []
         """The event, message and level of each report of the node."""
+        # Set what the engine sets on a node. `_emitted` collects by port what it emits, until `flush` sends that.
         self.node.clock = VirtualClock()
         self.node._outbox = self
         self.node._emitted = {}
@@ -68,7 +79,8 @@ class Drive(OwnNames):
 
     def batch(self, items: list[Any], times: list[float] | None = None, port: str = "in") -> Drive:
         """Give the node one batch. Asynchronous nodes work on one item after the other."""
-        self.behind.update(time for time in times or () if time is not None and time < self.frontier)
+        if times:
+            self.behind.update(time for time in times if time is not None and time < self.frontier)
         if self.node.awaits:
             asyncio.run(self._work(items, times))
         else:
@@ -78,7 +90,8 @@ class Drive(OwnNames):
     def advance(self, frontier: float) -> Drive:
         """Move the node's frontier forward to `frontier`; an earlier one is ignored."""
         if frontier > self.frontier:
-            self.frontier = self.node._item_time = frontier
+            self.frontier = frontier
+            self.node._item_time = frontier  # the event time of the items that it emits now
             self.node.advanced(frontier)
             self._settled()
             self.promised = max(self.promised, self.node.frontier_out(frontier))
@@ -87,7 +100,8 @@ class Drive(OwnNames):
     def sleep(self, seconds: Duration) -> Drive:
         """Move the node's clock forward by `seconds`, and wake the node whenever it has asked for that."""
         seconds = seconds_if_duration("sleep", "seconds", seconds)
-        clock, end = self.node.clock, self.node.clock.now() + seconds
+        clock = self.node.clock
+        end = clock.now() + seconds
         while self.alarms and self.alarms[0] <= end:
             clock.move_to(max(clock.now(), self.alarms.pop(0)))
             self._between_items()
@@ -105,15 +119,18 @@ class Drive(OwnNames):
         return self
 
     def _between_items(self) -> None:
+        """Give the frontier as event time to the items that the node emits while it handles no item."""
         self.node._item_time = self.frontier if self.frontier > -math.inf else None
 
     def _settled(self) -> Drive:
+        """Make the node send what it has emitted, and raise if it has broken a promise."""
         self.node.flush()
         if self._broken:
             raise AssertionError(self._broken.pop(0))
         return self
 
     async def _work(self, items: list[Any], times: list[float] | None) -> None:
+        """Await the `work` of an asynchronous node for each item, and send or reject as the engine would."""
         all_times: Sequence[float | None] = times or [None] * len(items)
         for item, time in zip(items, all_times, strict=True):
             try:
@@ -148,7 +165,7 @@ class Drive(OwnNames):
         self.events.append((event, message, level))
 
     def left_in_pipe(self, items: int) -> None:
-        """Count nothing, because only a run keeps an account of losses."""
+        """Ignore the items that a source has left unread in a pipe, because only a run counts losses."""
 
     def wake_at(self, when: float) -> None:
         """Wake the node at `when`, if `sleep` gets there."""
@@ -159,7 +176,7 @@ class Drive(OwnNames):
         self.sated = True
 
     def release_frontier(self, time: float, send_before: Callable[[], None]) -> None:
-        """Promise the node's new frontier at once."""
+        """Promise the node's new frontier at once, after `send_before` has sent the items that must precede it."""
         if time > self.promised:
             send_before()
             self.promised = max(self.promised, self.node.frontier_out(self.frontier))
@@ -170,8 +187,9 @@ class Drive(OwnNames):
         self.late_times += times
 
     rows_behind = False
+    """Part of an Outbox: whether incoming event times may be flagged as behind the watermark. Here none is."""
 
-    # Former names
+    # Former names, which existing tests and nodes may still use.
     enough = stop_input
     refuse = reject
 

@@ -1,9 +1,17 @@
-"""The faults that a drill can cause in a node or in the event loop."""
+"""The faults that a drill can cause on purpose, in a node or in the event loop.
+
+`drills.begin` makes the Fault of a kind from `FAULTS`, and calls its `begin` and later its `end`, on the run's loop.
+
+A fault works on two objects of the engine. The `core` schedules the nodes: it gives them turns, in each of which a node
+takes a batch of items. The `runner` of a node carries out a turn in `step()`, which returns how many items it took. If
+the runner has a gate, the core calls the gate instead. The core keeps sets of nodes as bit masks, in which `runner.bit`
+stands for a node: those in `core.withheld` get no turns. `core.mark_changed` makes the core look at a node again.
+"""
 
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import VirtualClock
@@ -20,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class _FaultGate(TurnGate):
-    """Has a fault take the turns of a node."""
+    """A gate that calls `take_turn` instead of the runner's `step`. It installs itself when it is made."""
 
     def __init__(self, runner: NodeRunner, take_turn: Callable[[], int]) -> None:
         super().__init__(runner)
@@ -40,7 +48,9 @@ class Fault:
     """Called by a fault that ends by itself."""
 
     def __init__(self, run: LocalRun, runner: NodeRunner | None, seconds: float, items: int) -> None:
-        self.core, self.seconds, self.items = run.core, seconds, items
+        self.core = run.core
+        self.seconds = seconds
+        self.items = items
         self._runner = runner
         self._gate: _FaultGate | None = None
 
@@ -57,7 +67,7 @@ class Fault:
     def begin(self, end_drill: Callable[[], None]) -> None:
         """Cause the fault."""
         self.end_drill = end_drill
-        self.core.observers += 1  # no shortcuts: items move only in the nodes' own turns
+        self.core.observers += 1  # this turns off the fast paths on which items would bypass a node's turn
         if self._runner is not None:
             self.install()
 
@@ -77,6 +87,7 @@ class Delay(Fault):
     """The node pauses after each batch."""
 
     _timer: Timer | None = None
+    """Ends the present pause; None outside a pause."""
 
     def describe(self) -> str:
         """Return what the fault does."""
@@ -103,10 +114,10 @@ class Delay(Fault):
         taken = self.runner.step()
         if taken:
             self.core.withheld |= self.runner.bit
-            self._timer = self.core.host.call_at(self.core.clock.now() + self.pause_after(taken), self._continue)
+            self._timer = self.core.host.call_at(self.core.clock.now() + self.pause_after(taken), self._end_pause)
         return taken
 
-    def _continue(self) -> None:
+    def _end_pause(self) -> None:
         self._timer = None
         self.core.withheld &= ~self.runner.bit
         self.core.mark_changed(self.runner.bit)
@@ -114,11 +125,6 @@ class Delay(Fault):
 
 class SlowSink(Delay):
     """The sink needs time for each item."""
-
-    def _step(self) -> int:
-        taken = super()._step()
-        self.runner.run_seconds += self.pause_after(taken)  # so that the run treats it like a sink that is really slow
-        return taken
 
     def __init__(self, run: LocalRun, runner: NodeRunner | None, seconds: float, items: int) -> None:
         super().__init__(run, runner, seconds, items)
@@ -133,13 +139,18 @@ class SlowSink(Delay):
         """Return how many seconds to pause after a batch of this many items."""
         return items * self.seconds
 
+    def _step(self) -> int:
+        taken = super()._step()
+        self.runner.run_seconds += self.pause_after(taken)  # so that the run treats it like a sink that is really slow
+        return taken
+
 
 class FailingItem(Fault):
     """The node rejects the next items."""
 
     def __init__(self, run: LocalRun, runner: NodeRunner | None, seconds: float, items: int) -> None:
         super().__init__(run, runner, seconds, items)
-        if not self.runner.ins:
+        if not self.runner.ins:  # it has no input edges
             raise DrillRefusedError(f"{self.runner.node!r} is a source, so it receives no items")
 
     def describe(self) -> str:
@@ -147,26 +158,27 @@ class FailingItem(Fault):
         return f"{self.items} of its items fail"
 
     def install(self) -> None:
-        """Replace the node's logic."""
-        self._process = self.runner.process
+        """Put `_fail` into the runner's field `process`, the function that is called with each batch."""
+        self._original_process = self.runner.process
         self.runner.process = self._fail
 
     def end(self) -> None:
         """Restore the node's logic."""
-        self.runner.process = self._process
+        self.runner.process = self._original_process
         super().end()
 
     def _fail(self, port: str, batch: Batch) -> None:
-        n = min(self.items, len(batch))
-        failing, rest = (batch, None) if n == len(batch) else batch.split(n)
-        self.items -= n
+        failing_count = min(self.items, len(batch))  # `items` counts down the failures that are still to come
+        failing, remaining = (batch, None) if failing_count == len(batch) else batch.split(failing_count)
+        self.items -= failing_count
         if not self.items:
             self.end_drill()
         error = DrilledError("failing item", self.runner.node.name)
-        for item, time in zip(failing.items, failing.times or [None] * n, strict=True):  # type: ignore[list-item]
+        times: Sequence[float | None] = failing.times or [None] * failing_count
+        for item, time in zip(failing.items, times, strict=True):
             self.runner.reject(item, error, time)
-        if rest is not None:
-            self._process(port, rest)
+        if remaining is not None:
+            self._original_process(port, remaining)
 
 
 class Crash(Fault):
@@ -188,15 +200,15 @@ class Crash(Fault):
 class SilentSource(Fault):
     """The source sends nothing."""
 
-    def describe(self) -> str:
-        """Return what the fault does."""
-        return "it sends nothing"
-
     def __init__(self, run: LocalRun, runner: NodeRunner | None, seconds: float, items: int) -> None:
         super().__init__(run, runner, seconds, items)
         if not isinstance(self.runner, SourceRunner):
             raise DrillRefusedError(f"{self.runner.node!r} is not a source; use the drill 'delay'")
         self._source = self.runner
+
+    def describe(self) -> str:
+        """Return what the fault does."""
+        return "it sends nothing"
 
     def install(self) -> None:
         """Make the source seem to have no items."""
@@ -236,7 +248,7 @@ class BlockedLoop(Fault):
         if isinstance(clock, VirtualClock):
             clock.move_to(clock.now() + self.seconds)
         else:
-            threading.Event().wait(self.seconds)
+            threading.Event().wait(self.seconds)  # nobody sets the event, so this sleeps
         self.end_drill()
 
 

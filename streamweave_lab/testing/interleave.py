@@ -1,4 +1,12 @@
-"""Run a graph whose nodes take turns in random order, because results must not depend on the order."""
+"""Run a graph whose nodes take turns in random order, because results must not depend on the order.
+
+In a turn, one node processes one batch. Usually the event loop's `Scheduler` gives many turns at once, in a fixed
+order. `run_interleaved` installs an `Interleaver` instead, which gives one random turn in each iteration of the loop.
+Time is virtual, so the same seed gives the same run.
+
+A `Core` is the part of the engine that holds the nodes of one run, each in a runner. It keeps sets of nodes as bit
+masks, such as `core.runnable`, in which `runner.bit` stands for a node.
+"""
 
 from __future__ import annotations
 
@@ -41,14 +49,17 @@ class Interleaver(Scheduler):
 
     def __init__(self, loop: VirtualLoop, dice: Random) -> None:
         super().__init__(loop, loop.clock)
-        self.occupied = HURRIED  # always, so that no turn causes another one directly
+        # `occupied` holds the scheduler's flags. HURRIED forbids turns that the loop has not scheduled. Here it is
+        # always set, so that no turn causes another one directly.
+        self.occupied = HURRIED
         self._dice = dice
-        self.after_turn: Callable[[], object] = int
+        self.after_turn: Callable[[], object] = lambda: None
         """Called after every turn."""
         self._largest_batch = dice.choice([1, 3, 8, 64])
         self.turns = 0
         """How many turns were given."""
         self._waiting: list[tuple[int, asyncio.Future[None]]] = []
+        """For each caller of `turn`: the number that it waits for, and the future that wakes it."""
         self.error: BaseException | None = None
 
     async def turn(self, number: int) -> None:
@@ -64,7 +75,9 @@ class Interleaver(Scheduler):
         self._wake_waiting()
 
     def _turn(self) -> None:
+        """Give one turn to a random run. This overrides the callback that the Scheduler has the event loop call."""
         self.occupied = HURRIED
+        # `facts` are events that a core has yet to report, which needs a turn too.
         ready = [core for core in self.runs if core.facts or (core.runnable and not core.paused)]
         if not ready or self.error:
             return
@@ -78,7 +91,7 @@ class Interleaver(Scheduler):
             self.occupied &= ~RUNNING
         self.turns += 1
         self._wake_waiting()
-        self.wake()
+        self.wake()  # schedules the next call of this method
 
     def _wake_waiting(self) -> None:
         for number, reached in self._waiting:
@@ -86,12 +99,14 @@ class Interleaver(Scheduler):
                 reached.set_result(None)
 
     def _give_turn(self, core: Core) -> None:
+        """Let one random node of this run take a batch of a random size."""
         now = core.clock.now()
         if core.runnable and not core.paused:
             chosen = self._dice.choice([runner for runner in core.runners if core.runnable & runner.bit])
             chosen.limit = self._dice.randint(1, self._largest_batch)
-            core.runnable = chosen.bit
-        self._take_turns(core, now, now + _TICK / 2)
+            core.runnable = chosen.bit  # hides the other nodes; `mark_runnable` brings them back
+        deadline = now + _TICK / 2  # the next reading of the clock is past it, so there is only one turn
+        self._take_turns(core, now, deadline)
         if not core.halted:
             mark_runnable(core)
 
@@ -103,11 +118,15 @@ def mark_runnable(core: Core) -> None:
     """
     core.runnable = 0
     for runner in core.runners:
-        known, actual = runner.activity, runner.assess()
-        if known is not actual:
-            raise AssertionError(f"{runner.node.name} is {actual.name}, but the engine believes it is {known.name}")
+        cached = runner.activity  # what the engine has cached
+        actual = runner.assess()
+        if cached is not actual:
+            raise AssertionError(f"{runner.node.name} is {actual.name}, but the engine believes it is {cached.name}")
         allowed = not runner.bit & (core.restarting | core.withheld)
-        if actual.name == "BUSY" and allowed and (not runner.node.awaits or runner.can_run()):
+        if actual.name != "BUSY" or not allowed:
+            continue
+        # An async node is also busy while it only awaits its calls, and then needs no turn.
+        if not runner.node.awaits or runner.can_run():
             core.runnable |= runner.bit
 
 
@@ -138,18 +157,20 @@ def run_interleaved(
         run = graph.start(config, store=store, resume=resume)
         if witness is not None:
             interleaver.after_turn = witness(run)
-        scripted = asyncio.ensure_future(script(run, interleaver) if script else run.execution.over())
-        over = asyncio.ensure_future(run.execution.over())
-        while not over.done() and not interleaver.error and not (scripted.done() and scripted.exception()):
-            before = interleaver.turns
-            await asyncio.wait([over], timeout=_LONGEST_SILENCE)
-            if interleaver.turns == before and not over.done():
+        script_task = asyncio.ensure_future(script(run, interleaver) if script else run.execution.over())
+        run_ended = asyncio.ensure_future(run.execution.over())
+        while not run_ended.done() and not interleaver.error:
+            if script_task.done() and script_task.exception():
+                break
+            turns_before = interleaver.turns
+            await asyncio.wait([run_ended], timeout=_LONGEST_SILENCE)
+            if interleaver.turns == turns_before and not run_ended.done():
                 raise AssertionError(f"nothing has happened for {_LONGEST_SILENCE:g} s: {run.status()}")
-        over.cancel()
+        run_ended.cancel()
         if interleaver.error:
-            scripted.cancel()
+            script_task.cancel()
             raise interleaver.error
-        await scripted
+        await script_task
         return run
 
     with asyncio.Runner(loop_factory=lambda: VirtualLoop(TickingClock())) as runner:

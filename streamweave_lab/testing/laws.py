@@ -1,4 +1,9 @@
-"""Check the laws that hold in a run between any two turns."""
+"""Check the invariants of a running graph, such as that no item is lost or duplicated.
+
+Pass `witness=Witness` to `run_interleaved`, which then calls it after each turn, that is, each time a node has
+processed a batch. The checks read the engine's own objects: a channel is the queue of an edge, and a runner holds the
+counters of a node. Watermarks and frontiers say how far event time has come, and must never go back.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +30,7 @@ class Witness:
     def __init__(self, run: LocalRun) -> None:
         self._run = run
         self._frontiers: dict[str, float] = {}
+        """The frontier that each edge, node and output had at the last check."""
         self._calls = 0
 
     def __call__(self) -> None:
@@ -46,19 +52,19 @@ class Witness:
         self._check_frontier("the run", -inf if status.frontier is None else status.frontier)
         for node in status.nodes:
             total = node.busy_seconds + node.blocked_seconds + node.idle_seconds
-            # Each reading moves a ticking clock, so the sum is slightly later than the run's time.
+            # The test's clock advances each time it is read, so the sum is slightly later than the run's time.
             _require(abs(total - status.uptime) < 1e-4, f"{node.name}: {total} s accounted for, of {status.uptime} s")
 
-    def _check_frontier(self, of: str, time: float) -> None:
-        before = self._frontiers.get(of, -inf)
-        _require(time >= before, f"the frontier of {of} went back from {before} to {time}")
-        self._frontiers[of] = time
+    def _check_frontier(self, place: str, time: float) -> None:
+        before = self._frontiers.get(place, -inf)
+        _require(time >= before, f"the frontier of {place} went back from {before} to {time}")
+        self._frontiers[place] = time
 
 
 def check_edge(channel: Channel) -> None:
     """Check the item counts of one edge. Raises: AssertionError."""
-    inside = sum(len(entry) for entry in channel.queue if isinstance(entry, Batch))
-    _require(channel.queued == inside, f"{channel.name} counts {channel.queued} items and has {inside}")
+    in_queue = sum(len(entry) for entry in channel.queue if isinstance(entry, Batch))
+    _require(channel.queued == in_queue, f"{channel.name} counts {channel.queued} items and has {in_queue}")
     _require(channel.queued <= channel.capacity, f"{channel.name} holds {channel.queued} of {channel.capacity} items")
     _require(channel.peak <= channel.capacity, f"{channel.name} once held {channel.peak} of {channel.capacity} items")
     accounted = channel.received + channel.queued + channel.dropped
@@ -72,15 +78,20 @@ def check_node(runner: NodeRunner) -> None:
         received = sum(channel.received for channel in runner.ins if channel.port == port)
         _require(items == received, f"{name}.{port} counts {items} items, its edges {received}")
     for port, channels in runner.outs.items():
-        for channel in (each for each in channels if isinstance(each, Channel)):  # the others are taps
-            sent, arrived = runner.items_out[port], channel.sent + channel.left - channel.queued
+        for channel in (
+            each for each in channels if isinstance(each, Channel)
+        ):  # the others only copy items for a viewer
+            sent = runner.items_out[port]
+            # `left` counts the queued items, and those that still wait for room and so are not in `sent`.
+            arrived = channel.sent + channel.left - channel.queued
             _require(sent == arrived, f"{name}.{port}: {sent} items sent, {arrived} on {channel.name}")
     if isinstance(runner, AsyncRunner):
-        most = runner.node.concurrency
-        _require(runner.in_flight <= most, f"{name} awaits {runner.in_flight} items, of at most {most}")
-        _require(runner.in_slots() <= 2 * most, f"{name} keeps {runner.in_slots()} items, of at most {2 * most}")
+        limit = runner.node.concurrency
+        _require(runner.in_flight <= limit, f"{name} awaits {runner.in_flight} items, of at most {limit}")
+        # Besides its calls, it may keep as many results that wait to be sent.
+        _require(runner.in_slots() <= 2 * limit, f"{name} keeps {runner.in_slots()} items, of at most {2 * limit}")
 
 
-def _require(holds: bool, message: str) -> None:
-    if not holds:
+def _require(condition: bool, message: str) -> None:
+    if not condition:
         raise AssertionError(message)

@@ -1,4 +1,13 @@
-"""Check that a step or sink of your own keeps the promises on which the engine relies."""
+"""Check that a step or sink of your own keeps the promises on which the engine relies.
+
+`check_logic` feeds the items to copies of the node through a `Drive`, which calls the node's hooks and records its
+output. The first pass, with all items in one batch, is the reference. Further passes cut the items into random batches,
+or interrupt the node and restore a new one from its snapshot, and must give the same output.
+
+A script is the input of one pass: batches, and between them watermarks. A watermark promises that no item with an
+earlier event time will follow, and moves the node's frontier. `cuts` are the indexes after which a batch ends.
+`drive.sleep(0.0)` fires the node's timers that are due, as the engine would between batches.
+"""
 
 from __future__ import annotations
 
@@ -60,22 +69,25 @@ def check_logic(
     """
     lag = seconds_if_duration("check_logic", "lag", lag)
     check = _Check(node, _rows(items, times, ports), config, lag, in_order)
-    check.shared_items()
-    whole = check.uninterrupted([])
+    check.check_items_unchanged()
+    reference = check.run_uninterrupted([])
     if all_leave:
-        check.all_leave(whole)
-    dice = Random(seed)  # noqa: S311 - no secret
+        check.check_all_leave(reference)
+    random = Random(seed)  # noqa: S311 - not used for secrets
     for number in range(rounds):
-        cuts = [*range(len(items))] if number == 0 else check.some_cuts(dice)
-        check.uninterrupted(cuts, like=whole)
-        check.interrupted(cuts, dice, whole.outcome)
-    check.interrupted([], dice, whole.outcome)
-    return whole.drive
+        cuts = [*range(len(items))] if number == 0 else check.random_cuts(random)  # first, each item comes alone
+        check.run_uninterrupted(cuts, like=reference)
+        check.run_interrupted(cuts, random, reference.outcome)
+    check.run_interrupted([], random, reference.outcome)
+    return reference.drive
 
 
 class _Row(NamedTuple):
+    """One input item."""
+
     item: Any
     time: float
+    """The event time; -inf if the items have none."""
     port: str
 
 
@@ -107,11 +119,14 @@ class _Outcome:
         return cls({port: items for port, items in sent.items() if items}, rejected, late)
 
     def streams(self) -> dict[str, list[Any]]:
+        """Return all lists of items, each under the words that name it in an error."""
         sent = {f"sent on {port!r}": items for port, items in self.sent.items()}
         return {**sent, "rejected": self.rejected, "late": self.late}
 
 
 class _Played(NamedTuple):
+    """The result of a pass without interruption."""
+
     drive: Drive
     held: int
     """How many items the node held when all had come and no input had ended."""
@@ -119,94 +134,111 @@ class _Played(NamedTuple):
 
 
 class _Check:
+    """The passes over one node's input, and the comparisons between them."""
+
     def __init__(self, node: Node, rows: list[_Row], config: Config | None, lag: float, in_order: bool) -> None:
-        self.node, self.rows, self.config, self.lag, self.in_order = node, rows, config, lag, in_order
+        self.node = node
+        self.rows = rows
+        self.config = config
+        self.lag = lag
+        self.in_order = in_order
         pickled = getattr(node, "pickled_state", False)
         self._encode = codec.encode_pickled if pickled else codec.encode
         self._decode = codec.decode_pickled if pickled else codec.decode
 
-    def some_cuts(self, dice: Random) -> list[int]:
-        share = dice.choice([0.05, 0.2, 0.6])
-        return [place for place in range(len(self.rows)) if dice.random() < share]
+    def random_cuts(self, random: Random) -> list[int]:
+        share = random.choice([0.05, 0.2, 0.6])  # large, medium or small batches
+        return [place for place in range(len(self.rows)) if random.random() < share]
 
-    def shared_items(self) -> None:
-        """Check that the node changes no items that others have too. Each item comes alone, so turns are separate."""
+    def check_items_unchanged(self) -> None:
+        """Check that the node changes no item that it was given or has sent. Each item comes in a batch of its own."""
         drive = SharingDrive(self.node, self.config)
         drive.sleep(0.0)
-        came = 0
+        items_fed = 0
         for entry in self._script([*range(len(self.rows))]):
             drive.watch()
-            self._play(drive, [entry], came)
-            came += len(entry.items)
+            self._play(drive, [entry], items_fed)
+            items_fed += len(entry.items)
         drive.watch()
         self._end(drive)
         problem = drive.problem()
-        self._must(not problem, problem)
+        self._require(not problem, problem)
 
-    def uninterrupted(self, cuts: list[int], like: _Played | None = None) -> _Played:
-        drive = self._opened()
+    def run_uninterrupted(self, cuts: list[int], like: _Played | None = None) -> _Played:
+        """Feed all items in these batches, and compare the result with the pass `like`, if there is one."""
+        drive = self._new_drive()
         self._play(drive, self._script(cuts))
         held = drive.node.holds
         self._end(drive)
-        self._must(drive.node.holds == 0, f"it still holds {drive.node.holds} items after all inputs have ended")
+        self._require(drive.node.holds == 0, f"it still holds {drive.node.holds} items after all inputs have ended")
         played = _Played(drive, held, _Outcome.of(drive))
-        self._only_known(played.outcome)
+        self._check_only_known_items(played.outcome)
         if like is not None:
-            self._same(like.outcome, played.outcome, f"in {self._batches(cuts)} instead of one")
-            self._must(
-                held == like.held, f"it holds {held} items after {self._batches(cuts)}, but {like.held} after one batch"
+            self._check_same(like.outcome, played.outcome, f"in {self._batches_text(cuts)} instead of one")
+            self._require(
+                held == like.held,
+                f"it holds {held} items after {self._batches_text(cuts)}, but {like.held} after one batch",
             )
         return played
 
-    def interrupted(self, cuts: list[int], dice: Random, expected: _Outcome) -> None:
+    def run_interrupted(self, cuts: list[int], random: Random, expected: _Outcome) -> None:
+        """Interrupt the node at a random place, go on with a restored one, and compare their joint output."""
         script = list(self._script(cuts))
-        at = dice.randint(0, len(script))
-        came = sum(len(entry.items) for entry in script[:at])
-        where = f"interrupted after {came} of {len(self.rows)} items"
-        first, lost = self._opened(), self._opened()
+        at = random.randint(0, len(script))
+        items_fed = sum(len(entry.items) for entry in script[:at])
+        where = f"interrupted after {items_fed} of {len(self.rows)} items"
+        # `first` stops at the interruption, and gives the output up to there. `lost` gives the snapshot and then goes
+        # on, like a process before its crash; its output is discarded. `second` is restored from that snapshot.
+        first = self._new_drive()
+        lost = self._new_drive()
         for drive in (first, lost):
             self._play(drive, script[:at])
         state = lost.node.snapshot()
         encoded = self._encode(state)
-        if dice.random() < 0.5:  # the engine calls it later, or not at all
+        if random.random() < 0.5:  # the engine calls it later, or not at all
             lost.node.make_durable()
-        self._play(lost, script[at:], came)
-        self._must(self._encode(state) == encoded, f"{where}: what snapshot() returned has changed; return a copy")
+        self._play(lost, script[at:], items_fed)
+        self._require(self._encode(state) == encoded, f"{where}: what snapshot() returned has changed; return a copy")
         second = Drive(self.node)
         second.node.clock.move_to(first.node.clock.now())
-        second.frontier, second.promised, second.behind = first.frontier, first.promised, first.behind
+        second.frontier = first.frontier
+        second.promised = first.promised
+        second.behind = first.behind
         if state is not None:
             second.node.restore(self._decode(encoded))
         if self.config is not None:  # as in a run, a node gets its state before its configuration
             second.configure(self.config)
         second.sleep(0.0)
-        held, again = first.node.holds, second.node.holds
-        self._must(again == held, f"{where}: it held {held} items before, and {again} after restore()")
-        self._play(second, script[at:], came)
+        held = first.node.holds
+        held_after = second.node.holds
+        self._require(held_after == held, f"{where}: it held {held} items before, and {held_after} after restore()")
+        self._play(second, script[at:], items_fed)
         self._end(second)
-        self._same(expected, _Outcome.of(first, second), f"{where}, in {self._batches(cuts)}")
+        self._check_same(expected, _Outcome.of(first, second), f"{where}, in {self._batches_text(cuts)}")
 
-    def all_leave(self, played: _Played) -> None:
+    def check_all_leave(self, played: _Played) -> None:
         left = sum(map(len, played.outcome.streams().values()))
-        self._must(left == len(self.rows), f"{len(self.rows)} items came, but {left} left")
+        self._require(left == len(self.rows), f"{len(self.rows)} items came, but {left} left")
 
-    def _opened(self) -> Drive:
+    def _new_drive(self) -> Drive:
         drive = Drive(self.node, self.config)
         drive.sleep(0.0)
         return drive
 
-    def _play(self, drive: Drive, script: Iterable[_Entry], came: int = 0) -> None:
+    def _play(self, drive: Drive, script: Iterable[_Entry], items_fed: int = 0) -> None:
+        """Feed a script to the node. `items_fed` is how many items it has had before."""
         for entry in script:
             if entry.port is None:
                 drive.advance(entry.watermark)
             else:
-                items, times = list(entry.items), None if entry.times is None else list(entry.times)
+                items = list(entry.items)  # copies, to see whether the node changes them
+                times = None if entry.times is None else list(entry.times)
                 drive.batch(items, times, entry.port)
-                self._must(items == entry.items and times == entry.times, "it changed the lists of its batch")
-            came += len(entry.items)
+                self._require(items == entry.items and times == entry.times, "it changed the lists of its batch")
+            items_fed += len(entry.items)
             drive.sleep(0.0)
             held = drive.node.holds
-            self._must(0 <= held <= came, f"its `holds` is {held} after {came} items")
+            self._require(0 <= held <= items_fed, f"its `holds` is {held} after {items_fed} items")
 
     def _end(self, drive: Drive) -> None:
         """End as in a run, where a source that ends promises everything up to its newest item."""
@@ -217,38 +249,46 @@ class _Check:
         """Yield batches and watermarks as a source would send them, with a cut after each place in `cuts`."""
         timed = bool(self.rows) and self.rows[0].time > -inf
         granularity = self.node.window_granularity
-        stamper = Watermarker(attrgetter("time") if timed else None, self.lag, granularity)
+        watermarker = Watermarker(attrgetter("time") if timed else None, self.lag, granularity)
         ends = sorted({*(cut + 1 for cut in cuts), len(self.rows)})
         for begin, end in zip([0, *ends], ends, strict=False):
-            for entry in stamper.stamp(self.rows[begin:end]) if end > begin else ():
+            if end <= begin:
+                continue
+            for entry in watermarker.stamp(
+                self.rows[begin:end]
+            ):  # the engine's own way to put watermarks between items
                 if isinstance(entry, Batch):
                     for port, group in groupby(entry.items, attrgetter("port")):
                         rows: list[_Row] = [*group]
-                        yield _Entry(port, [r.item for r in rows], [r.time for r in rows] if timed else None, -inf)
+                        times = [row.time for row in rows] if timed else None
+                        yield _Entry(port, [row.item for row in rows], times, watermark=-inf)
                 elif entry.time is not None:
-                    yield _Entry(None, [], None, entry.time)
+                    yield _Entry(port=None, items=[], times=None, watermark=entry.time)
 
-    def _only_known(self, outcome: _Outcome) -> None:
+    def _check_only_known_items(self, outcome: _Outcome) -> None:
+        """Check that each rejected or late item was in the input."""
         known = [row.item for row in self.rows]
         for item, *_ in (*outcome.rejected, *outcome.late):
-            self._must(item in known, f"it rejected {item!r} or found it late more often than it came")
+            self._require(item in known, f"it rejected {item!r} or found it late more often than it came")
             known.remove(item)
 
-    def _same(self, expected: _Outcome, found: _Outcome, how: str) -> None:
+    def _check_same(self, expected: _Outcome, found: _Outcome, how: str) -> None:
+        """Check that two outcomes are equal. `how` describes the second pass in the error."""
         one, other = expected.streams(), found.streams()
         order: Callable[[list[Any]], list[Any]] = list if self.in_order else lambda pairs: sorted(pairs, key=repr)
         for what in {**one, **other}:
             both = zip_longest(order(one.get(what, [])), order(other.get(what, [])), fillvalue="missing")
             for place, (was, now) in enumerate(both):
                 if not are_equal(was, now):
-                    self._must(False, f"{how}, item {place} {what} is {now!r} instead of {was!r}")
+                    self._require(False, f"{how}, item {place} {what} is {now!r} instead of {was!r}")
 
-    def _batches(self, cuts: list[int]) -> str:
-        return f"{len({*cuts, len(self.rows) - 1})} batches"
+    def _batches_text(self, cuts: list[int]) -> str:
+        batch_ends = {*cuts, len(self.rows) - 1}
+        return f"{len(batch_ends)} batches"
 
-    def _must(self, holds: bool, otherwise: str) -> None:
-        if not holds:
-            raise AssertionError(f"{self.node!r}: {otherwise}")
+    def _require(self, condition: bool, message: str) -> None:
+        if not condition:
+            raise AssertionError(f"{self.node!r}: {message}")
 
 
 def _rows(items: Sequence[Any], times: Sequence[float] | None, ports: Sequence[str] | None) -> list[_Row]:
@@ -263,7 +303,8 @@ class SharingDrive(Drive):
     """A Drive that notices when the node changes an item that it was given or has sent."""
 
     def __init__(self, node: Node, config: Config | None = None) -> None:
-        self._given, self._sent = _Copies(), _Copies()
+        self._given = _Copies()
+        self._sent = _Copies()
         super().__init__(node, config)
 
     def batch(self, items: list[Any], times: list[float] | None = None, port: str = "in") -> Drive:
@@ -314,7 +355,10 @@ class _Copies:
 
 
 class _EmittedByPort(dict[str, tuple[list[Any], list[Any]]]):
-    """Replaces the dict in which a node collects what it emits in a turn."""
+    """Replaces `node._emitted`, in which a node collects the items and times that it emits, until it sends them.
+
+    The node gets the lists of a port by `setdefault`, which here hands out a list that copies each item.
+    """
 
     def __init__(self, sent: _Copies) -> None:
         super().__init__()
@@ -325,6 +369,8 @@ class _EmittedByPort(dict[str, tuple[list[Any], list[Any]]]):
 
 
 class _EmittedItems(list[Any]):
+    """A list that notes a copy of each item at the moment when it is appended."""
+
     def __init__(self, sent: _Copies) -> None:
         super().__init__()
         self._sent = sent

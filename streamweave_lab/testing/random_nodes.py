@@ -1,4 +1,12 @@
-"""The nodes of random graphs: how each kind is made, and what it must send, computed without the engine."""
+"""The nodes of random test graphs: how each kind is made, and what it must send, computed without the engine.
+
+A random graph is described as plain data: a `Vertex` is a node, a `Lead` is an edge into it, and a `Grain` is an item.
+Each kind of vertex is implemented twice. `draw_node` makes a real node for the engine, and `evaluate` computes the same
+with plain lists. A property test compares the two. The arithmetic on the values is arbitrary: it only makes a lost,
+doubled or misrouted item change the result, and must be the same in `_NODE_FACTORIES` and `_EXPECTED_OUTPUT`.
+
+The nodes also note which configurations each item meets, so that a test can check that it meets only one.
+"""
 
 from __future__ import annotations
 
@@ -59,6 +67,7 @@ class Vertex:
     size: float = 1.0
     """Of a window, in seconds."""
     ordered: bool = True
+    """Of an async step: whether it keeps the order of its items."""
     grains: tuple[Grain, ...] = ()
     """The items of a source; the following fields are for sources too."""
     times: tuple[float, ...] | None = None
@@ -76,7 +85,7 @@ class Vertex:
 
 def draw_node(vertex: Vertex, notes: Notes) -> Node:
     """Make the node of a vertex. It writes to `notes` which configurations its items meet."""
-    return _MAKE[vertex.kind](vertex, notes)
+    return _NODE_FACTORIES[vertex.kind](vertex, notes)
 
 
 def note(notes: Notes, grain: Grain, number: int) -> None:
@@ -92,12 +101,13 @@ class ReplayedGrains(Replay[Grain]):
         super().__init__(
             vertex.name, list(vertex.grains), time=_time_of(vertex), lag=vertex.lag, idle_after=vertex.idle_after
         )
-        self._waits, self._notes = vertex.waits, notes
+        self._waits = vertex.waits
+        self._notes = notes
 
     def opened(self) -> None:
         """Start with all waits still to come."""
         super().opened()
-        self._ahead = set(self._waits)
+        self._pending_waits = set(self._waits)
 
     def configure(self, config: Config) -> None:
         """Note this configuration for all following grains."""
@@ -106,23 +116,27 @@ class ReplayedGrains(Replay[Grain]):
 
     def poll(self, limit: int) -> Poll[Grain]:
         """Return the grains up to the next wait, or that wait."""
-        if self.position in self._ahead:
-            self._ahead.discard(self.position)
+        if self.position in self._pending_waits:
+            self._pending_waits.discard(self.position)
             return Wait(0.01)
-        ends = [at - self.position for at in self._ahead if at > self.position]
-        answer = super().poll(min(limit, *ends) if ends else limit)
-        for grain in answer if isinstance(answer, list) else ():
-            note(self._notes, grain, self._number)
+        distances_to_waits = [at - self.position for at in self._pending_waits if at > self.position]
+        answer = super().poll(min(limit, *distances_to_waits) if distances_to_waits else limit)
+        if isinstance(answer, list):
+            for grain in answer:
+                note(self._notes, grain, self._number)
         return answer
 
 
 class StreamedGrains(AsyncSource[Grain]):
-    """Does the same as an asynchronous source."""
+    """Like ReplayedGrains, but as an asynchronous source."""
 
     def __init__(self, vertex: Vertex, notes: Notes) -> None:
         super().__init__(vertex.name)
-        self.time, self.lag, self.idle_after = _time_of(vertex), vertex.lag, vertex.idle_after
-        self._vertex, self._notes = vertex, notes
+        self.time = _time_of(vertex)
+        self.lag = vertex.lag
+        self.idle_after = vertex.idle_after
+        self._vertex = vertex
+        self._notes = notes
 
     def configure(self, config: Config) -> None:
         """Accept any Version."""
@@ -138,12 +152,14 @@ class StreamedGrains(AsyncSource[Grain]):
         while self.position < len(grains):
             if self.position in self._vertex.waits:
                 await asyncio.sleep(0.01)
-            batch = list(grains[self.position : self.position + 1 + self.position % 3])
+            size = 1 + self.position % 3
+            batch = list(grains[self.position : self.position + size])
             self.position += len(batch)
             yield batch
 
 
 def _time_of(vertex: Vertex) -> Callable[[Grain], float] | None:
+    """Return the function that gives the event time of a source's grain; None if it has no times."""
     return dict(zip(vertex.grains, vertex.times, strict=True)).__getitem__ if vertex.times else None
 
 
@@ -189,6 +205,8 @@ def _with_value(grain: Grain, value: int) -> Grain:
 
 
 def _noting(notes: Notes, function: Callable[[Grain], Any]) -> Callable[[Grain, Version], Any]:
+    """Wrap `function` so that it notes the configuration under which it gets each grain."""
+
     def noting(grain: Grain, config: Version) -> Any:
         note(notes, grain, config.number)
         return function(grain)
@@ -197,6 +215,8 @@ def _noting(notes: Notes, function: Callable[[Grain], Any]) -> Callable[[Grain, 
 
 
 def _failing(vertex: Vertex) -> Callable[[Grain], Grain]:
+    """Return a function that raises for about one grain in five."""
+
     def fail(grain: Grain) -> Grain:
         if grain.value % 5 == vertex.number % 5:
             raise ValueError(grain.value)
@@ -206,6 +226,8 @@ def _failing(vertex: Vertex) -> Callable[[Grain], Grain]:
 
 
 def _awaited(vertex: Vertex, notes: Notes) -> Callable[[Grain, Version], Any]:
+    """Return an async function that sleeps for up to 3 ms, so that calls finish out of order."""
+
     async def work(grain: Grain, config: Version) -> Grain:
         note(notes, grain, config.number)
         await asyncio.sleep(grain.value % 4 * 0.001)
@@ -219,24 +241,28 @@ def _unwrap(failure: Failure[Grain]) -> Grain:
     return failure.item
 
 
-_MAKE: dict[str, Callable[[Vertex, Notes], Node]] = {
-    "source": lambda v, notes: StreamedGrains(v, notes) if v.streamed else ReplayedGrains(v, notes),
-    "map": lambda v, notes: Map(
-        v.name, _noting(notes, lambda g: _with_value(g, g.value * 3 + v.number)), config=Version
+_NODE_FACTORIES: dict[str, Callable[[Vertex, Notes], Node]] = {
+    "source": lambda vertex, notes: StreamedGrains(vertex, notes) if vertex.streamed else ReplayedGrains(vertex, notes),
+    "map": lambda vertex, notes: Map(
+        vertex.name, _noting(notes, lambda grain: _with_value(grain, grain.value * 3 + vertex.number)), config=Version
     ),
-    "fail": lambda v, notes: Map(v.name, _noting(notes, _failing(v)), config=Version),
-    "unwrap": lambda v, _: Map(v.name, _unwrap),
-    "filter": lambda v, notes: Filter(v.name, _noting(notes, lambda g: g.value % 3 != v.number % 3), config=Version),
-    "flat": lambda v, notes: FlatMap(
-        v.name, _noting(notes, lambda g: [_with_value(g, g.value * 10 + j) for j in range(g.value % 3)]), config=Version
+    "fail": lambda vertex, notes: Map(vertex.name, _noting(notes, _failing(vertex)), config=Version),
+    "unwrap": lambda vertex, _: Map(vertex.name, _unwrap),
+    "filter": lambda vertex, notes: Filter(
+        vertex.name, _noting(notes, lambda grain: grain.value % 3 != vertex.number % 3), config=Version
     ),
-    "route": lambda v, _: Route(v.name, odd=parity),
+    "flat": lambda vertex, notes: FlatMap(
+        vertex.name,
+        _noting(notes, lambda grain: [_with_value(grain, grain.value * 10 + j) for j in range(grain.value % 3)]),
+        config=Version,
+    ),
+    "route": lambda vertex, _: Route(vertex.name, odd=parity),
     "tag": Tag,
-    "async": lambda v, notes: MapAsync(
-        v.name, _awaited(v, notes), concurrency=1 + v.number % 4, ordered=v.ordered, config=Version
+    "async": lambda vertex, notes: MapAsync(
+        vertex.name, _awaited(vertex, notes), concurrency=1 + vertex.number % 4, ordered=vertex.ordered, config=Version
     ),
-    "window": lambda v, _: Window(v.name, digest, Tumbling(seconds=v.size), key=parity),
-    "sink": lambda v, _: Collect(v.name),
+    "window": lambda vertex, _: Window(vertex.name, digest, Tumbling(seconds=vertex.size), key=parity),
+    "sink": lambda vertex, _: Collect(vertex.name),
 }
 
 
@@ -251,16 +277,17 @@ class Refused(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """An item, its event time, and the watermark ahead of it, which decides whether it is late.
+    """An item, its event time, and the last watermark before it (`ahead`).
 
-    That watermark is known only on a direct path from a source. On all other paths no item may be late.
+    The item is late if that watermark, the event time that its stream has reached, is past the end of its window.
+    The watermark is known only on a direct path from a source. On all other paths no item may be late.
     """
 
     item: Any
     time: float | None
     ahead: float = -inf
 
-    def to(self, value: int) -> Entry:
+    def with_value(self, value: int) -> Entry:
         """Return the same entry with another value."""
         return self._replace(item=_with_value(self.item, value))
 
@@ -271,20 +298,22 @@ ByPort = dict[str, list[Entry]]
 def evaluate(vertices: Sequence[Vertex], positions: dict[str, int]) -> dict[str, Counter[Any]]:
     """Return the items that every sink must have, in any order, if each source in `positions` sends only so many."""
     streams: dict[tuple[str, str], list[Entry]] = {}
-    found: dict[str, Counter[Any]] = {}
+    items_by_sink: dict[str, Counter[Any]] = {}
     for vertex in vertices:
-        came: ByPort = defaultdict(list)
+        inputs: ByPort = defaultdict(list)
         for lead in vertex.leads:
-            came[lead.into] += streams[lead.node, lead.port]
-        if len(vertex.leads) > 1:
-            came = {into: [entry._replace(ahead=-inf) for entry in entries] for into, entries in came.items()}
+            inputs[lead.into] += streams[lead.node, lead.port]
+        if len(vertex.leads) > 1:  # where streams merge, the watermark before an item is not known
+            inputs = {into: [entry._replace(ahead=-inf) for entry in entries] for into, entries in inputs.items()}
         if vertex.kind == "sink":
-            found[vertex.name] = Counter(entry.item for entry in came.get("in", []))
+            items_by_sink[vertex.name] = Counter(entry.item for entry in inputs.get("in", []))
         elif vertex.kind == "source":
             streams[vertex.name, "out"] = _source_entries(vertex)[: positions.get(vertex.name)]
         else:
-            streams.update({(vertex.name, port): sent for port, sent in _SENT[vertex.kind](vertex, came).items()})
-    return found
+            streams.update(
+                {(vertex.name, port): sent for port, sent in _EXPECTED_OUTPUT[vertex.kind](vertex, inputs).items()}
+            )
+    return items_by_sink
 
 
 def comparable(item: Any) -> Any:
@@ -300,52 +329,63 @@ def _source_entries(vertex: Vertex) -> list[Entry]:
     return [Entry(*entry) for entry in zip(vertex.grains, vertex.times, ahead, strict=False)]
 
 
-def _fail(vertex: Vertex, came: ByPort) -> ByPort:
-    fails = [entry.item.value % 5 == vertex.number % 5 for entry in came["in"]]
-    both = list(zip(came["in"], fails, strict=True))
+def _expected_of_fail(vertex: Vertex, inputs: ByPort) -> ByPort:
+    fails = [entry.item.value % 5 == vertex.number % 5 for entry in inputs["in"]]
+    both = list(zip(inputs["in"], fails, strict=True))
     failures = [entry._replace(item=Refused(vertex.name, entry.item)) for entry, failed in both if failed]
     return {"out": [entry for entry, failed in both if not failed], "error": failures}
 
 
-def _tag(_: Vertex, came: ByPort) -> ByPort:
-    left = [entry.to(entry.item.value * 2) for entry in came.get("left", [])]
-    return {"out": left + [entry.to(entry.item.value * 2 + 1) for entry in came.get("right", [])]}
+def _expected_of_tag(_: Vertex, inputs: ByPort) -> ByPort:
+    left = [entry.with_value(entry.item.value * 2) for entry in inputs.get("left", [])]
+    return {"out": left + [entry.with_value(entry.item.value * 2 + 1) for entry in inputs.get("right", [])]}
 
 
-def _async(vertex: Vertex, came: ByPort) -> ByPort:
-    sent = [entry.to(entry.item.value + vertex.number) for entry in came["in"]]
+def _expected_of_async(vertex: Vertex, inputs: ByPort) -> ByPort:
+    sent = [entry.with_value(entry.item.value + vertex.number) for entry in inputs["in"]]
     return {"out": sent if vertex.ordered else [entry._replace(ahead=-inf) for entry in sent], "error": []}
 
 
-def _window(vertex: Vertex, came: ByPort) -> ByPort:
-    untimed = [entry for entry in came["in"] if entry.time is None]
-    late, panes = [], defaultdict(list)
-    for entry in came["in"]:
+def _expected_of_window(vertex: Vertex, inputs: ByPort) -> ByPort:
+    untimed = [entry for entry in inputs["in"] if entry.time is None]
+    late = []
+    panes = defaultdict(list)  # the items of each key in each window
+    for entry in inputs["in"]:
         if entry.time is not None:
             start, end = Tumbling(seconds=vertex.size).bounds(entry.time)
             if end <= entry.ahead:
                 late.append(entry)
             else:
                 panes[parity(entry.item), start, end].append(entry.item)
-    sent = [Entry(digest(Pane(*which, items)), which[2] - 1e-9) for which, items in panes.items()]
-    return {"out": sent, "late": late, "error": [Entry(Refused(vertex.name, e.item), None) for e in untimed]}
+    # The event time of a result is just before the end of its window.
+    sent = [Entry(digest(Pane(key, start, end, items)), end - 1e-9) for (key, start, end), items in panes.items()]
+    return {"out": sent, "late": late, "error": [Entry(Refused(vertex.name, entry.item), None) for entry in untimed]}
 
 
-_SENT: dict[str, Callable[[Vertex, ByPort], ByPort]] = {
-    "map": lambda v, came: {"out": [e.to(e.item.value * 3 + v.number) for e in came["in"]], "error": []},
-    "fail": _fail,
-    "unwrap": lambda _, came: {"out": [e._replace(item=e.item.item) for e in came["in"]], "error": []},
-    "filter": lambda v, came: {"out": [e for e in came["in"] if e.item.value % 3 != v.number % 3], "error": []},
-    "flat": lambda _, came: {
-        "out": [e.to(e.item.value * 10 + j) for e in came["in"] for j in range(e.item.value % 3)], "error": []
-    },
-    "route": lambda _, came: {
-        "odd": [e for e in came["in"] if parity(e.item)],
-        "rest": [e for e in came["in"] if not parity(e.item)],
+_EXPECTED_OUTPUT: dict[str, Callable[[Vertex, ByPort], ByPort]] = {
+    "map": lambda vertex, inputs: {
+        "out": [entry.with_value(entry.item.value * 3 + vertex.number) for entry in inputs["in"]],
         "error": [],
     },
-    "tag": _tag,
-    "async": _async,
-    "window": _window,
-}  # fmt: skip
+    "fail": _expected_of_fail,
+    "unwrap": lambda _, inputs: {"out": [entry._replace(item=entry.item.item) for entry in inputs["in"]], "error": []},
+    "filter": lambda vertex, inputs: {
+        "out": [entry for entry in inputs["in"] if entry.item.value % 3 != vertex.number % 3],
+        "error": [],
+    },
+    "flat": lambda _, inputs: {
+        "out": [
+            entry.with_value(entry.item.value * 10 + j) for entry in inputs["in"] for j in range(entry.item.value % 3)
+        ],
+        "error": [],
+    },
+    "route": lambda _, inputs: {
+        "odd": [entry for entry in inputs["in"] if parity(entry.item)],
+        "rest": [entry for entry in inputs["in"] if not parity(entry.item)],
+        "error": [],
+    },
+    "tag": _expected_of_tag,
+    "async": _expected_of_async,
+    "window": _expected_of_window,
+}
 """The items that a node of each kind sends on each output port, given those that came on each input port."""

@@ -1,4 +1,13 @@
-"""Check that a source of your own keeps the promises on which the engine relies."""
+"""Check that a source of your own keeps the promises on which the engine relies.
+
+The engine reads a source by calling `poll`, or by iterating over its async `stream`. After a crash it makes a new
+source, and resumes it from a checkpoint: by `restore` with the saved snapshot if there is one, or else by `seek` to the
+saved position. `check_source` reads the source once as the reference, then resumes new ones at many positions, and
+compares the items. Each such pass is a `_Reading`. The passes use different batch sizes on purpose; the numbers mean
+nothing else.
+
+A `SplitSource` reads several splits, such as files or partitions, in any order, so it is compared split by split.
+"""
 
 from __future__ import annotations
 
@@ -25,15 +34,18 @@ if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
 
 
-_MOST_WAITS = 5
+_MAX_WAITS = 5
 """A source that answers with Wait so many times in a row has nothing more for now, such as one that follows a file."""
-_MOST_WAITS_WITH_BACKLOG = 500
+_MAX_WAITS_WITH_BACKLOG = 500
 """The same while it knows of items that are on their way from a server."""
-_MOST_EMPTY_POLLS = 20_000
+_MAX_EMPTY_POLLS = 20_000
 """A source that returns so many empty lists in a row should return Wait instead."""
 _POSITIONS = 25
 """From how many positions the source is read again, at most."""
 _HOW_TO_RESUME = "define seek, or snapshot and restore, or pass resumable=False"
+_AT_END = ""
+_WHILE_AWAITING = " while its stream awaited"
+"""The two moments at which a reading saves a checkpoint, each as the words that an error message adds for it."""
 
 
 def check_source(
@@ -51,6 +63,7 @@ def check_source(
     - After `END` only `END` follows. Closing twice is harmless.
     - From each position, set by `seek` or restored from a `snapshot`, the remaining items are the same as the first
       time. One of the two is enough. As in a run, the snapshot is encoded, and is also taken while a stream awaits.
+      So an `AsyncSource` must move its offset right before the `yield`.
 
     For a `SplitSource`, only the order within each split counts. Its reader must give nothing of a split that it is not
     asked for, and the position of each chunk must lead to the next item.
@@ -63,63 +76,75 @@ def check_source(
     longest_poll = seconds_if_duration("check_source", "longest_poll", longest_poll)
     if isinstance(source := make_source(), SplitSource):
         return _check_splits(make_source, config, most, longest_poll, resumable=resumable)
-    whole = _Reading(source, config, most, longest_poll)
-    with closing(whole):
-        whole.read(max(1, most // 20))
-        whole.check_end()
+    reference = _Reading(source, config, most, longest_poll)
+    with closing(reference):
+        reference.read(max(1, most // 20))
+        reference.check_end()
     if not resumable:
         _check_no_seek(make_source(), config)
-        return whole.items
-    if whole.seen < most:
+        return reference.items
+    if reference.seen < most:  # the whole source was read
         for limit in (1, 7):
             with closing(_Reading(make_source(), config, most, longest_poll)) as again:
                 again.read(limit)
-                whole.check_same(again, 0, f"with limit={limit}")
-    for position in sorted({whole.seen * n // _POSITIONS for n in range(_POSITIONS + 1)}):
-        _check_position(whole, make_source, config, position)
-    return whole.items
+                reference.check_same(again, 0, f"with limit={limit}")
+    for position in _sample_positions(reference.seen):
+        _check_position(reference, make_source, config, position)
+    return reference.items
+
+
+def _sample_positions(items: int) -> list[int]:
+    """Return evenly spread positions from 0 to `items`."""
+    return sorted({items * n // _POSITIONS for n in range(_POSITIONS + 1)})
 
 
 def _check_splits(
     make_source: Callable[[], Any], config: Config | None, most: int, longest_poll: float, *, resumable: bool
 ) -> list[Any]:
+    """Check a SplitSource. `watched` makes it send (split, item), and limits the chunks that its reader gives."""
+
     def reading(limit: int, most: int, saved: _Saved | None = None) -> _Reading:
+        # A resumed source gets its configuration only after its state, from `_resume`.
         each = _Reading(watched(make_source(), limit), None if saved else config, most, longest_poll, saves=True)
         with closing(each):
             if saved is not None:
                 _resume(each.node, saved, config)
-            each.read(50)
+            each.read(limit=50)
             each.check_end()
         return each
 
-    whole = reading(100, most)
-    for at in sorted({whole.seen * n // _POSITIONS for n in range(_POSITIONS + 1)}) if resumable else ():
-        before = reading(3, at)
-        after = reading(7, most - at, before.saved[""])
-        is_complete = whole.seen < most and before.seen + after.seen < most
-        if how := difference(whole.items, before.items + after.items, is_complete=is_complete):
-            raise _broken(f"read in small chunks and resumed after {at} items, {how}")
-    return [item for _, item in whole.items]
+    reference = reading(limit=100, most=most)
+    if resumable:
+        for at in _sample_positions(reference.seen):
+            before = reading(limit=3, most=at)
+            after = reading(limit=7, most=most - at, saved=before.saved[_AT_END])
+            is_complete = reference.seen < most and before.seen + after.seen < most
+            if how := difference(reference.items, before.items + after.items, is_complete=is_complete):
+                raise _broken_promise(f"read in small chunks and resumed after {at} items, {how}")
+    return [item for _, item in reference.items]
 
 
-def _check_position(whole: _Reading, make_source: Callable[[], Source[Any]], config: Config | None, at: int) -> None:
-    with closing(_Reading(make_source(), config, whole.most - at, whole.longest_poll)) as sought:
+def _check_position(
+    reference: _Reading, make_source: Callable[[], Source[Any]], config: Config | None, at: int
+) -> None:
+    """Check that the source goes on correctly from position `at`, both by `seek` and from a snapshot."""
+    with closing(_Reading(make_source(), config, reference.most - at, reference.longest_poll)) as sought:
         if _seek(sought.node, at):
-            _must(sought.node.position == at, f"after seek({at}) its position is {sought.node.position}")
-            sought.read(50)
-            whole.check_same(sought, at, f"after seek({at})")
-    with closing(_Reading(make_source(), config, at, whole.longest_poll, saves=True)) as before:
-        before.read(3)
+            _require(sought.node.position == at, f"after seek({at}) its position is {sought.node.position}")
+            sought.read(limit=50)
+            reference.check_same(sought, at, f"after seek({at})")
+    with closing(_Reading(make_source(), config, at, reference.longest_poll, saves=True)) as before:
+        before.read(limit=3)
     for when, saved in before.saved.items():
-        if saved.seen <= whole.seen:  # a stream may have gone further
-            with closing(_Reading(make_source(), None, whole.most - saved.seen, whole.longest_poll)) as resumed:
+        if saved.seen <= reference.seen:  # a stream may have gone further
+            with closing(_Reading(make_source(), None, reference.most - saved.seen, reference.longest_poll)) as resumed:
                 _resume(resumed.node, saved, config)
-                resumed.read(50)
-                whole.check_same(resumed, saved.seen, f"restored from its snapshot at position {saved.seen}{when}")
+                resumed.read(limit=50)
+                reference.check_same(resumed, saved.seen, f"restored from its snapshot at position {saved.seen}{when}")
 
 
 class _Saved(NamedTuple):
-    """What a checkpoint has of a source after `seen` items."""
+    """The part of a checkpoint for a source that has sent or rejected `seen` items."""
 
     seen: int
     position: int
@@ -133,10 +158,13 @@ def _resume(node: Source[Any], saved: _Saved, config: Config | None) -> None:
         if state is not None:
             node.restore(state)
     except Exception as error:
-        raise _broken(f"its snapshot at position {saved.seen} cannot be restored: {show_error(error)}") from error
+        raise _broken_promise(
+            f"its snapshot at position {saved.seen} cannot be restored: {show_error(error)}"
+        ) from error
     if state is None and saved.position and not _seek(node, saved.position):
-        raise _broken(f"it cannot be resumed at position {saved.seen}; {_HOW_TO_RESUME}")
-    _must(state is not None or bool(saved.position) or not saved.seen, f"it saves no position; {_HOW_TO_RESUME}")
+        raise _broken_promise(f"it cannot be resumed at position {saved.seen}; {_HOW_TO_RESUME}")
+    if saved.seen and state is None and not saved.position:
+        raise _broken_promise(f"it saves no position; {_HOW_TO_RESUME}")
     if config is not None:
         node.configure(config)
 
@@ -154,7 +182,7 @@ def _check_no_seek(source: Source[Any], config: Config | None) -> None:
     node = Drive(source, config).node
     try:
         remedy = "leave out resumable=False, or raise NotImplementedError in seek"
-        _must(not _seek(node, 0), f"seek(0) works, so it can be resumed; {remedy}")
+        _require(not _seek(node, 0), f"seek(0) works, so it can be resumed; {remedy}")
     finally:
         node.closed()
 
@@ -165,14 +193,16 @@ class _Reading:
     def __init__(
         self, source: Source[Any], config: Config | None, most: int, longest_poll: float, *, saves: bool = False
     ) -> None:
-        self._drive = Drive(source, config)
+        self._drive = Drive(source, config)  # opens a copy of the source, and records the items that it rejects
         self.node: Source[Any] = self._drive.node
-        self.most, self.longest_poll = most, longest_poll
+        self.most = most
+        """After how many items the reading stops."""
+        self.longest_poll = longest_poll
         self.items: list[Any] = []
         self.ended = False
         self._saves = saves
         self.saved: dict[str, _Saved] = {}
-        """With `saves`: the checkpoints at the end of the reading and at a stream's last await, by words for when."""
+        """With `saves`: the checkpoints under `_AT_END` and, from a stream's last await, under `_WHILE_AWAITING`."""
 
     @property
     def rejected(self) -> list[Any]:
@@ -180,29 +210,34 @@ class _Reading:
 
     @property
     def seen(self) -> int:
+        """How many items the source has sent or rejected."""
         return len(self.items) + len(self._drive.failures)
 
     def read(self, limit: int) -> None:
         """Read until there is nothing more, or `most` items, and check that the source counts them."""
-        start, seen = self.node.position, self.seen
+        start = self.node.position
+        seen = self.seen
         if isinstance(self.node, AsyncSource):
-            _run(self._stream(self.node))
+            _run_coroutine(self._stream(self.node))
         else:
             self._poll(limit)
             self._save()
         counted = self.node.position - start
-        if counted or type(self.node).seek is not Source.seek:
-            _must(counted == self.seen - seen, f"its position grew by {counted} while {self.seen - seen} items came")
+        has_seek = type(self.node).seek is not Source.seek
+        if counted or has_seek:  # only a source without `seek` need not count
+            _require(counted == self.seen - seen, f"its position grew by {counted} while {self.seen - seen} items came")
         if (beyond := self.seen - self.most) > 0:  # a stream chooses the size of its lists itself
             del self.items[-beyond:]
 
     def _poll(self, limit: int) -> None:
-        waits = empty = 0
-        while self.seen < self.most and waits < (_MOST_WAITS_WITH_BACKLOG if self.node.backlog else _MOST_WAITS):
-            asked, began = min(limit, self.most - self.seen), SYSTEM_CLOCK.now()
+        waits = 0  # in a row
+        empty = 0  # empty lists in a row
+        while self.seen < self.most and waits < (_MAX_WAITS_WITH_BACKLOG if self.node.backlog else _MAX_WAITS):
+            asked = min(limit, self.most - self.seen)
+            began = SYSTEM_CLOCK.now()
             answer = self.node.poll(asked)
             took = SYSTEM_CLOCK.now() - began
-            _must(took <= self.longest_poll, f"poll took {took:.3f} s; return a Wait instead of waiting")
+            _require(took <= self.longest_poll, f"poll took {took:.3f} s; return a Wait instead of waiting")
             waits = waits + 1 if isinstance(answer, Wait) else 0
             if answer is END:
                 self.ended = True
@@ -210,41 +245,42 @@ class _Reading:
             if isinstance(answer, Wait):
                 self._drive.sleep(answer.seconds)
             else:
-                _must(isinstance(answer, list), f"poll returned {answer!r}; it must return a list, Wait or END")
+                _require(isinstance(answer, list), f"poll returned {answer!r}; it must return a list, Wait or END")
                 assert isinstance(answer, list)  # noqa: S101 - for the type checker
-                _must(len(answer) <= asked, f"poll({asked}) returned {len(answer)} items")
+                _require(len(answer) <= asked, f"poll({asked}) returned {len(answer)} items")
                 self.items += answer
                 empty = 0 if answer else empty + 1
-                _must(empty < _MOST_EMPTY_POLLS, "poll returns only empty lists; return Wait(seconds) instead")
+                _require(empty < _MAX_EMPTY_POLLS, "poll returns only empty lists; return Wait(seconds) instead")
 
     async def _stream(self, node: AsyncSource[Any]) -> None:
         stream = node.stream()
         if not hasattr(stream, "__anext__"):
             raise AssertionError(f"stream must be an async generator, not a {type(stream).__name__}")
         try:
-            await self._take(stream)
+            await self._collect_from(stream)
             self._save()  # a run takes its last snapshot before the stream cleans up
         finally:
             if hasattr(stream, "aclose"):
                 await stream.aclose()
 
-    async def _take(self, stream: AsyncIterator[list[Any]]) -> None:
+    async def _collect_from(self, stream: AsyncIterator[list[Any]]) -> None:
         while self.seen < self.most:
             try:
-                items = await _watched(anext(stream), lambda: self._save(" while its stream awaited"))
+                items = await _await_with_callback(anext(stream), lambda: self._save(_WHILE_AWAITING))
             except StopAsyncIteration:
                 self.ended = True
                 return
-            _must(isinstance(items, list), f"stream yielded {items!r}; it must yield lists")
+            _require(isinstance(items, list), f"stream yielded {items!r}; it must yield lists")
             self.items += items
 
-    def _save(self, when: str = "") -> None:
+    def _save(self, when: str = _AT_END) -> None:
+        """Save a checkpoint of the source as a run would, if this reading `saves`."""
         if self._saves:
             node = self.node
             try:
                 state = EncodedState.of(copy_state(node.snapshot()), pickled=node.pickled_state)
             except StateError as error:
-                raise _broken(f"its snapshot at position {self.seen} cannot be saved: {error}") from error
+                raise _broken_promise(f"its snapshot at position {self.seen} cannot be saved: {error}") from error
             self.saved[when] = _Saved(self.seen, node.position, state)
 
     def check_end(self) -> None:
@@ -252,28 +288,33 @@ class _Reading:
         if self.ended and not isinstance(self.node, AsyncSource):
             position = self.node.position
             answers = [self.node.poll(10) for _ in range(2)]
-            _must(all(answer is END for answer in answers), f"after END, poll returned {answers!r}")
-            _must(self.node.position == position, "its position changed after END")
+            _require(all(answer is END for answer in answers), f"after END, poll returned {answers!r}")
+            _require(self.node.position == position, "its position changed after END")
         self.close()
         self.close()
 
-    def check_same(self, rest: _Reading, position: int, how: str) -> None:
-        """Check that `rest` has read the same items as this reading has from `position` on."""
-        _must(rest.seen == self.seen - position, f"{how}, {rest.seen} items came instead of {self.seen - position}")
-        for mine, others, what in ((self.items, rest.items, "item"), (self.rejected, rest.rejected, "rejected item")):
-            expected = mine[len(mine) - len(others) :]
-            for place, (one, other) in enumerate(zip(expected, others, strict=True)):
+    def check_same(self, resumed: _Reading, position: int, how: str) -> None:
+        """Check that `resumed` has read the same items as this reading has from `position` on."""
+        _require(
+            resumed.seen == self.seen - position, f"{how}, {resumed.seen} items came instead of {self.seen - position}"
+        )
+        for all_items, resumed_items, what in (
+            (self.items, resumed.items, "item"),
+            (self.rejected, resumed.rejected, "rejected item"),
+        ):
+            expected = all_items[len(all_items) - len(resumed_items) :]
+            for place, (one, other) in enumerate(zip(expected, resumed_items, strict=True)):
                 if not are_equal(one, other):
-                    _must(False, f"{how}, {what} {place} is {other!r} instead of {one!r}")
+                    _require(False, f"{how}, {what} {place} is {other!r} instead of {one!r}")
 
     def close(self) -> None:
         self.node.closed()
 
 
 @coroutine
-def _watched(awaited: Awaitable[Any], on_wait: Callable[[], None]) -> Generator[Any, Any, Any]:
+def _await_with_callback(awaited: Awaitable[Any], on_wait: Callable[[], None]) -> Generator[Any, Any, Any]:
     """Await something, and call `on_wait` whenever it lets the event loop run."""
-    steps = awaited.__await__()
+    steps = awaited.__await__()  # do by hand what `await` does, to get control at each suspension
     try:
         waits_for = next(steps)
         while True:
@@ -288,7 +329,7 @@ def _watched(awaited: Awaitable[Any], on_wait: Callable[[], None]) -> Generator[
         return done.value
 
 
-def _run(reading: Coroutine[Any, Any, None]) -> None:
+def _run_coroutine(reading: Coroutine[Any, Any, None]) -> None:
     """Run a coroutine to its end; in another thread if this one has an event loop, as in a notebook."""
     try:
         asyncio.get_running_loop()
@@ -300,12 +341,12 @@ def _run(reading: Coroutine[Any, Any, None]) -> None:
     return asyncio.run(reading)
 
 
-def _must(right: bool, otherwise: str) -> None:
-    if not right:
-        raise _broken(otherwise)
+def _require(condition: bool, message: str) -> None:
+    if not condition:
+        raise _broken_promise(message)
 
 
-def _broken(how: str) -> AssertionError:
+def _broken_promise(how: str) -> AssertionError:
     return AssertionError(f"the source breaks a promise: {how}")
 
 

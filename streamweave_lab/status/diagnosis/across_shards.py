@@ -1,4 +1,12 @@
-"""Diagnose a graph that runs on several shards, from what each shard says about its last seconds."""
+"""Diagnose a run on several shards: find its bottleneck, what holds its event time back, and what a drain waits for.
+
+A shard is one of several parallel copies of a graph, and a worker is a process that runs shards. Each shard diagnoses
+itself, but sees only its own part of each node. When the Statuses of the shards are combined, `diagnosis_of` judges
+again for the whole graph.
+
+A frontier is the event time up to which a node has all its input. A split is one file or partition of a source, and the
+holder is the split that is furthest behind. A standstill is a source whose event time does not advance.
+"""
 
 from __future__ import annotations
 
@@ -17,22 +25,31 @@ from streamweave_lab.status.shards.splits import has_items, holding_split
 
 
 class Loads:
-    """How busy the nodes and the event loops of all shards are. `workers` has the worker of each shard."""
+    """How busy the nodes and the event loops of all shards are. `workers` has the worker of each shard.
+
+    A load is a share from 0 to 1. For a node with slots (room for concurrent calls) it is the share of its slots in
+    use, and each shard has its own. For any other node it is a share of the event loop, which the shards of a worker
+    have in common.
+    """
 
     def __init__(self, shards: Mapping[int, Status], workers: Mapping[int, str]) -> None:
-        loops = defaultdict[str, float](float)
-        self._loads = defaultdict[str, defaultdict[int | str, float]](lambda: defaultdict(float))
-        """By node and place. Each shard has slots of its own, but the shards of a worker share its loop."""
+        load_by_worker: defaultdict[str, float] = defaultdict(float)
+        self._loads: defaultdict[str, defaultdict[int | str, float]] = defaultdict(lambda: defaultdict(float))
+        """By node, and then by place: the shard for a node with slots, and else the worker."""
         for shard, status in shards.items():
             worker = workers.get(shard, "")
             for node in status.nodes:
-                if node.load is not None:
-                    self._loads[node.name][shard if node.slots else worker] += node.load
-                    loops[worker] += 0.0 if node.slots else node.load
-        self.busiest_loop = min(1.0, max(loops.values(), default=0.0))
+                if node.load is None:
+                    continue
+                if node.slots:
+                    self._loads[node.name][shard] += node.load
+                else:
+                    self._loads[node.name][worker] += node.load
+                    load_by_worker[worker] += node.load
+        self.busiest_loop = min(1.0, max(load_by_worker.values(), default=0.0))
 
     def of(self, node: str) -> float | None:
-        """Return `NodeStatus.load`."""
+        """Return the load of a node in its busiest place; None if no shard knows it."""
         return min(1.0, max(loads.values())) if (loads := self._loads.get(node)) else None
 
     def places_at_work(self, node: str) -> float:
@@ -45,25 +62,27 @@ def diagnosis_of(
     nodes: Sequence[NodeStatus], edges: Sequence[EdgeStatus], shards: Sequence[Status], loads: Loads
 ) -> dict[str, Any]:
     """Return the fields of a Status that diagnose the run. `nodes` and `edges` are the sums over `shards`."""
-    late = {each.bottleneck_node for each in shards if each.bottleneck_edge is None}
+    # A bottleneck without an edge before it is a source.
+    slow_sources = {each.bottleneck_node for each in shards if each.bottleneck_edge is None}
     node_uses = [
-        NodeUse(node.name, node.slots, node.load or 0.0, node.occupied or 0.0, node.name in late) for node in nodes
+        NodeUse(node.name, node.slots, node.load or 0.0, node.occupied or 0.0, is_late_source=node.name in slow_sources)
+        for node in nodes
     ]
     edge_uses = [
         EdgeUse(
-            f"{edge.source} -> {edge.target}",
-            split_port(edge.source)[0],
-            split_port(edge.target)[0],
-            edge.waited or 0.0,
-            edge.queued,
-            edge.capacity,
+            name=f"{edge.source} -> {edge.target}",
+            sender=split_port(edge.source)[0],
+            receiver=split_port(edge.target)[0],
+            waited=edge.waited or 0.0,
+            queued=edge.queued,
+            capacity=edge.capacity,
         )
         for edge in edges
     ]
-    away = {each.name for each in nodes if each.is_away}
-    hanging = {each.name for each in nodes if (trouble := trouble_of(each)) and trouble[0] == "hanging item"}
-    found = find_bottleneck(node_uses, edge_uses, loads.busiest_loop, away, hanging)
-    node, edge, sentence = found or (None, None, None)
+    unreachable = {each.name for each in nodes if each.is_away}
+    hanging = {each.name for each in nodes if (trouble := trouble_of(each)) and trouble.cause == "hanging item"}
+    bottleneck = find_bottleneck(node_uses, edge_uses, loads.busiest_loop, unreachable, hanging)
+    node, edge, sentence = bottleneck or (None, None, None)
     sources = {each.name: each for each in nodes if each.role == "source"}
     lowest = _lowest_frontier(sources, shards)
     return {
@@ -77,60 +96,71 @@ def diagnosis_of(
 
 
 def _lowest_frontier(sources: Mapping[str, NodeStatus], shards: Sequence[Status]) -> float:
-    """Return how far the part of a source has come that is furthest behind, of those that count."""
-    frontiers = (
-        node.frontier
-        for status in shards
-        for node in status.nodes
-        if node.name in sources and node.state != "ended" and (node.splits is None or node.splits.holder is not None)
-        # A shard knows which of its sources are idle, and names a split only if no other source is behind it.
-        if status.frontier_split is None or status.frontier_split.source == node.name
-    )
-    return min((time for time in frontiers if time is not None), default=inf)
+    """Return the earliest frontier of any source on any shard that event time waits for; infinity if there is none."""
+    frontiers = []
+    for status in shards:
+        for node in status.nodes:
+            if node.name not in sources or node.state == "ended" or node.frontier is None:
+                continue
+            if node.splits is not None and node.splits.holder is None:
+                continue  # event time waits for none of its splits
+            # A shard knows which of its sources are idle, and names a split only if no other source is behind it.
+            if status.frontier_split is None or status.frontier_split.source == node.name:
+                frontiers.append(node.frontier)
+    return min(frontiers, default=inf)
 
 
-def _is_last(part: NodeStatus, lowest: float) -> bool:
+def _is_furthest_behind(part: NodeStatus, lowest: float) -> bool:
+    """Return whether one shard's part of a source is as far behind as the `lowest` frontier of the run."""
     return part.frontier is None or part.frontier <= lowest
 
 
 def _frontier_split(sources: Mapping[str, NodeStatus], shards: Sequence[Status], lowest: float) -> HoldingSplit | None:
+    """Return the split that holds the whole run back; None if a source without splits is further behind."""
     parts = [status.node(status.frontier_split.source) for status in shards if status.frontier_split is not None]
     last = min(parts, key=lambda part: -inf if part.frontier is None else part.frontier, default=None)
-    return holding_split(last.name, sources[last.name].splits) if last and _is_last(last, lowest) else None
+    if last is None or not _is_furthest_behind(last, lowest):
+        return None
+    return holding_split(last.name, sources[last.name].splits)
 
 
 def _standstills(sources: Mapping[str, NodeStatus], shards: Sequence[Status], lowest: float) -> Iterator[Standstill]:
     """Yield what the shards have found, without sources that wait for others which are further behind."""
     for status in shards:
-        if (found := status.standstill) is None:
+        if (standstill := status.standstill) is None:
             continue
-        part = status.node(found.source)
-        if found.cause in LOSING:
-            yield found
-        elif _is_last(part, lowest):
-            yield from _among_splits(found, part, sources.get(found.source, part))
+        part = status.node(standstill.source)
+        if standstill.cause in LOSING:  # it makes items late, so it matters wherever it is
+            yield standstill
+        elif _is_furthest_behind(part, lowest):
+            yield from _standstill_of_whole_source(standstill, part, sources.get(standstill.source, part))
 
 
-def _among_splits(found: Standstill, part: NodeStatus, whole: NodeStatus) -> Iterator[Standstill]:
+def _standstill_of_whole_source(standstill: Standstill, part: NodeStatus, whole: NodeStatus) -> Iterator[Standstill]:
     """Yield what the standstill of one shard's part means for the whole source, whose other splits may have items."""
-    if part.splits is None or whole.splits is None or found.cause != "silent source" or part.splits.is_away:
-        yield found
+    if part.splits is None or whole.splits is None or standstill.cause != "silent source" or part.splits.is_away:
+        yield standstill
     elif part.splits.holder == whole.splits.holder:
-        is_active = found.split is not None or has_items(whole.splits) or (whole.quiet_seconds or 0.0) < SILENT_SECONDS
-        if not is_active:
+        is_active = (
+            standstill.split is not None or has_items(whole.splits) or (whole.quiet_seconds or 0.0) < SILENT_SECONDS
+        )
+        if not is_active:  # the source is silent on all shards
             yield silent_splits(whole.name)
-        elif (held := holding_split(whole.name, whole.splits)) is not None and held.state == "quiet":
-            yield quiet_split(held)
+        elif (holder := holding_split(whole.name, whole.splits)) is not None and holder.state == "quiet":
+            yield quiet_split(holder)
 
 
 def _workloads(nodes: Sequence[NodeStatus], edges: Sequence[EdgeStatus]) -> Iterator[Workload]:
-    queued, outs = Counter[str](), dict[str, list[tuple[str, str]]]()
+    """Yield the items that each node has yet to finish, and where its results go."""
+    queued: Counter[str] = Counter()  # by receiver
+    outgoing: dict[str, list[tuple[str, str]]] = {}  # by sender: the port and the receiver of each edge
     for edge in edges:
-        (sender, port), (receiver, _) = split_port(edge.source), split_port(edge.target)
+        sender, port = split_port(edge.source)
+        receiver, _ = split_port(edge.target)
         queued[receiver] += edge.queued
-        outs.setdefault(sender, []).append((port, receiver))
+        outgoing.setdefault(sender, []).append((port, receiver))
     for node in nodes:
-        calls = node.unfinished if node.slots else 0
-        done = sum(node.items_in.values()) - calls
-        receivers = [(port, to, gain_of(port, node.items_out[port], done)) for port, to in outs.get(node.name, ())]
-        yield Workload(node.name, queued[node.name] + calls, node.seconds_each or 0.0, node.owed, receivers)
+        calls_in_flight = node.unfinished if node.slots else 0
+        done = sum(node.items_in.values()) - calls_in_flight
+        receivers = [(port, to, gain_of(port, node.items_out[port], done)) for port, to in outgoing.get(node.name, ())]
+        yield Workload(node.name, queued[node.name] + calls_in_flight, node.seconds_each or 0.0, node.owed, receivers)

@@ -1,7 +1,11 @@
-"""Decide which node is the bottleneck: the one whose speeding up would speed up the run.
+"""Decide which node is the bottleneck of a run: the one whose speeding up would speed up the run.
 
-The decision rests on how nodes and edges spent the last two seconds. One instant says little, because queues fill and
-empty in waves.
+`find_bottleneck` is called whenever a Status is made. It judges by how nodes and edges spent the last two seconds. One
+instant says little, because queues fill and empty in waves.
+
+There are two kinds of node. Most compute on the one event loop, and so compete for its time. The others await calls or
+use worker processes, and have a number of slots: one for each item that they can work on at once. An edge is a bounded
+queue between two nodes. It is blocked while its sender has to wait for the receiver.
 """
 
 from __future__ import annotations
@@ -11,12 +15,14 @@ from typing import NamedTuple
 
 from streamweave_lab.showing import how_many
 
+# Thresholds for shares of time or of slots.
 _ALWAYS = 0.9
 _MOSTLY = 0.75
-_MUCH = 0.3
-_NOTABLY = 0.1
-_ALIKE = 0.9
-"""Of loads that are so close to the highest, that of the last node counts. Otherwise noise would decide."""
+_OFTEN = 0.3
+_SOMETIMES = 0.1
+
+_TIE_RATIO = 0.9
+"""Loads of at least this share of the highest are a tie, which the last node wins. Otherwise noise would decide."""
 
 
 class NodeUse(NamedTuple):
@@ -30,7 +36,7 @@ class NodeUse(NamedTuple):
     occupied: float
     """The share of the time in which it was not idle."""
     is_late_source: bool = False
-    """Whether it is a source that awaits items of which it knows."""
+    """Whether it is an async source that knows of more items, and is still waiting for them."""
 
 
 class EdgeUse(NamedTuple):
@@ -66,65 +72,78 @@ def find_bottleneck(
     `nodes` are in topological order. `loop_load` is the share of the busiest event loop that they use together.
     `away` has the nodes that cannot reach their servers, and `hanging` those with a call that hangs.
     """
-    if held := next((edge for edge in edges if edge.receiver in away and edge.waited >= _NOTABLY), None):
-        return Bottleneck(held.receiver, held.name, f"{held.receiver} is the bottleneck: it cannot reach its server")
-    found = _by_use(nodes, edges, loop_load)
-    if found is not None and found.node in away:
-        return found._replace(sentence=f"{found.node} is the bottleneck: it cannot reach its server")
-    if found is not None and found.node in hanging:
-        return found._replace(sentence=f"{found.node} is the bottleneck: a call hangs")
-    return found
+    if blocked_edge := next((edge for edge in edges if edge.receiver in away and edge.waited >= _SOMETIMES), None):
+        return Bottleneck(
+            blocked_edge.receiver,
+            blocked_edge.name,
+            f"{blocked_edge.receiver} is the bottleneck: it cannot reach its server",
+        )
+    bottleneck = _find_by_load(nodes, edges, loop_load)
+    if bottleneck is not None and bottleneck.node in away:
+        return bottleneck._replace(sentence=f"{bottleneck.node} is the bottleneck: it cannot reach its server")
+    if bottleneck is not None and bottleneck.node in hanging:
+        return bottleneck._replace(sentence=f"{bottleneck.node} is the bottleneck: a call hangs")
+    return bottleneck
 
 
-def _by_use(nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load: float) -> Bottleneck | None:
+def _find_by_load(nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load: float) -> Bottleneck | None:
+    """Return the bottleneck by the first rule that fits: a full loop, full slots, blocked edges, a slow source."""
     on_loop = [node for node in nodes if node.slots is None]
-    is_pressed = any(node.occupied >= _ALWAYS for node in on_loop)
+    loop_always_has_work = any(node.occupied >= _ALWAYS for node in on_loop)
     # The loop comes first: while it is held, calls cannot return, and their slots only seem to be in use.
-    if is_pressed and loop_load >= _MOSTLY:
-        return _named(_busiest(on_loop), edges)
+    if loop_always_has_work and loop_load >= _MOSTLY:
+        return _describe(_busiest(on_loop), edges)
     if full := [node for node in nodes if node.slots is not None and node.load >= _ALWAYS]:
-        return _named(_busiest(full), edges)
-    blocked = _last_blocked(edges)
+        return _describe(_busiest(full), edges)
+    blocked = _blocked_at_their_cause(edges)
     # A source that always waits may do so for several edges in turn.
-    if blocked and (sum(edge.waited for edge in blocked) if is_pressed else blocked[0].waited) >= _MOSTLY:
-        node = _busiest(_from({edge.receiver for edge in blocked}, nodes, edges))
-        if node.load >= _MUCH:
-            return _named(node, edges)
-        return _named(next(each for each in nodes if each.name == blocked[0].receiver), edges, is_working=False)
-    if is_pressed and loop_load >= _NOTABLY:  # the loop has other work too
-        return _named(_busiest(on_loop), edges)
-    if late := [node for node in nodes if node.is_late_source and node.occupied <= _NOTABLY]:
-        return Bottleneck(late[0].name, None, f"{late[0].name} is the bottleneck: it brings its items in too slowly")
+    counted = blocked if loop_always_has_work else blocked[:1]
+    if sum(edge.waited for edge in counted) >= _MOSTLY:
+        node = _busiest(_with_downstream({edge.receiver for edge in blocked}, nodes, edges))
+        if node.load >= _OFTEN:
+            return _describe(node, edges)
+        # No node there is busy, so the receiver does not take its items, as when it waits to restart.
+        receiver = next(each for each in nodes if each.name == blocked[0].receiver)
+        return _describe(receiver, edges, is_working=False)
+    if (
+        loop_always_has_work and loop_load >= _SOMETIMES
+    ):  # the nodes get little of the loop, because other code uses it too
+        return _describe(_busiest(on_loop), edges)
+    if slow_sources := [node for node in nodes if node.is_late_source and node.occupied <= _SOMETIMES]:
+        return Bottleneck(
+            slow_sources[0].name, None, f"{slow_sources[0].name} is the bottleneck: it brings its items in too slowly"
+        )
     return None
 
 
 def _busiest(nodes: Sequence[NodeUse]) -> NodeUse:
-    most = max(node.load for node in nodes)
-    return next(node for node in reversed(nodes) if node.load >= _ALIKE * most)
+    highest = max(node.load for node in nodes)
+    return next(node for node in reversed(nodes) if node.load >= _TIE_RATIO * highest)
 
 
-def _last_blocked(edges: Sequence[EdgeUse]) -> list[EdgeUse]:
+def _blocked_at_their_cause(edges: Sequence[EdgeUse]) -> list[EdgeUse]:
     """Return the edges that were blocked although their receivers did not wait themselves, the most blocked first."""
-    victims = {edge.sender for edge in edges if edge.waited >= _MOSTLY}
-    blocked = (edge for edge in edges if edge.waited >= _NOTABLY and edge.receiver not in victims)
+    waiting_senders = {edge.sender for edge in edges if edge.waited >= _MOSTLY}
+    blocked = (edge for edge in edges if edge.waited >= _SOMETIMES and edge.receiver not in waiting_senders)
     return sorted(blocked, key=lambda edge: -edge.waited)
 
 
-def _from(first: set[str], nodes: Sequence[NodeUse], edges: Sequence[EdgeUse]) -> list[NodeUse]:
+def _with_downstream(names: set[str], nodes: Sequence[NodeUse], edges: Sequence[EdgeUse]) -> list[NodeUse]:
     """Return these nodes and all nodes after them."""
     receivers: dict[str, list[str]] = {}
     for edge in edges:
         receivers.setdefault(edge.sender, []).append(edge.receiver)
-    reached = set(first)
+    reached = set(names)
     for node in nodes:
         if node.name in reached:
             reached.update(receivers.get(node.name, ()))
     return [node for node in nodes if node.name in reached]
 
 
-def _named(node: NodeUse, edges: Sequence[EdgeUse], *, is_working: bool = True) -> Bottleneck:
-    into = (edge for edge in edges if edge.receiver == node.name)
-    edge = max(into, key=lambda edge: edge.waited + edge.queued / edge.capacity, default=None)
+def _describe(node: NodeUse, edges: Sequence[EdgeUse], *, is_working: bool = True) -> Bottleneck:
+    """Return `node` as the bottleneck, with its most congested input edge and a sentence that says why."""
+    input_edges = (edge for edge in edges if edge.receiver == node.name)
+    edge = max(input_edges, key=lambda edge: edge.waited + edge.queued / edge.capacity, default=None)
     if edge is not None and edge.queued >= edge.capacity:
         why = (
             f"{edge.sender} waits for room on {edge.name} ({edge.queued:,} of {how_many(edge.capacity, 'item')} queued)"
@@ -137,4 +156,5 @@ def _named(node: NodeUse, edges: Sequence[EdgeUse], *, is_working: bool = True) 
         why = "it is the busiest of the nodes that the sources wait for"
     else:
         why = "its only slot is in use" if node.slots == 1 else f"its {node.slots:,} slots are in use"
-    return Bottleneck(node.name, edge and edge.name, f"{node.name} is the bottleneck: {why}")
+    edge_name = None if edge is None else edge.name
+    return Bottleneck(node.name, edge_name, f"{node.name} is the bottleneck: {why}")

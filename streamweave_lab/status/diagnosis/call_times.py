@@ -1,43 +1,52 @@
-"""Tell from the last calls of a node what an item would cost in a full batch."""
+"""Estimate from the last calls of a node what one item would cost if the node got a full batch.
+
+Some calls cost about the same for any number of items, such as a write to a database. Such a node looks slow while it
+gets few items. The engine lets in only as many items as the slowest node seems to manage, so that node would never get
+more. Comparing calls of different sizes reveals the fixed cost, and breaks that circle.
+"""
 
 from __future__ import annotations
 
 from math import inf
 
-_KEPT, _FEWEST = 6, 3
+_MAX_CALLS = 6
+_MIN_CALLS = 3
+"""With fewer calls there is no estimate."""
 _NOISE = 0.02
-"""The least share by which the times of two similar calls may differ."""
+"""The share by which a measured duration is assumed to be wrong."""
 
 
 class CallTimes:
-    """The sizes and times of the last calls that took whole batches.
-
-    A node whose call costs the same for any number of items looks slow while it gets few. If it then got only as many
-    as it seems to manage, it would never get more.
-    """
+    """The sizes and durations of the last calls of a node that takes whole batches."""
 
     __slots__ = ("_calls",)
 
     def __init__(self) -> None:
         self._calls: tuple[tuple[int, float], ...] = ()
+        """Pairs of items and seconds, the oldest first. Replaced as a whole, because other threads read it."""
 
     def note(self, items: int, seconds: float) -> None:
         """Add a call. Of many with the same size only the last are kept, because only different sizes tell anything."""
         calls = self._calls
-        if len(calls) >= _FEWEST and calls[-1][0] == calls[-2][0] == items:
+        if len(calls) >= _MIN_CALLS and calls[-1][0] == calls[-2][0] == items:  # the third in a row of this size
             self._calls = (*calls[:-2], calls[-1], (items, seconds))
         else:
-            self._calls = (*calls[1 - _KEPT :], (items, seconds))
+            self._calls = (*calls[1 - _MAX_CALLS :], (items, seconds))  # the last `_MAX_CALLS` calls
 
     def most_each(self, batch: int) -> float:
-        """Return the most seconds that an item may take in a batch of this size; infinity if unknown. From any thread.
+        """Return an upper bound for the seconds per item in a batch of this size; infinity if unknown.
 
-        All the difference between the calls counts as caused by their sizes.
+        The model is: duration = fixed cost + items * cost per item. Any thread may call this.
         """
-        if len(calls := self._calls) < _FEWEST:
+        calls = self._calls
+        if len(calls) < _MIN_CALLS:
             return inf
-        sizes, times = zip(*calls, strict=True)
-        if not (more := max(sizes) - min(sizes)):
+        sizes, durations = zip(*calls, strict=True)
+        size_range: int = max(sizes) - min(sizes)
+        if size_range == 0:
             return inf
-        longest: float = max(times)
-        return longest / batch + float(longest - (1 - _NOISE) * min(times)) / int(more)
+        # Be pessimistic about both terms: the fixed cost is the whole longest call, and all the difference between the
+        # calls is caused by their sizes.
+        longest: float = max(durations)
+        shortest: float = (1 - _NOISE) * min(durations)
+        return longest / batch + (longest - shortest) / size_range

@@ -1,4 +1,10 @@
-"""Estimate where a barrier has to wait and for how long, and say so."""
+"""Estimate where a barrier has to wait and for how long, and put that into words for the console and the commands.
+
+A barrier is a marker that travels through the graph behind the items in flight. It carries a checkpoint, a new
+configuration, a suspend or a drain (a graceful shutdown), and cannot overtake items. `work_ahead` finds the node that
+needs longest for the items before the barrier; the Status has its result. `waiting_in` describes that wait if it is
+long.
+"""
 
 from __future__ import annotations
 
@@ -17,33 +23,42 @@ class Workload(NamedTuple):
 
     node: str
     items: int
-    """In it and on the edges to it."""
+    """The items in the node and on the edges to it."""
     seconds_each: float
+    """How long it needs for one item."""
     owed: int
-    """Items that it will send without taking any."""
+    """Items that it will send on its port `out` without further input, such as the results of open windows."""
     receivers: list[tuple[str, str, float]]
     """For each edge from it: the port, the receiver, and how many items leave there for one that the node takes."""
     delay: float = 0.0
-    """Seconds for which it keeps the items that it owes."""
+    """For how many seconds it will hold the `owed` items back; 0 if it sends them at once."""
 
 
 def work_ahead(workloads: Iterable[Workload]) -> WorkAhead | None:
     """Return the node that needs longest; None if no node has items. `workloads` are in topological order."""
-    coming: dict[str, float] = {}
-    worst: tuple[float, int, str] | None = None
-    for each in workloads:
-        items = each.items + coming.get(each.node, 0.0)
-        for port, receiver, gain in each.receivers:
-            coming[receiver] = coming.get(receiver, 0.0) + items * gain + (each.owed if port == "out" else 0)
-        found = items * each.seconds_each + each.delay, round(items) + (each.owed if each.delay else 0), each.node
-        if found[1] and (worst is None or found > worst):
-            worst = found
-    return worst and WorkAhead(node=worst[2], items=worst[1], seconds=worst[0])
+    coming: dict[str, float] = {}  # by node: the items that the nodes before it will still send
+    candidates: list[tuple[float, int, str]] = []
+    for workload in workloads:
+        items = workload.items + coming.get(workload.node, 0.0)
+        for port, receiver, gain in workload.receivers:
+            owed = workload.owed if port == "out" else 0
+            coming[receiver] = coming.get(receiver, 0.0) + items * gain + owed
+        count = round(items)
+        if workload.delay:  # the barrier waits for the items that the node holds back, too
+            count += workload.owed
+        if count:
+            candidates.append((items * workload.seconds_each + workload.delay, count, workload.node))
+    if not candidates:
+        return None
+    seconds, count, node = max(candidates)
+    return WorkAhead(node=node, items=count, seconds=seconds)
 
 
 def gain_of(port: str, sent: int, done: int) -> float:
     """Return how many items a port sends for one that its node takes, from the counts so far."""
-    return sent / done if done > 0 else float(port == "out")
+    if done > 0:
+        return sent / done
+    return 1.0 if port == "out" else 0.0  # without counts, assume that each item leaves by the main port
 
 
 class _Barriers(Protocol):
@@ -67,30 +82,33 @@ class Waiting(NamedTuple):
     ahead: WorkAhead
     sentence: str
     will_drop: bool = False
-    """Whether it is that of a drain whose time will be up first."""
+    """Whether it is a drain that will reach its timeout first, and then drop the remaining items."""
 
 
 def waiting_in(status: _Barriers) -> Waiting | None:
     """Return where a drain, suspend, checkpoint or new configuration waits, if that takes more than two seconds."""
-    drain, awaited = status.drain, status.awaited
+    drain = status.drain
     if status.state == "draining" and drain is not None and status.to_drain is not None:
         return waiting_drain(status.to_drain, drain.seconds, drain.timeout)
+    awaited = status.awaited  # the barrier that is under way, if any
     if awaited is None or awaited.ahead is None or awaited.seconds + awaited.ahead.seconds < NOTABLE_SECONDS:
         return None
     if "hanging_item" in status.causes:  # the usual speed then says nothing about the wait
         return Waiting(awaited.ahead, f"{BARRIER_NAMES[awaited.purpose]} waits behind a call that hangs")
-    return Waiting(awaited.ahead, _waits(BARRIER_NAMES[awaited.purpose], awaited.ahead))
+    return Waiting(awaited.ahead, _wait_text(BARRIER_NAMES[awaited.purpose], awaited.ahead))
 
 
 def waiting_drain(ahead: WorkAhead, seconds: float, timeout: float | None) -> Waiting | None:
     """Return where a drain waits that has run for `seconds`, if it takes long or will run out of time."""
-    said = _waits("the drain", ahead)
-    if timeout is not None and ahead.seconds > (left := max(0.0, timeout - seconds)):
-        return Waiting(ahead, f"{said}; its time is up in {duration(left)}, and the rest will be dropped", True)
-    return Waiting(ahead, said) if seconds + ahead.seconds >= NOTABLE_SECONDS else None
+    text = _wait_text("the drain", ahead)
+    if timeout is not None:
+        seconds_left = max(0.0, timeout - seconds)
+        if ahead.seconds > seconds_left:
+            text += f"; its time is up in {duration(seconds_left)}, and the rest will be dropped"
+            return Waiting(ahead, text, will_drop=True)
+    return Waiting(ahead, text) if seconds + ahead.seconds >= NOTABLE_SECONDS else None
 
 
-def _waits(what: str, ahead: WorkAhead) -> str:
-    return (
-        f"{what} waits at {ahead.node}, which needs about {duration(ahead.seconds)} for {how_many(ahead.items, 'item')}"
-    )
+def _wait_text(barrier_name: str, ahead: WorkAhead) -> str:
+    items = how_many(ahead.items, "item")
+    return f"{barrier_name} waits at {ahead.node}, which needs about {duration(ahead.seconds)} for {items}"

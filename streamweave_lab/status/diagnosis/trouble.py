@@ -1,4 +1,11 @@
-"""Why the results of a run may be incomplete, for those who look only at a chart, a table or a DataFrame."""
+"""Tell users that the results of a run may be incomplete, because the run has failed or dropped items.
+
+Someone who looks only at a chart, a table or a DataFrame would not see that. So these views get the run's `Trouble`
+from `trouble_of`, and either show its `sentences()` or call `warn()`. A view may outlive its run. A Trouble therefore
+refers to the run only weakly, and keeps a copy of the outcome once the run has ended.
+
+`run` is a local, cluster or remote run. It is `settled` once it has ended and its outcome is final.
+"""
 
 from __future__ import annotations
 
@@ -14,56 +21,76 @@ from streamweave_lab.status.ending import failure_text
 from streamweave_lab.status.losses import Loss, advice_of, with_advice
 
 ReadLosses = Callable[[Any], Sequence[Loss]]
+"""Returns the losses of the run that it is given."""
 
-_READERS = frozenset({"streamweave_lab", "duckdb", "pandas", "polars", "pyarrow"})
-"""The packages that stand between the user's line and a sink."""
+_LIBRARY_PACKAGES = frozenset({"streamweave_lab", "duckdb", "pandas", "polars", "pyarrow"})
+"""A warning skips the stack frames of these packages, so that it points at the user's own line."""
+
+_FAILURE = ("", "failed")
 
 
 class Trouble:
-    """The failure and the losses of one run. They are still known after the run was released."""
+    """The failure and the losses of one run. They are still known after the run was garbage-collected."""
 
     def __init__(self, run: Any, read_losses: ReadLosses) -> None:
-        self._run, self._name, self._read_losses = ref(run), run.name, read_losses
-        self._last: tuple[str, Sequence[Loss]] | None = None
+        self._run = ref(run)
+        self._name = run.name
+        self._read_losses = read_losses
+        self._outcome: tuple[str, Sequence[Loss]] | None = None
+        """The failure text and the losses of the ended run; None while it runs."""
         self._warned_of: set[tuple[str, str]] = set()
+        """The (place, cause) of each loss that the user was warned of, and `_FAILURE` for the failure."""
         if run.settled:
-            self._read()
+            self._read_outcome()
         else:
-            run.on_end(self._read)
+            run.on_end(self._read_outcome)
 
     def sentences(self) -> dict[str, str]:
         """Return the sentences "failure" and "losses"; each only if there is something to say. From any thread."""
-        failure, losses = self._read()
-        said = {"failure": failure and f"The run has failed: {failure}", "losses": losses and with_advice(losses)}
-        return {kind: printable(str(text)) for kind, text in said.items() if text}
+        failure, losses = self._read_outcome()
+        texts = {}
+        if failure:
+            texts["failure"] = printable(f"The run has failed: {failure}")
+        if losses:
+            texts["losses"] = printable(with_advice(losses))
+        return texts
 
     def warn(self) -> None:
         """Show a warning at the user's line, unless one has already named the failure and each cause of a loss."""
-        failure, losses = self._read()
-        causes = {(loss.place, loss.cause) for loss in losses} | ({("", "failed")} if failure else set())
+        failure, losses = self._read_outcome()
+        causes = {(loss.place, loss.cause) for loss in losses}
+        if failure:
+            causes.add(_FAILURE)
         if causes <= self._warned_of:
             return
         self._warned_of |= causes
-        level, frame = 1, sys._getframe()
-        while frame.f_back and str(frame.f_globals.get("__name__")).partition(".")[0] in _READERS:
-            level, frame = level + 1, frame.f_back
+        level = 1
+        frame = sys._getframe()
+        while frame.f_back and str(frame.f_globals.get("__name__")).partition(".")[0] in _LIBRARY_PACKAGES:
+            level += 1
+            frame = frame.f_back
         message = f"the results of run {self._name!r} may be incomplete. {'. '.join(self.sentences().values())}"
         with suppress(RuntimeWarning):  # where warnings are errors, the program still gets its table
             warnings.warn(message, RuntimeWarning, stacklevel=level)
 
-    def _read(self) -> tuple[str, Sequence[Loss]]:
+    def _read_outcome(self) -> tuple[str, Sequence[Loss]]:
+        """Return the text of the failure, or "", and the losses so far. Keep both if the run has ended."""
         if (run := self._run()) is None:
-            return self._last or ("", ())
+            return self._outcome or ("", ())
         if not run.settled:
             return "", self._read_losses(run)
-        if self._last is None:
-            failure, losses = "", self._read_losses(run)
-            if run.failure is not None:  # every failure drops what is in flight, which is no news
-                failure, losses = failure_text(run.status()), losses if advice_of(losses) else ()
-            self._last = failure, losses
-        if run._has_warned and advice_of(self._last[1]):
-            self._warned_of |= {(loss.place, loss.cause) for loss in self._last[1]}
-        return self._last
+        if self._outcome is None:
+            failure = ""
+            losses = self._read_losses(run)
+            if run.failure is not None:
+                failure = failure_text(run.status())
+                if not advice_of(losses):  # only items in flight were dropped, as in every failure
+                    losses = ()
+            self._outcome = failure, losses
+        _, losses = self._outcome
+        if run._has_warned and advice_of(losses):  # `run_to_end()` or `run.done()` has warned of these already
+            self._warned_of |= {(loss.place, loss.cause) for loss in losses}
+        return self._outcome
 
 
 _TROUBLES: WeakKeyDictionary[Any, Trouble] = WeakKeyDictionary()

@@ -1,4 +1,12 @@
-"""Choose a lag from the histogram of a node's late items, and put the trade into words."""
+"""Advise which `lag=` the sources need so that a node gets fewer late items. `run.lateness()` returns this advice.
+
+An item is late if it arrives after its time window has closed. The `lag` of a source says how many seconds windows wait
+for items that come out of order, so more lag keeps more items, but delays all results.
+
+Each window or join has a histogram, `LateFigures.counts`, of pairs (extra lag in seconds, items that it would have
+kept). Each bucket becomes one `LagChoice`. The advice is the smallest choice that keeps 99.9 % of the items, or else
+the largest. Outliers, which probably have wrong timestamps, are not waited for.
+"""
 
 from __future__ import annotations
 
@@ -6,31 +14,36 @@ from collections.abc import Iterator
 
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import NodeStatus, Status
-from streamweave_lab.status.lateness.answer import LagChoice, Lateness, percent, span, written
+from streamweave_lab.status.lateness.answer import LagChoice, Lateness, duration_text, number_text, percent_text
 from streamweave_lab.status.lateness.figures import STEPS, LateFigures, steps_by_source
 
-ENOUGH = 0.999
+_TARGET_SHARE = 0.999
 """The share of items that the advised lag is to keep."""
-_FAR, _FEW, _LONG = 100, 0.01, 3600
-"""Outliers are at most this share of all items, or one item; so many times as late as any other; over an hour."""
+_JUMP_FACTOR = 100
+_JUMP_MIN_SECONDS = 3600
+"""A bucket is a jump if it is later than this, and over `_JUMP_FACTOR` times as late as all buckets before it."""
+_MAX_OUTLIER_SHARE = 0.01
+"""The items from a jump on are outliers if they are at most this share of all items, or a single item."""
 
 
 def lateness_in(status: Status, name: str | None = None) -> Lateness:
     """Return the advice for a node; without a name, for the node that needs the greatest lag.
 
-    A source stands for the nodes after it, and a receiver of late items for their sender.
+    `name` may also be a source, which means the nodes after it, or a node that is connected to another's port `late`.
 
     Raises: KeyError for an unknown node; ValueError if no item can be late there.
     """
-    judges = [node for node in status.nodes if node.lateness is not None]
+    candidates = [node for node in status.nodes if node.lateness is not None]
     if name is not None:
-        status.node(name)
-        judges = [node for node in judges if _concerns(status, node, name)]
-        judges = [node for node in judges if node.name == name and (node.late or node.partly_late)] or judges
-    if not judges:
+        status.node(name)  # raises KeyError for an unknown name
+        candidates = [node for node in candidates if _concerns(status, node, name)]
+        named = [node for node in candidates if node.name == name and (node.late or node.partly_late)]
+        if named:  # the node's own late items come first
+            candidates = named
+    if not candidates:
         where = f"in {status.graph!r}" if name is None else f"at {name!r}"
         raise ValueError(f"no item can be late {where}; ask about a window or a join that goes by event time")
-    answers = [_advice(node.name, node.lateness) for node in judges if node.lateness is not None]
+    answers = [_advice(node.name, node.lateness) for node in candidates if node.lateness is not None]
     return max(answers, key=lambda each: (each.late > 0, each.delay, each.late))
 
 
@@ -39,29 +52,34 @@ def all_lateness(status: Status) -> Iterator[Lateness]:
     return (_advice(node.name, node.lateness) for node in status.nodes if node.lateness and node.lateness.missed)
 
 
-def _concerns(status: Status, judge: NodeStatus, name: str) -> bool:
-    if judge.name == name or (judge.lateness is not None and name in judge.lateness.lags):
+def _concerns(status: Status, node: NodeStatus, name: str) -> bool:
+    """Return whether `name` is the node itself, one of its sources, or a receiver of its late items."""
+    if node.name == name or (node.lateness is not None and name in node.lateness.lags):
         return True
-    return any(edge.source == f"{judge.name}.late" and edge.target.rpartition(".")[0] == name for edge in status.edges)
+    return any(edge.source == f"{node.name}.late" and edge.target.rpartition(".")[0] == name for edge in status.edges)
 
 
 def _advice(node: str, figures: LateFigures) -> Lateness:
     lags = figures.lags
-    now = LagChoice(max(lags.values(), default=0.0), 0.0, _share(figures.missed, figures.items), 0)
+    now = LagChoice(
+        lag=max(lags.values(), default=0.0), delay=0.0, share=_kept_share(figures.missed, figures.items), items=0
+    )
     choices = tuple(_choices(figures)) if figures.missed else ()
-    usual = choices[: _without_outliers(figures, now.lag)]
-    enough = (each for each in usual if each.share >= ENOUGH > now.share)
-    best = next(enough, usual[-1] if usual else now)
-    best = best if best.share > now.share else now
-    raised = {} if best is now else _raised(figures, best.delay)
-    found = _found(node, figures, now)
-    trade = None if best is now else _trade(best, raised, is_mixed=figures.is_mixed)
-    most = _most(best, usual[-1], figures) if best is not now and best is not usual[-1] else None
-    rest = _rest(figures, choices[len(usual) :], is_advised=best is not now)
-    doubt = _doubt(figures, best.delay, now.lag)
+    reasonable = choices[: _buckets_before_outliers(figures, now.lag)]
+    outliers = choices[len(reasonable) :]
+    best = _best_choice(reasonable, now)
+    is_advised = best is not now
+    raised = _raised_lags(figures, best.delay) if is_advised else {}
+    clauses: list[str | None] = [_late_items_clause(node, figures, now)]
+    if is_advised:
+        clauses.append(_trade_off_clause(best, raised, is_mixed=figures.is_mixed))
+        if best is not reasonable[-1]:
+            clauses.append(_left_out_clause(best, reasonable[-1], figures))
+    clauses.append(_no_advice_clause(figures, outliers, is_advised=is_advised))
+    clauses.append(_future_time_warning(figures, best.delay, now.lag))
     return Lateness(
         node=node,
-        sentence="; ".join(filter(None, (found, trade, most, rest, doubt))),
+        sentence="; ".join(filter(None, clauses)),
         lag=best.lag,
         share=best.share,
         delay=best.delay,
@@ -75,87 +93,105 @@ def _advice(node: str, figures: LateFigures) -> Lateness:
     )
 
 
-def _share(lost: int, items: int) -> float:
-    return max(0, items - lost) / items if items else float(not lost)
+def _best_choice(choices: tuple[LagChoice, ...], now: LagChoice) -> LagChoice:
+    """Return the first of the ascending choices that keeps enough items, or else the last; `now` if that is no gain."""
+    if not choices:
+        return now
+    best = choices[-1]
+    if now.share < _TARGET_SHARE:
+        best = next((choice for choice in choices if choice.share >= _TARGET_SHARE), best)
+    return best if best.share > now.share else now
 
 
-def _raised(figures: LateFigures, delay: float) -> dict[str, float]:
+def _kept_share(lost: int, items: int) -> float:
+    if items == 0:
+        return 0.0 if lost else 1.0
+    return max(0, items - lost) / items
+
+
+def _raised_lags(figures: LateFigures, delay: float) -> dict[str, float]:
     """Return the lags that keep all items up to `delay` late, for those sources that have sent such items."""
-    raised, steps_of = {}, steps_by_source(figures)
+    raised = {}
+    steps_of = steps_by_source(figures)
     for source, lag in figures.lags.items():
-        if steps := [more for more in steps_of.get(source, ()) if more <= delay]:
+        if steps := [extra_lag for extra_lag in steps_of.get(source, ()) if extra_lag <= delay]:
             raised[source] = round(lag + max(steps), 9)
     return raised
 
 
 def _choices(figures: LateFigures) -> Iterator[LagChoice]:
+    """Yield a choice for each bucket of the histogram, the smallest lag first."""
     lost = figures.beyond + sum(count for _, count in figures.counts)
-    for more, count in figures.counts:
+    for extra_lag, count in figures.counts:
         lost -= count
-        lag = max((figures.lags | _raised(figures, more)).values(), default=more)
-        yield LagChoice(lag, more, _share(lost, figures.measured), count)
+        lag = max((figures.lags | _raised_lags(figures, extra_lag)).values(), default=extra_lag)
+        yield LagChoice(lag, extra_lag, _kept_share(lost, figures.measured), count)
 
 
-def _leaps(figures: LateFigures, lag: float) -> Iterator[int]:
-    """Yield the indexes of the histogram's steps that are far later than all steps before them."""
-    usual = max(lag, figures.step)
-    for index, (more, _) in enumerate(figures.counts):
-        if more > max(_FAR * usual, _LONG):
+def _jumps(figures: LateFigures, lag: float) -> Iterator[int]:
+    """Yield the indexes of the buckets that are far later than all buckets before them."""
+    latest_so_far = max(lag, figures.step)  # being late by the present lag or by one window is ordinary
+    for index, (extra_lag, _) in enumerate(figures.counts):
+        if extra_lag > max(_JUMP_FACTOR * latest_so_far, _JUMP_MIN_SECONDS):
             yield index
-        usual = max(usual, more)
+        latest_so_far = max(latest_so_far, extra_lag)
 
 
-def _without_outliers(figures: LateFigures, lag: float) -> int:
-    """Return how many steps of the histogram are below the outliers."""
-    for index in _leaps(figures, lag):
-        if sum(count for _, count in figures.counts[index:]) <= max(1, _FEW * figures.measured):
+def _buckets_before_outliers(figures: LateFigures, lag: float) -> int:
+    """Return how many buckets of the histogram are below the outliers."""
+    for index in _jumps(figures, lag):
+        if sum(count for _, count in figures.counts[index:]) <= max(1, _MAX_OUTLIER_SHARE * figures.measured):
             return index
     return len(figures.counts)
 
 
-def _doubt(figures: LateFigures, advised: float, lag: float) -> str | None:
+def _future_time_warning(figures: LateFigures, advised: float, lag: float) -> str | None:
     """Return a warning if the advice is for many items that are far later than all others."""
-    if figures.beyond or all(figures.counts[index][0] > advised for index in _leaps(figures, lag)):
+    bucket_seconds = [seconds for seconds, _ in figures.counts]
+    waits_for_jump = any(bucket_seconds[index] <= advised for index in _jumps(figures, lag))
+    if figures.beyond or not waits_for_jump:
         return None
     return "but first look for an event time from the future, which makes all items late: ahead= refuses it"
 
 
-def _found(node: str, figures: LateFigures, now: LagChoice) -> str:
+def _late_items_clause(node: str, figures: LateFigures, now: LagChoice) -> str:
+    """Say how many items came late with the present lag."""
     if not figures.missed:
         return f"none of {how_many(figures.items, 'item')} came too late for {node}"
     items = how_many(figures.items, "item")
-    kept = percent(now.share)
+    kept = percent_text(now.share)
     if not figures.partly_late:
         return f"{figures.late:,} of {items} came too late for {node}, which kept {kept}"
     wholly = f" ({figures.late:,} of them for all)" if figures.late else ""
     return f"{figures.missed:,} of {items} came too late for some results of {node}{wholly}, and {kept} were in time"
 
 
-def _trade(choice: LagChoice, lags: dict[str, float], *, is_mixed: bool) -> str:
-    where = " and ".join(f"lag={written(lag)} on {source}" for source, lag in lags.items())
-    keeps = f"{where} would keep {'about ' if is_mixed else ''}{percent(choice.share)}"
+def _trade_off_clause(choice: LagChoice, lags: dict[str, float], *, is_mixed: bool) -> str:
+    """Say which lags to set, what they would keep, and how much they would delay the results."""
+    where = " and ".join(f"lag={number_text(lag)} on {source}" for source, lag in lags.items())
+    keeps = f"{where} would keep {'about ' if is_mixed else ''}{percent_text(choice.share)}"
     if not choice.delay:
         return f"they were late by the lag before the resume, and {keeps}"
-    return f"{keeps}, and results would come {span(choice.delay)} later"
+    return f"{keeps}, and results would come {duration_text(choice.delay)} later"
 
 
-def _most(advised: LagChoice, greatest: LagChoice, figures: LateFigures) -> str:
+def _left_out_clause(advised: LagChoice, greatest: LagChoice, figures: LateFigures) -> str:
     """Return what the advised lag leaves out. A share such as 99.9 % hides that this may be most late items."""
     left = round((greatest.share - advised.share) * figures.measured)
-    return f"{how_many(left, 'more item')} would need up to lag={written(greatest.lag)}"
+    return f"{how_many(left, 'more item')} would need up to lag={number_text(greatest.lag)}"
 
 
-def _rest(figures: LateFigures, outliers: tuple[LagChoice, ...], *, is_advised: bool) -> str | None:
+def _no_advice_clause(figures: LateFigures, outliers: tuple[LagChoice, ...], *, is_advised: bool) -> str | None:
     """Return why no lag is advised for some late items, if that is so."""
     if figures.beyond:
         return (
-            f"no lag keeps the {how_many(figures.beyond, 'item')} that came more than {span(STEPS[-1])} late: "
+            f"no lag keeps the {how_many(figures.beyond, 'item')} that came more than {duration_text(STEPS[-1])} late: "
             f"check the event times, and refuse those from the future with ahead="
         )
     if outliers:
         count = sum(each.items for each in outliers)
         return (
-            f"{how_many(count, 'item')} came up to {span(outliers[-1].delay)} late, which is too long to wait for: "
+            f"{how_many(count, 'item')} came up to {duration_text(outliers[-1].delay)} late, which is too long to wait for: "
             f"check {'its event time' if count == 1 else 'their event times'}"
         )
     if figures.missed and not is_advised:

@@ -1,4 +1,9 @@
-"""Lateness: the answer to "which lag do I need?", and how it prints."""
+"""Lateness: the result of `run.lateness()`, and how it prints in a terminal and a notebook.
+
+An item is late if it arrives after its time window has closed. The `lag=` of a source says how many seconds windows
+wait for such items: more lag keeps more items, and delays the results. A `Lateness` has the advised lag, and a
+histogram of what other lags would keep. Only round lags, such as 30 seconds or 2 minutes, are considered.
+"""
 
 from __future__ import annotations
 
@@ -10,8 +15,13 @@ from streamweave_lab.showing import instant, printable, printable_line
 from streamweave_lab.status.lateness.figures import LateItem
 
 _UNITS = (("year", 365 * 86_400), ("day", 86_400), ("hour", 3600), ("minute", 60), ("second", 1))
-_MOST_ROWS, _BAR = 8, 20
-_HEADS = ("late by under", "items", "", "lag", "would keep")
+_MAX_BARS = 8
+"""Into how many bars the histogram is merged. The advised lag may split one of them."""
+_BAR_WIDTH = 20
+"""The width of the longest bar, in characters."""
+_HEADINGS = ("late by under", "items", "", "lag", "would keep")
+_ALIGNMENTS = (">", ">", "<", ">", ">")
+"""The format specifier for each of these columns."""
 
 
 @dataclass(frozen=True)
@@ -47,8 +57,8 @@ class Lateness:
 
     A new run on the same items keeps at least the advised share. For sessions, on workers, and behind nodes that hold
     items back, a smaller lag may be enough. With several sources, each is raised by what its own late items need;
-    sources whose items cannot be told apart, as behind a join, are raised alike. Where streams meet, timing has a part
-    in which items are late, and the sentence says "about".
+    sources whose items cannot be told apart, as behind a join, are raised alike. Where streams meet, it depends on
+    timing which items are late, so the sentence says "about".
     """
 
     node: str
@@ -77,7 +87,7 @@ class Lateness:
 
     def __post_init__(self) -> None:
         if not self.rows:
-            object.__setattr__(self, "rows", self._rows())
+            object.__setattr__(self, "rows", self._merge_into_rows())  # the dataclass is frozen
 
     def lag_for(self, share: float) -> float:
         """Return the smallest round lag, from the present one on, that keeps this share of the items, such as 0.99.
@@ -86,26 +96,33 @@ class Lateness:
         """
         if not 0 <= share <= 1:
             raise ValueError(f"a share is between 0 and 1, such as 0.99 for 99 %, not {share!r}")
-        every = (self.now, *self.choices)
-        if (found := next((each for each in every if each.share >= share), None)) is None:
-            most = percent(max(each.share for each in every))
-            raise ValueError(f"no lag keeps more than {most} of the items of {self.node}: {self.sentence}")
-        return found.lag
+        all_choices = (self.now, *self.choices)
+        if (choice := next((each for each in all_choices if each.share >= share), None)) is None:
+            best_share = percent_text(max(each.share for each in all_choices))
+            raise ValueError(f"no lag keeps more than {best_share} of the items of {self.node}: {self.sentence}")
+        return choice.lag
 
-    def _rows(self) -> tuple[LateRow, ...]:
-        """Join neighbours into a few bars, of which one ends at the advised lag."""
-        choices, rows, items = self.choices, list[LateRow](), 0
-        each_row = ceil(len(choices) / _MOST_ROWS)
+    def _merge_into_rows(self) -> tuple[LateRow, ...]:
+        """Merge neighbouring choices into a few bars, of which one ends at the advised lag."""
+        choices = self.choices
+        rows: list[LateRow] = []
+        items = 0
+        choices_per_bar = ceil(len(choices) / _MAX_BARS)
         for index, each in enumerate(choices):
             items += each.items
             is_advised = each.delay == self.delay and self.share > self.now.share
-            if is_advised or (len(choices) - 1 - index) % each_row == 0:
-                rows.append(LateRow(span(each.delay), items, written(each.lag), percent(each.share), is_advised))
+            choices_after = len(choices) - 1 - index  # counted from the end, so that the last choice ends a bar
+            if is_advised or choices_after % choices_per_bar == 0:
+                rows.append(
+                    LateRow(
+                        duration_text(each.delay), items, number_text(each.lag), percent_text(each.share), is_advised
+                    )
+                )
                 items = 0
         return tuple(rows)
 
     def _cells(self, row: LateRow) -> tuple[str, ...]:
-        bar = "█" * ceil(_BAR * row.items / max(each.items for each in self.rows))
+        bar = "█" * ceil(_BAR_WIDTH * row.items / max(each.items for each in self.rows))
         return row.late_by, f"{row.items:,}", bar, row.lag, row.keeps
 
     def _sample_lines(self) -> list[str]:
@@ -114,10 +131,11 @@ class Lateness:
     def __str__(self) -> str:
         lines = [self.sentence]
         if self.rows:
-            table = [_HEADS, *map(self._cells, self.rows)]
+            table = [_HEADINGS, *map(self._cells, self.rows)]
             widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-            for cells, is_advised in zip(table, (False, *(row.is_advised for row in self.rows)), strict=True):
-                padded = (f"{cell:{side}{width}}" for cell, side, width in zip(cells, ">><>>", widths, strict=True))
+            advised_flags = [False, *(row.is_advised for row in self.rows)]  # the first is for the headings
+            for cells, is_advised in zip(table, advised_flags, strict=True):
+                padded = (f"{cell:{side}{width}}" for cell, side, width in zip(cells, _ALIGNMENTS, widths, strict=True))
                 lines.append(f"  {'  '.join(padded)}{'  <- advised' if is_advised else ''}")
         if self.samples:
             lines += ["some late items:", *(f"  {line}" for line in self._sample_lines())]
@@ -128,39 +146,41 @@ class Lateness:
     def _repr_html_(self) -> str:
         parts = [f"<p>{escape(self.sentence)}</p>"]
         if self.rows:
-            heads = "".join(f"<th>{head}</th>" for head in (*_HEADS, ""))
-            parts.append(
-                f"<table><thead><tr>{heads}</tr></thead><tbody>{''.join(map(self._html, self.rows))}</tbody></table>"
-            )
+            heads = "".join(f"<th>{head}</th>" for head in (*_HEADINGS, ""))
+            body = "".join(map(self._row_html, self.rows))
+            parts.append(f"<table><thead><tr>{heads}</tr></thead><tbody>{body}</tbody></table>")
         if self.samples:
             lines = escape("\n".join(self._sample_lines()))
             parts.append(f"<details><summary>Some late items</summary><pre>{lines}</pre></details>")
         return "".join(parts)
 
-    def _html(self, row: LateRow) -> str:
+    def _row_html(self, row: LateRow) -> str:
         late_by, items, bar, lag, keeps = map(escape, self._cells(row))
-        drawn = f'<div style="background:#c07a0c;height:0.9em;width:{len(bar) / 2}em"></div>'
-        cells = (late_by, items, drawn, lag, keeps, "<b>advised</b>" if row.is_advised else "")
+        bar_html = f'<div style="background:#c07a0c;height:0.9em;width:{len(bar) / 2}em"></div>'
+        cells = (late_by, items, bar_html, lag, keeps, "<b>advised</b>" if row.is_advised else "")
         return f"<tr>{''.join(f'<td>{cell}</td>' for cell in cells)}</tr>"
 
 
-def percent(share: float) -> str:
+def percent_text(share: float) -> str:
     """Return a share such as "99.9 %". It is rounded down, so only all items are 100 %."""
     if share >= 1:
         return "100 %"
-    digits = next((n for n in range(1, 9) if 1 - share >= 0.999999 * 10 ** -(n + 2)), 9)
-    parts = min(floor(round(share * 10 ** (digits + 2), 6)), 10 ** (digits + 2) - 1)
-    return f"{written(parts / 10**digits)} %"
+    # Use 1 to 9 decimals: enough to show the gap to 100 %. The factor allows for the rounding error of floats.
+    gap = 1 - share
+    decimals = next((n for n in range(1, 9) if gap >= 0.999999 * 10 ** -(n + 2)), 9)
+    scale = 10 ** (decimals + 2)  # 100 %, in units of the last decimal
+    units = min(floor(round(share * scale, 6)), scale - 1)
+    return f"{number_text(units / 10**decimals)} %"
 
 
-def span(seconds: float) -> str:
+def duration_text(seconds: float) -> str:
     """Return a round length of time in words, such as "2 minutes"."""
     if seconds < 1:
-        return f"{written(seconds * 1000)} ms"
-    unit, length = next(each for each in _UNITS if seconds >= each[1])
-    return f"{written(seconds / length)} {unit}{'' if seconds == length else 's'}"
+        return f"{number_text(seconds * 1000)} ms"
+    unit, length = next((unit, length) for unit, length in _UNITS if seconds >= length)
+    return f"{number_text(seconds / length)} {unit}{'' if seconds == length else 's'}"
 
 
-def written(number: float) -> str:
+def number_text(number: float) -> str:
     """Return a number as one would type it: 120, not 120.0."""
     return f"{number:.9f}".rstrip("0").rstrip(".")

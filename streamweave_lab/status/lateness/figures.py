@@ -1,4 +1,10 @@
-"""The part of a Status about late items: a histogram of how late they came, and a few of them."""
+"""The part of a run's Status about late items: a histogram of how late they came, and a few examples.
+
+An item is late if it arrives after its time window has closed. The `lag=` of a source says how many seconds windows
+wait. For each late item, a window or join counts how much more lag would have kept it, rounded up to one of `STEPS`.
+`run.lateness()` advises a lag from these counts. If the graph runs as several parallel copies (shards), each has its
+own figures, and `merged_figures` adds them up.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +12,16 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-_MINUTE, _HOUR, _DAY, _YEAR = 60, 3600, 86_400, 365 * 86_400
+_MINUTE = 60
+_HOUR = 3600
+_DAY = 86_400
+_YEAR = 365 * _DAY
 _TO_TEN = (1, 1.5, 2, 3, 4, 5, 6, 8)
 _TO_SIXTY = (*_TO_TEN, 10, 12, 15, 20, 25, 30, 40, 50)
 
 STEPS: tuple[float, ...] = (
     0.0,
-    *(n / parts for parts in (1000, 100, 10) for n in _TO_TEN),
+    *(n / divisor for divisor in (1000, 100, 10) for n in _TO_TEN),  # 1 ms to 0.8 s
     *(float(n * unit) for unit in (1, _MINUTE) for n in _TO_SIXTY),
     *(float(n * _HOUR) for n in (*_TO_TEN, 10, 12, 15, 20)),
     *(float(n * _DAY) for n in (*_TO_TEN, 10, 14, 21, 30, 45, 60, 90, 120, 180, 270)),
@@ -26,7 +35,7 @@ SAMPLES = 5
 
 @dataclass(frozen=True)
 class LateItem:
-    """A late item, as far as the graph's `redact` allows."""
+    """A late item as text, as far as the graph's privacy setting `redact` allows."""
 
     item: str
     time: float
@@ -40,23 +49,26 @@ class LateFigures:
     """How late the items of a node came, since the run began or resumed, or since their shard moved."""
 
     items: int = 0
+    """All items that came to the node."""
     late: int = 0
+    """Those of them that were too late for all of their results."""
     measured: int = 0
-    """How many items `counts` and `beyond` are a part of. Items for other shards are measured before they are sent."""
+    """How many items were examined for the histogram, late or not. It may differ from `items`, because an item for
+    another shard is examined by the shard that sends it."""
     counts: tuple[tuple[float, int], ...] = ()
-    """Pairs of seconds and items, ascending: so much more lag would have kept these items, and the step before not."""
+    """The histogram, ascending: pairs of a bound from `STEPS`, and how many items needed up to that much more lag."""
     beyond: int = 0
     """Items that were later than the last step, ten years."""
     lags: dict[str, float] = field(default_factory=dict)
     """The lag of each source before the node."""
     step: float = 0.0
-    """The seconds from the end of one window to that of the next."""
+    """The seconds from the end of one window to that of the next. It has nothing to do with `STEPS`."""
     is_mixed: bool = False
-    """Whether streams meet at the node or before it, so that timing has a part in which items are late."""
+    """Whether streams meet at the node or before it, so that it depends on timing which items are late."""
     samples: tuple[LateItem, ...] = ()
     """Newest first."""
     steps_of: dict[str, tuple[float, ...]] = field(default_factory=dict)
-    """For each source that may have sent late items: the seconds in `counts` at which they are, ascending.
+    """For each source that may have sent late items: the bounds in `counts` under which its items fall, ascending.
 
     If this is empty, any source may have sent any of them.
     """
@@ -71,28 +83,28 @@ class LateFigures:
 
 def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
     """Return the figures of several shards as one; None if there are none."""
-    found = [each for each in parts if each is not None]
-    if not found:
+    shards = [each for each in parts if each is not None]
+    if not shards:
         return None
     counts = Counter[float]()
-    steps: dict[str, set[float]] = {}
-    for each in found:
+    bounds_by_source: dict[str, set[float]] = {}
+    for each in shards:
         counts.update(dict(each.counts))
-        for source, own in steps_by_source(each).items():
-            steps.setdefault(source, set()).update(own)
-    samples = sorted((sample for each in found for sample in each.samples), key=lambda sample: -sample.at)
+        for source, bounds in steps_by_source(each).items():
+            bounds_by_source.setdefault(source, set()).update(bounds)
+    samples = sorted((sample for each in shards for sample in each.samples), key=lambda sample: -sample.at)
     return LateFigures(
-        items=sum(each.items for each in found),
-        late=sum(each.late for each in found),
-        partly_late=sum(each.partly_late for each in found),
-        measured=sum(each.measured for each in found),
+        items=sum(each.items for each in shards),
+        late=sum(each.late for each in shards),
+        partly_late=sum(each.partly_late for each in shards),
+        measured=sum(each.measured for each in shards),
         counts=tuple(sorted(counts.items())),
-        beyond=sum(each.beyond for each in found),
-        lags={source: lag for each in found for source, lag in each.lags.items()},
-        step=found[0].step,
-        is_mixed=any(each.is_mixed for each in found),
+        beyond=sum(each.beyond for each in shards),
+        lags={source: lag for each in shards for source, lag in each.lags.items()},
+        step=shards[0].step,
+        is_mixed=any(each.is_mixed for each in shards),
         samples=tuple(samples[:SAMPLES]),
-        steps_of={source: tuple(sorted(each)) for source, each in steps.items()},
+        steps_of={source: tuple(sorted(each)) for source, each in bounds_by_source.items()},
     )
 
 
@@ -100,4 +112,4 @@ def steps_by_source(figures: LateFigures) -> dict[str, tuple[float, ...]]:
     """Return `steps_of`, also where it is empty because every source may have sent any late item."""
     if figures.steps_of or not figures.counts:
         return figures.steps_of
-    return dict.fromkeys(figures.lags, tuple(more for more, _ in figures.counts))
+    return dict.fromkeys(figures.lags, tuple(bound for bound, _ in figures.counts))

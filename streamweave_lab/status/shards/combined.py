@@ -1,10 +1,19 @@
-"""One Status for a graph that runs on several shards: counts are sums, times are those of the slowest shard."""
+"""Combine the Statuses of a graph's shards into one Status, which looks like that of a single run.
+
+A shard is one of several parallel copies of a graph, and has a Status of its own. The coordinator of a cluster calls
+`combine` with the latest of each. Counts are summed, and event time (the frontier) is that of the slowest shard.
+`continued` keeps the counters of one shard from falling when another worker process has taken it over.
+
+An edge "a.out -> b.in" that leads from shard to shard is cut in two. The sending shard gets a helper node
+"a.out.to.b.in.send", and the receiving shard one named "a.out.to.b.in.receive". The combined Status hides these helper
+nodes, and shows the edge as the user drew it.
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, TypeVar
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Literal, TypeVar
 
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
@@ -27,23 +36,44 @@ from streamweave_lab.status.document import (
 from streamweave_lab.status.ending import how_ended
 from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.lateness.figures import merged_figures
-from streamweave_lab.status.losses import (
-    LOSS_WARNINGS,
-)
+from streamweave_lab.status.losses import LOSS_WARNINGS
 from streamweave_lab.status.outside import Delivery, ServerStatus
 from streamweave_lab.status.progress import progress_of
 from streamweave_lab.status.shards.refusals import continued_refusals, merged
 from streamweave_lab.status.shards.splits import combined_splits
 
 SEND, RECEIVE = ".send", ".receive"
-"""How the two ends of an edge between shards are named after the edge."""
+"""The endings of the names of the two helper nodes of an edge between shards."""
 
 _STATES: tuple[RunState, ...] = (
-    "failed", "draining", "suspending", "starting", "created", "paused", "running", "stopped",
-)  # fmt: skip
+    "failed",
+    "draining",
+    "suspending",
+    "starting",
+    "created",
+    "paused",
+    "running",
+    "stopped",
+)
 """A run has the first of these states that one of its shards has."""
 _NODE_STATES: tuple[NodeState, ...] = ("failed", "blocked", "busy", "idle", "ended")
-_EVENTS = 200
+"""A node has the first of these states that it has on any shard."""
+_MAX_EVENTS = 200
+
+# Fields of NodeStatus, by how they are combined.
+_COUNTS = ("errors", "late", "dropped", "restarts")
+_TIMES = ("busy_seconds", "blocked_seconds", "idle_seconds")
+"""These are means over the shards, so that they add up to the uptime."""
+_OPTIONAL_SUMS = (
+    "position",
+    "backlog",
+    "backlog_growth",
+    "workers_lost",
+    "partly_late",
+    "unmatched",
+    "slots",
+    "slots_used",
+)
 
 N = TypeVar("N", int, float)
 D = TypeVar("D", NodeStatus, EdgeStatus, CheckpointStatus)
@@ -65,42 +95,43 @@ def combine(
     has the worker of each shard; without it they all share one event loop. A temporary store does not count for
     `has_store`. `edited` has a sentence for each node whose code was edited.
     """
-    there = list(shards.values())
-    state: RunState = next((state for state in _STATES if any(s.state == state for s in there)), "starting")
-    reasons: list[tuple[str, ReasonCause]] = [
-        (f"shard {shard}: {reason}", cause)
-        for shard, status in shards.items()
-        for reason, cause in zip(status.reasons, status.causes, strict=False)
-        if status.state != "stopped" or state == "stopped"
-    ]
-    if not there:
-        reasons = [("starting: no worker has answered yet", "starting")]
+    statuses = list(shards.values())
+    state: RunState = next(
+        (state for state in _STATES if any(status.state == state for status in statuses)), "starting"
+    )
+    reasons = _reasons_of_shards(shards, state)
     node_parts: dict[str, list[NodeStatus]] = defaultdict(list)
     edge_parts: dict[tuple[str, str], list[EdgeStatus]] = defaultdict(list)
-    for status in there:
+    for status in statuses:
         for node in status.nodes:
             node_parts[node.name].append(node)
         for edge in status.edges:
             edge_parts[edge.source, edge.target].append(edge)
-    widths = {name: len((places or node_parts)[name]) or 1 for name in graph.nodes}
+    shards_by_node = places or node_parts  # without `places`, count the shards that report the node
+    shard_counts = {name: max(1, len(shards_by_node[name])) for name in graph.nodes}
     loads = Loads(shards, workers or {})
     delivered = deliveries(graph, _promises(graph, node_parts), has_store=has_store)
     nodes = tuple(
-        _node(each, node_parts[name], widths[name], (advice or {}).get(name), loads, delivered.get(name))
+        _combine_node(each, node_parts[name], shard_counts[name], (advice or {}).get(name), loads, delivered.get(name))
         for name, each in graph.nodes.items()
     )
     nodes = tuple(_with_lateness(each, graph, node_parts) for each in nodes)
     if edited:
         nodes = tuple(each.model_copy(update={"edited": edited.get(each.name, "")}) for each in nodes)
-    edges = tuple(_edge(each, edge_parts, widths[each.target.node.name]) for each in graph.edges)
-    if there and all(how_ended(status) in ("finished", "drained") for status in there):
-        # The rest was for nodes that needed no more. On one loop these receive such items, and ignore them.
+    edges = tuple(_combine_edge(each, edge_parts, shard_counts[each.target.node.name]) for each in graph.edges)
+    if statuses and all(how_ended(status) in ("finished", "drained") for status in statuses):
+        # Items that are still queued were for nodes that needed no more input. Count them as received, as a run
+        # without shards does.
         edges = tuple(each.model_copy(update={"queued": 0, "received": each.received + each.queued}) for each in edges)
-    counting = [status for status in there if status.state != "stopped" or state == "stopped"]
-    is_unknown = any(status.frontier is None and status.frontier_split is not None for status in counting)
-    frontier = None if is_unknown else _least(status.frontier for status in counting)
-    newest = _most(node.newest for node in nodes)
-    events = _events_of_graph(event for status in there for event in status.events)
+    # Shards that have stopped do not hold the frontier back, unless all have.
+    relevant = [status for status in statuses if status.state != "stopped" or state == "stopped"]
+    # A shard that waits for a split (a file or partition) without any event time yet leaves the frontier unknown.
+    is_unknown = any(status.frontier is None and status.frontier_split is not None for status in relevant)
+    frontier = None if is_unknown else _min_known(status.frontier for status in relevant)
+    newest = _max_known(node.newest for node in nodes)
+    events = _events_of_graph(event for status in statuses for event in status.events)
+    lag = None if frontier is None or newest is None else max(0.0, newest - frontier)
+    ended_at = _max_known(status.ended_at for status in statuses) if state in ("stopped", "failed") else None
     sums = Status(
         graph=graph.name,
         state=state,
@@ -108,34 +139,51 @@ def combine(
         reasons=tuple(reason for reason, _ in reasons),
         causes=tuple(cause for _, cause in reasons),
         host="virtual",
-        taken_at=max((status.taken_at for status in there), default=0.0),
-        started_at=_least(status.started_at for status in there),
-        ended_at=None if state not in ("stopped", "failed") else _most(status.ended_at for status in there),
-        uptime=max((status.uptime for status in there), default=0.0),
+        taken_at=max((status.taken_at for status in statuses), default=0.0),
+        started_at=_min_known(status.started_at for status in statuses),
+        ended_at=ended_at,
+        uptime=max((status.uptime for status in statuses), default=0.0),
         frontier=frontier,
-        frontier_held_by=next((_node_name(s.frontier_held_by) for s in there if s.frontier == frontier), None),
-        lag=None if frontier is None or newest is None else max(0.0, newest - frontier),
-        config=min((s.config for s in there if s.config), key=lambda config: config.version, default=None),
+        frontier_held_by=next(
+            (_user_node_name(status.frontier_held_by) for status in statuses if status.frontier == frontier), None
+        ),
+        lag=lag,
+        config=min(
+            (status.config for status in statuses if status.config), key=lambda config: config.version, default=None
+        ),
         nodes=nodes,
         edges=edges,
-        events=tuple(events[:_EVENTS]),
-        loop=max((status.loop for status in there), key=lambda loop: loop.lag_seconds, default=LoopStatus()),
-        drain=_drain(there),
-        checkpoint=_checkpoint(there),
-        epoch=max((status.epoch for status in there), default=0),
-        awaited=max((s.awaited for s in there if s.awaited), key=_seconds_ahead, default=None),
-        pause=next((status.pause for status in there if status.pause), None),
-        **diagnosis_of(nodes, edges, there, loads),
+        events=tuple(events[:_MAX_EVENTS]),
+        loop=max((status.loop for status in statuses), key=lambda loop: loop.lag_seconds, default=LoopStatus()),
+        drain=_combine_drains(statuses),
+        checkpoint=_combine_checkpoints(statuses),
+        epoch=max((status.epoch for status in statuses), default=0),
+        awaited=max((status.awaited for status in statuses if status.awaited), key=_seconds_ahead, default=None),
+        pause=next((status.pause for status in statuses if status.pause), None),
+        **diagnosis_of(nodes, edges, statuses, loads),
     )
     return sums.model_copy(update={"progress": progress_of(sums)})
 
 
+def _reasons_of_shards(shards: Mapping[int, Status], run_state: RunState) -> list[tuple[str, ReasonCause]]:
+    """Return why the run is not ready: the reasons of its shards, each with its cause."""
+    if not shards:
+        return [("starting: no worker has answered yet", "starting")]
+    reasons: list[tuple[str, ReasonCause]] = []
+    for shard, status in shards.items():
+        if status.state == "stopped" and run_state != "stopped":
+            continue  # it is done before the others, which is no problem
+        for reason, cause in zip(status.reasons, status.causes, strict=False):
+            reasons.append((f"shard {shard}: {reason}", cause))
+    return reasons
+
+
 def nodes_of_shard(status: Status) -> tuple[NodeStatus, ...]:
     """Return the nodes of the graph in the Status of a shard, without the ends of edges between shards."""
-    return tuple(_short(node) for node in status.nodes if not node.name.endswith((SEND, RECEIVE)))
+    return tuple(_without_details(node) for node in status.nodes if not node.name.endswith((SEND, RECEIVE)))
 
 
-def _short(node: NodeStatus) -> NodeStatus:
+def _without_details(node: NodeStatus) -> NodeStatus:
     """Leave out tracebacks, examples and the lists of splits, which are long, and what depends on the whole graph."""
     if not node.refusals and node.splits is None and node.delivery is None and node.lateness is None:
         return node
@@ -145,16 +193,17 @@ def _short(node: NodeStatus) -> NodeStatus:
 
 def _promises(graph: Graph, parts: Mapping[str, Sequence[NodeStatus]]) -> dict[str, str]:
     """Return what each source and sink promises by itself; nothing while a source has not answered."""
-    found = {name: [each.delivery.promised for each in parts[name] if each.delivery] for name in graph.nodes}
-    if not all(found[node.name] for node in graph if not node.inputs):
+    promises_by_node = {name: [each.delivery.promised for each in parts[name] if each.delivery] for name in graph.nodes}
+    if not all(promises_by_node[node.name] for node in graph if not node.inputs):
         return {}
-    return {name: weakest(promised) for name, promised in found.items() if promised}
+    return {name: weakest(promised) for name, promised in promises_by_node.items() if promised}
 
 
-def _server(found: Sequence[NodeStatus]) -> ServerStatus | None:
+def _combine_servers(parts: Sequence[NodeStatus]) -> ServerStatus | None:
     """Return the server as a shard sees it that cannot reach it, or else as one that can."""
-    servers = (each.server for each in found if each.server is not None)
-    return min(servers, key=lambda server: (False, True, None).index(server.is_reachable), default=None)
+    servers = (each.server for each in parts if each.server is not None)
+    preference = (False, True, None)  # unreachable, reachable, not known
+    return min(servers, key=lambda server: preference.index(server.is_reachable), default=None)
 
 
 _ABOUT_SHARDS = frozenset({"checkpoint.committed", "run.started"})
@@ -163,72 +212,86 @@ _ABOUT_SHARDS = frozenset({"checkpoint.committed", "run.started"})
 
 def _events_of_graph(events: Iterable[EventStatus]) -> list[EventStatus]:
     """Return the events about the graph, newest first. One that all shards have, such as a drain, appears once."""
-    found: dict[tuple[str, str] | int, EventStatus] = {}
+    unique: dict[tuple[str, str] | int, EventStatus] = {}
     for event in sorted(events, key=lambda event: -event.at):
         if event.event in _ABOUT_SHARDS or (event.node or "").endswith((SEND, RECEIVE)):
             continue
         is_shared = event.event.startswith("run.") or event.event in LOSS_WARNINGS
-        found.setdefault((event.event, event.message) if is_shared else id(event), event)
-    return list(found.values())
+        key = (event.event, event.message) if is_shared else id(event)  # by `id`, no event equals another
+        unique.setdefault(key, event)
+    return list(unique.values())
 
 
-def _node_name(name: str | None) -> str | None:
+def _user_node_name(name: str | None) -> str | None:
     """Return the node that holds the frontier: for the end of an edge between shards, the node that sends on it."""
-    return None if name is None else name.partition(".to.")[0].rpartition(".")[0] if ".to." in name else name
+    if name is None or ".to." not in name:
+        return name
+    sending_port = name.partition(".to.")[0]
+    return sending_port.rpartition(".")[0]
 
 
 def _seconds_ahead(awaited: AwaitedStatus) -> float:
     return 0.0 if awaited.ahead is None else awaited.ahead.seconds
 
 
-def _node(
-    node: Node, found: Sequence[NodeStatus], shards: int, advice: str | None, loads: Loads, delivery: Delivery | None
+def _combine_node(
+    node: Node, parts: Sequence[NodeStatus], shards: int, advice: str | None, loads: Loads, delivery: Delivery | None
 ) -> NodeStatus:
-    role: Any = "source" if not node.inputs else "sink" if isinstance(node, Sink) else "step"
-    counts: dict[str, Any] = {field: sum(getattr(each, field) for each in found) for field in _COUNTS}
-    counts |= {field: sum(getattr(each, field) for each in found) / shards for field in _TIMES}
-    counts |= {field: _sum_of(getattr(each, field) for each in found) for field in _OPTIONAL_SUMS}
-    counts["resting_seconds"] = _most(each.resting_seconds for each in found)
-    if calling := [each for each in found if each.oldest_seconds is not None]:
+    """Combine the `parts` of a node, one from each shard that has answered. The node runs on `shards` shards."""
+    counts: dict[str, Any] = {field: sum(getattr(each, field) for each in parts) for field in _COUNTS}
+    counts |= {field: sum(getattr(each, field) for each in parts) / shards for field in _TIMES}
+    counts |= {field: _sum_known(getattr(each, field) for each in parts) for field in _OPTIONAL_SUMS}
+    counts["resting_seconds"] = _max_known(each.resting_seconds for each in parts)
+    if calling := [each for each in parts if each.oldest_seconds is not None]:
+        # Report the call that is nearest to counting as hanging, or furthest beyond that.
         nearest = max(calling, key=lambda each: (each.oldest_seconds or 0.0) - (each.hangs_after or 0.0))
         counts |= {"oldest_seconds": nearest.oldest_seconds, "hangs_after": nearest.hangs_after}
     # A call that has just begun looks quick, so shards count only once they have finished an item.
-    measured = [each for each in found if sum(each.items_in.values()) > each.unfinished] or found
-    speeds = [each.seconds_each for each in measured if each.seconds_each is not None]
-    splits = combined_splits(each.splits for each in found)
+    measured = [each for each in parts if sum(each.items_in.values()) > each.unfinished]
+    if not measured:
+        measured = list(parts)
+    item_seconds = [each.seconds_each for each in measured if each.seconds_each is not None]
+    splits = combined_splits(each.splits for each in parts)
     return NodeStatus(
         name=node.name,
         kind=node.kind,
-        role=role,
-        state=next((state for state in _NODE_STATES if any(each.state == state for each in found)), "idle"),
-        items_in=sum_counts([dict.fromkeys(node.inputs, 0), *(each.items_in for each in found)]),
-        items_out=sum_counts([dict.fromkeys(node.outputs, 0), *(each.items_out for each in found)]),
-        frontier=_least(each.frontier for each in found),
-        newest=_most(each.newest for each in found),
-        guarantee=next((each.guarantee for each in found), None),
-        dropped_by=sum_counts(each.dropped_by for each in found),
-        quiet_seconds=_least(each.quiet_seconds for each in found),
-        quiet_limit=_most(each.quiet_limit for each in found),
-        unfinished=sum(each.unfinished for each in found),
-        expected=_sum_of_all([each.expected for each in found], shards),
-        total=_sum_of_all([each.total for each in found], shards),
-        owed=sum(each.owed for each in found),
-        held=sum(each.held for each in found),
-        run_seconds=sum(each.run_seconds for each in found) / (shards if counts["slots"] else 1),
+        role=_role_of(node),
+        state=next((state for state in _NODE_STATES if any(each.state == state for each in parts)), "idle"),
+        items_in=sum_counts([dict.fromkeys(node.inputs, 0), *(each.items_in for each in parts)]),
+        items_out=sum_counts([dict.fromkeys(node.outputs, 0), *(each.items_out for each in parts)]),
+        frontier=_min_known(each.frontier for each in parts),
+        newest=_max_known(each.newest for each in parts),
+        guarantee=next((each.guarantee for each in parts), None),
+        dropped_by=sum_counts(each.dropped_by for each in parts),
+        quiet_seconds=_min_known(each.quiet_seconds for each in parts),
+        quiet_limit=_max_known(each.quiet_limit for each in parts),
+        unfinished=sum(each.unfinished for each in parts),
+        expected=_sum_if_all_known([each.expected for each in parts], shards),
+        total=_sum_if_all_known([each.total for each in parts], shards),
+        owed=sum(each.owed for each in parts),
+        held=sum(each.held for each in parts),
+        # Each shard has its own slots for concurrent calls, so for such a node this is the mean.
+        run_seconds=sum(each.run_seconds for each in parts) / (shards if counts["slots"] else 1),
         load=loads.of(node.name),
-        occupied=_most(each.occupied for each in found),
-        seconds_each=sum(speeds) / len(speeds) / loads.places_at_work(node.name) if speeds else None,
+        occupied=_max_known(each.occupied for each in parts),
+        seconds_each=sum(item_seconds) / len(item_seconds) / loads.places_at_work(node.name) if item_seconds else None,
         advice=advice,
-        detected_format=next((each.detected_format for each in found if each.detected_format), None),
-        on_columns=any(each.on_columns for each in found),
-        columns_note=max((each.columns_note for each in found if each.columns_note), key=len, default=None),
-        refusals=merged(refusal for each in found for refusal in each.refusals),
+        detected_format=next((each.detected_format for each in parts if each.detected_format), None),
+        on_columns=any(each.on_columns for each in parts),
+        columns_note=max((each.columns_note for each in parts if each.columns_note), key=len, default=None),
+        refusals=merged(refusal for each in parts for refusal in each.refusals),
         splits=splits,
         backlog_seconds=longest_wait(splits.lags) if splits else None,
-        server=_server(found),
+        server=_combine_servers(parts),
         delivery=delivery,
         **counts,
     )
+
+
+def _role_of(node: Node) -> Literal["source", "step", "sink"]:
+    if not node.inputs:
+        return "source"
+    return "sink" if isinstance(node, Sink) else "step"
 
 
 def _with_lateness(node: NodeStatus, graph: Graph, parts: Mapping[str, Sequence[NodeStatus]]) -> NodeStatus:
@@ -241,80 +304,69 @@ def _with_lateness(node: NodeStatus, graph: Graph, parts: Mapping[str, Sequence[
     return node.model_copy(update={"lateness": merged_figures([*own, *sent])})
 
 
-_COUNTS = ("errors", "late", "dropped", "restarts")
-_TIMES = ("busy_seconds", "blocked_seconds", "idle_seconds")
-"""These are means over the shards, so that they add up to the uptime."""
-_OPTIONAL_SUMS = (
-    "position",
-    "backlog",
-    "backlog_growth",
-    "workers_lost",
-    "partly_late",
-    "unmatched",
-    "slots",
-    "slots_used",
-)
-
-
-def _edge(drawn: Edge, parts: Mapping[tuple[str, str], list[EdgeStatus]], shards: int) -> EdgeStatus:
+def _combine_edge(drawn: Edge, parts: Mapping[tuple[str, str], list[EdgeStatus]], shards: int) -> EdgeStatus:
     """Return the sums of an edge. If it leads from shard to shard, the items between its two ends count as queued."""
     source, target = repr(drawn.source), repr(drawn.target)
     name = f"{source}.to.{target}"
-    whole = parts[source, target]
-    sent, received = parts[source, f"{name}{SEND}.in"], parts[f"{name}{RECEIVE}.out", target]
-    every = whole + sent + received
+    uncut = parts[source, target]
+    sending_halves = parts[source, f"{name}{SEND}.in"]
+    receiving_halves = parts[f"{name}{RECEIVE}.out", target]
+    all_parts = uncut + sending_halves + receiving_halves
     # Shards answer at different moments, so the receivers may seem to be ahead.
-    between = max(0, sum(edge.received for edge in sent) - sum(edge.sent for edge in received))
-    queued = between + sum(edge.queued for edge in every)
+    in_transit = max(0, sum(edge.received for edge in sending_halves) - sum(edge.sent for edge in receiving_halves))
+    queued = in_transit + sum(edge.queued for edge in all_parts)
     return EdgeStatus(
         source=source,
         target=target,
         queued=queued,
         capacity=max(queued, (drawn.capacity or DEFAULT_CAPACITY) * shards),
-        peak=max([queued, *(edge.peak for edge in every)]),
-        sent=sum(edge.sent for edge in whole + sent),
-        received=sum(edge.received for edge in whole + received),
-        dropped=sum(edge.dropped for edge in every),
-        blocked_seconds=max((edge.blocked_seconds for edge in every), default=0.0),
-        blocked=any(edge.blocked for edge in every),
-        waited=_most(edge.waited for edge in every),
-        frontier=_least(edge.frontier for edge in whole + received),
+        peak=max([queued, *(edge.peak for edge in all_parts)]),
+        sent=sum(edge.sent for edge in uncut + sending_halves),
+        received=sum(edge.received for edge in uncut + receiving_halves),
+        dropped=sum(edge.dropped for edge in all_parts),
+        blocked_seconds=max((edge.blocked_seconds for edge in all_parts), default=0.0),
+        blocked=any(edge.blocked for edge in all_parts),
+        waited=_max_known(edge.waited for edge in all_parts),
+        frontier=_min_known(edge.frontier for edge in uncut + receiving_halves),
     )
 
 
 def continued(earlier: Status, status: Status) -> Status:
     """Return the Status of a shard that was taken over, with counters that are not below those it had `earlier`.
 
-    The shard repeats what came after its last commit. Prometheus would take a counter that falls for a restart from 0.
+    The shard repeats the items after its last checkpoint. Prometheus would take a counter that falls for a
+    restart from 0.
     """
     if status.state == "failed":
         return status
-    is_over = status.state == "stopped"  # its account must be exact
+    is_over = status.state == "stopped"  # then its counts must be exact, even if they fall
 
-    def add(then: D, now: D, *fields: str) -> D:
-        return now.model_copy(update={field: getattr(then, field) + getattr(now, field) for field in fields})
+    def add_fields(before: D, now: D, *fields: str) -> D:
+        return now.model_copy(update={field: getattr(before, field) + getattr(now, field) for field in fields})
 
-    def node(then: NodeStatus, now: NodeStatus) -> NodeStatus:
-        highest = {field: max(getattr(then, field), getattr(now, field)) for field in _COUNTS}
+    def node(before: NodeStatus, now: NodeStatus) -> NodeStatus:
+        highest = {field: max(getattr(before, field), getattr(now, field)) for field in _COUNTS}
         for field in ("items_in", "items_out"):
-            highest[field] = {port: max(n, getattr(then, field)[port]) for port, n in getattr(now, field).items()}
-        highest["dropped_by"] = (then if then.dropped > now.dropped else now).dropped_by
-        if then.refusals:
-            now = now.model_copy(update={"refusals": continued_refusals(then.refusals, now.refusals, exact=is_over)})
-        return add(then, now if is_over else now.model_copy(update=highest), *_TIMES, "run_seconds")
+            highest[field] = {port: max(n, getattr(before, field)[port]) for port, n in getattr(now, field).items()}
+        highest["dropped_by"] = (before if before.dropped > now.dropped else now).dropped_by
+        if before.refusals:
+            now = now.model_copy(update={"refusals": continued_refusals(before.refusals, now.refusals, exact=is_over)})
+        if not is_over:
+            now = now.model_copy(update=highest)
+        return add_fields(before, now, *_TIMES, "run_seconds")
 
-    edges = tuple(add(*pair, "blocked_seconds") for pair in zip(earlier.edges, status.edges, strict=True))
-    kept = (
-        earlier.checkpoint and status.checkpoint and add(earlier.checkpoint, status.checkpoint, "committed", "failed")
-    )
-    if kept is not None and earlier.checkpoint is not None and kept.last_at is None:
-        kept = kept.model_copy(update={"last_at": earlier.checkpoint.last_at})
+    edges = tuple(add_fields(*pair, "blocked_seconds") for pair in zip(earlier.edges, status.edges, strict=True))
+    checkpoint = None
+    if earlier.checkpoint is not None and status.checkpoint is not None:
+        checkpoint = add_fields(earlier.checkpoint, status.checkpoint, "committed", "failed")
+        if checkpoint.last_at is None:
+            checkpoint = checkpoint.model_copy(update={"last_at": earlier.checkpoint.last_at})
     return status.model_copy(
-        update={"nodes": tuple(map(node, earlier.nodes, status.nodes)), "edges": edges, "checkpoint": kept}
+        update={"nodes": tuple(map(node, earlier.nodes, status.nodes)), "edges": edges, "checkpoint": checkpoint}
     )
 
 
-def _drain(shards: Sequence[Status]) -> DrainStatus | None:
+def _combine_drains(shards: Sequence[Status]) -> DrainStatus | None:
     drains = [status.drain for status in shards if status.drain is not None]
     if not drains:
         return None
@@ -322,7 +374,7 @@ def _drain(shards: Sequence[Status]) -> DrainStatus | None:
         phase=next((drain.phase for drain in drains if drain.phase != "over"), "over"),
         complete=all(drain.complete for drain in drains),
         seconds=max(drain.seconds for drain in drains),
-        timeout=_most(drain.timeout for drain in drains),
+        timeout=_max_known(drain.timeout for drain in drains),
         dropped=sum_counts(drain.dropped for drain in drains),
         held_by=tuple(
             dict.fromkeys(node for drain in drains for node in drain.held_by if not node.endswith((SEND, RECEIVE)))
@@ -330,20 +382,22 @@ def _drain(shards: Sequence[Status]) -> DrainStatus | None:
     )
 
 
-def _checkpoint(shards: Sequence[Status]) -> CheckpointStatus | None:
-    kept = [status.checkpoint for status in shards if status.checkpoint is not None]
-    if not kept:
+def _combine_checkpoints(shards: Sequence[Status]) -> CheckpointStatus | None:
+    checkpoints = [status.checkpoint for status in shards if status.checkpoint is not None]
+    if not checkpoints:
         return None
     return CheckpointStatus(
-        every=_most(each.every for each in kept),
-        committed=sum(each.committed for each in kept),
-        failed=sum(each.failed for each in kept),
-        last_id=_most(each.last_id for each in kept),
-        last_at=_least(each.last_at for each in kept),
-        problem=next((each.problem for each in kept if each.problem), None),
-        resumed_from=_most(each.resumed_from for each in kept),
+        every=_max_known(each.every for each in checkpoints),
+        committed=sum(each.committed for each in checkpoints),
+        failed=sum(each.failed for each in checkpoints),
+        last_id=_max_known(each.last_id for each in checkpoints),
+        last_at=_min_known(each.last_at for each in checkpoints),
+        problem=next((each.problem for each in checkpoints if each.problem), None),
+        resumed_from=_max_known(each.resumed_from for each in checkpoints),
         positions={
-            name: n for name, n in sum_counts(each.positions for each in kept).items() if not name.endswith(RECEIVE)
+            name: n
+            for name, n in sum_counts(each.positions for each in checkpoints).items()
+            if not name.endswith(RECEIVE)
         },
     )
 
@@ -357,24 +411,19 @@ def sum_counts(counts: Iterable[Mapping[str, int]]) -> dict[str, int]:
     return total
 
 
-def _sum_of(values: Iterable[int | None]) -> int | None:
+def _sum_known(values: Iterable[int | None]) -> int | None:
     known = [value for value in values if value is not None]
     return sum(known) if known else None
 
 
-def _sum_of_all(values: Sequence[int | None], shards: int) -> int | None:
+def _sum_if_all_known(values: Sequence[int | None], shards: int) -> int | None:
     """Return the sum if every shard knows its part."""
-    return None if len(values) < shards or None in values else _sum_of(values)
+    return None if len(values) < shards or None in values else _sum_known(values)
 
 
-def _least(values: Iterable[N | None]) -> N | None:
-    return _pick(min, values)
+def _min_known(values: Iterable[N | None]) -> N | None:
+    return min((value for value in values if value is not None), default=None)
 
 
-def _most(values: Iterable[N | None]) -> N | None:
-    return _pick(max, values)
-
-
-def _pick(choose: Callable[[list[N]], N], values: Iterable[N | None]) -> N | None:
-    known = [value for value in values if value is not None]
-    return choose(known) if known else None
+def _max_known(values: Iterable[N | None]) -> N | None:
+    return max((value for value in values if value is not None), default=None)

@@ -1,15 +1,20 @@
-"""Say what is wrong with the shards of a run. The console, the commands and the probes all use these sentences."""
+"""Say what is wrong with the shards of a run. The console, the commands and the probes all use these sentences.
+
+A shard is one of several parallel copies of a graph, and is run by a worker process. Three things can be wrong: a shard
+is missing because no worker runs it; a shard still has an old version of the configuration; or the run has lost its
+quorum, which means that no more than half of its shards are healthy.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
 from streamweave_lab.showing import how_many
-from streamweave_lab.status.diagnosis.causes import Found
+from streamweave_lab.status.diagnosis.causes import Finding
 from streamweave_lab.status.document import ClusterStatus, ReasonCause, ShardStatus, Status
 from streamweave_lab.status.ending import ENDED
 
-MOST_NAMED = 5
+_MAX_NAMED_SHARDS = 5
 """How many shards a sentence names."""
 
 
@@ -29,7 +34,7 @@ def health_text(cluster: ClusterStatus) -> str:
     return f"{healthy}, and at least {cluster.quorum_required:,} must be"
 
 
-def shard_troubles(status: Status, *, quorum: bool = False) -> tuple[Found, ...]:
+def shard_troubles(status: Status, *, quorum: bool = False) -> tuple[Finding, ...]:
     """Return what is wrong with the shards of a run that has not ended, and what to do about it.
 
     A lost quorum is included only with `quorum`, because it is also among the reasons why the run is not ready.
@@ -37,7 +42,7 @@ def shard_troubles(status: Status, *, quorum: bool = False) -> tuple[Found, ...]
     if status.cluster is None or status.state in ENDED:
         return ()
     lost = _lost_quorum(status, status.cluster) if quorum else ()
-    return (*lost, *_missing(status), *_old_configuration(status, status.cluster))
+    return (*lost, *_missing_shards(status), *_old_configuration(status, status.cluster))
 
 
 def has_old_configuration(shard: ShardStatus, shards: Iterable[ShardStatus]) -> bool:
@@ -49,45 +54,46 @@ def _newest_version(shards: Iterable[ShardStatus]) -> int:
     return max((shard.config_version or 0 for shard in shards), default=0)
 
 
-def _lost_quorum(status: Status, cluster: ClusterStatus) -> Iterator[Found]:
+def _lost_quorum(status: Status, cluster: ClusterStatus) -> Iterator[Finding]:
     for reason, _ in quorum_reasons(cluster):
         # If shards are missing, the next sentence says what to do.
-        advice = "" if any(_missing(status)) else "; the newest events say why the others are not"
+        advice = "" if any(_missing_shards(status)) else "; the newest events say why the others are not"
         facts = {"healthy": cluster.healthy_count, "total": cluster.total, "required": cluster.quorum_required}
-        yield "lost quorum", reason + advice, facts
+        yield Finding("lost quorum", reason + advice, facts)
 
 
-def _missing(status: Status) -> Iterator[Found]:
+def _missing_shards(status: Status) -> Iterator[Finding]:
+    """Yield a finding for each known reason why shards wait to restart, and one for all other missing shards."""
     for problem in dict.fromkeys(shard.problem for shard in status.shards if shard.problem):
         waiting = [shard.shard for shard in status.shards if shard.problem == problem]
-        yield "waiting shard", f"{_named(waiting)} will start again: {problem}", {"shards": waiting}
+        yield Finding("waiting shard", f"{_shard_list(waiting)} will start again: {problem}", {"shards": waiting})
     missing = [shard.shard for shard in status.shards if shard.state == "missing" and not shard.problem]
     if missing:
         are, them = ("is", "it") if len(missing) == 1 else ("are", "them")
-        said = f"{_named(missing)} {are} missing: no worker answers for {them}"
-        said += f"; if no other worker takes {them} over within a minute, start another worker"
-        yield "missing shard", said, {"shards": missing}
+        text = f"{_shard_list(missing)} {are} missing: no worker answers for {them}"
+        text += f"; if no other worker takes {them} over within a minute, start another worker"
+        yield Finding("missing shard", text, {"shards": missing})
 
 
-def _old_configuration(status: Status, cluster: ClusterStatus) -> Iterator[Found]:
+def _old_configuration(status: Status, cluster: ClusterStatus) -> Iterator[Finding]:
     # A missing shard takes the newest version when it starts again.
-    there = [shard for shard in status.shards if shard.state != "missing"]
-    old = [shard.shard for shard in there if has_old_configuration(shard, status.shards)]
+    present = [shard for shard in status.shards if shard.state != "missing"]
+    old = [shard.shard for shard in present if has_old_configuration(shard, status.shards)]
     if cluster.config_skew and old:
         newest = _newest_version(status.shards)
         have, them = ("has", "it") if len(old) == 1 else ("have", "them")
-        said = f"{_named(old)} still {have} an older configuration than version {newest}"
-        said += f"; if that lasts longer than a minute, find out what slows {them} down"
-        yield "configuration skew", said, {"shards": old, "version": newest}
+        text = f"{_shard_list(old)} still {have} an older configuration than version {newest}"
+        text += f"; if that lasts longer than a minute, find out what slows {them} down"
+        yield Finding("configuration skew", text, {"shards": old, "version": newest})
 
 
-def _named(shards: list[int]) -> str:
+def _shard_list(shards: list[int]) -> str:
     """Return the numbers of shards as "shard 2" or "shards 2, 3 and 7"."""
     if len(shards) == 1:
         return f"shard {shards[0]}"
     names = [str(shard) for shard in shards]
-    if len(names) > MOST_NAMED:
-        names = [*names[:MOST_NAMED], f"{len(names) - MOST_NAMED} more"]
+    if len(names) > _MAX_NAMED_SHARDS:
+        names = [*names[:_MAX_NAMED_SHARDS], f"{len(names) - _MAX_NAMED_SHARDS} more"]
     return f"shards {', '.join(names[:-1])} and {names[-1]}"
 
 

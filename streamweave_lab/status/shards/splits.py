@@ -1,4 +1,10 @@
-"""Add up the splits of a source on several shards, and say how one of them holds event time back."""
+"""Say which split of a source holds event time back, and add up the splits that several shards report.
+
+A split is one file or partition of a source. Each has a watermark: the event time before which it will send no more
+items. The source's event time waits for the split with the lowest watermark, the holder. A split without items is
+"quiet" and is still waited for; after `idle_after=` seconds it is "idle" and no longer is. A split that is "ahead" has
+items, but waits for the others. Each shard, a parallel copy of the graph, reads and reports only some of the splits.
+"""
 
 from __future__ import annotations
 
@@ -11,12 +17,12 @@ from streamweave_lab.showing import how_many, show
 from streamweave_lab.status.document import HoldingSplit, SplitsStatus, SplitStatus, Status
 from streamweave_lab.status.lag import limited
 
-_DOING: dict[SplitState, str] = {
+_ACTIVITY_BY_STATE: dict[SplitState, str] = {
     "reading": "is being read",
     "ahead": "is next to be read",
     "unopened": "has not been opened yet",
 }
-"""The states of a split that has items."""
+"""The states of a split that has items, and the words for each."""
 
 
 def splits_of(status: Status) -> dict[str, SplitsStatus]:
@@ -28,23 +34,27 @@ def holding_split(source: str, splits: SplitsStatus | None) -> HoldingSplit | No
     """Return the split that holds the event time of a source back, and why; None if there is none."""
     if splits is None or (holder := splits.holder) is None:
         return None
-    said = f"the split {show(holder.name)} holds back the event time of {source}: "
-    said += f"it {_doing(holder, splits)}"
-    if waiting := splits.counts.get("ahead", 0) - (holder.state == "ahead"):
-        said += f", and {how_many(waiting, 'other split')} {'waits' if waiting == 1 else 'wait'} for it"
+    text = f"the split {show(holder.name)} holds back the event time of {source}: "
+    text += f"it {_activity_text(holder, splits)}"
+    waiting = splits.counts.get("ahead", 0)
+    if holder.state == "ahead":
+        waiting -= 1  # it does not wait for itself
+    if waiting:
+        text += f", and {how_many(waiting, 'other split')} {'waits' if waiting == 1 else 'wait'} for it"
     if holder.state == "quiet" and not splits.is_away:
-        said += f"; {_remedy(splits.idle_after)}"
-    return HoldingSplit(source=source, split=holder.name, state=holder.state, sentence=said)
+        text += f"; {_remedy(splits.idle_after)}"
+    return HoldingSplit(source=source, split=holder.name, state=holder.state, sentence=text)
 
 
-def _doing(holder: SplitStatus, splits: SplitsStatus) -> str:
+def _activity_text(holder: SplitStatus, splits: SplitsStatus) -> str:
+    """Return what the holder is doing, in words that follow "it"."""
     if splits.is_away:
         return "cannot be read now"
     if holder.state == "new":
         return "has just appeared, and others of its period may follow"
     if holder.state == "unopened" and holder.watermark is not None:  # its first event time was read
-        return _DOING["ahead"]
-    return _DOING.get(holder.state, f"is {holder.state}")
+        return _ACTIVITY_BY_STATE["ahead"]
+    return _ACTIVITY_BY_STATE.get(holder.state, f"is {holder.state}")
 
 
 def _remedy(idle_after: float | None) -> str:
@@ -55,33 +65,37 @@ def _remedy(idle_after: float | None) -> str:
 
 def has_items(splits: SplitsStatus) -> bool:
     """Return whether some split has items now, whether or not they may be sent."""
-    return any(splits.counts.get(state) for state in _DOING)
+    return any(splits.counts.get(state) for state in _ACTIVITY_BY_STATE)
 
 
 def combined_splits(parts: Iterable[SplitsStatus | None]) -> SplitsStatus | None:
     """Return the splits of a source from those on each shard. Its holder is the lowest of theirs."""
-    found = [part for part in parts if part is not None]
-    if len(found) < 2:
-        return next(iter(found), None)
+    reports = [part for part in parts if part is not None]
+    if len(reports) < 2:
+        return next(iter(reports), None)
     counts = Counter[SplitState]()
-    for part in found:
+    for part in reports:
         counts.update(part.counts)
-    holder = min((part.holder for part in found if part.holder is not None), key=_place, default=None)
+    holder = min((part.holder for part in reports if part.holder is not None), key=_holding_order, default=None)
+    # The holder comes first, and then the splits with the oldest and the largest backlog.
     listed = sorted(
-        (each for part in found for each in part.listed),
-        key=lambda each: (each != holder, -(each.backlog_seconds or 0.0), -(each.backlog or 0), _place(each)),
+        (each for part in reports for each in part.listed),
+        key=lambda each: (each != holder, -(each.backlog_seconds or 0.0), -(each.backlog or 0), _holding_order(each)),
     )
     return SplitsStatus(
         counts=dict(counts),
         listed=tuple(listed[:MOST_LISTED]),
         holder=holder,
-        idle_after=found[0].idle_after,
-        is_away=any(part.is_away for part in found if part.holder == holder),
-        lags=limited(each for part in found for each in part.lags),
+        idle_after=reports[0].idle_after,
+        is_away=any(part.is_away for part in reports if part.holder == holder),
+        lags=limited(each for part in reports for each in part.lags),
     )
 
 
-def _place(split: SplitStatus) -> tuple[bool, bool, float, bool, str]:
-    """Sort splits by how much they hold back. Of two that have come equally far, a quiet one will stay longer."""
+def _holding_order(split: SplitStatus) -> tuple[bool, bool, float, bool, str]:
+    """Return a sort key that puts first the split which holds event time back most.
+
+    Ended and idle splits come last. Of two with the same watermark a quiet one is first, because it will stay longer.
+    """
     time = -inf if split.watermark is None else split.watermark
     return split.state == "ended", split.state == "idle", time, split.state != "quiet", split.name
