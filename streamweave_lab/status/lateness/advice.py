@@ -191,7 +191,8 @@ def _no_advice_clause(figures: LateFigures, outliers: tuple[LagChoice, ...], *, 
     if outliers:
         count = sum(each.items for each in outliers)
         return (
-            f"{how_many(count, 'item')} came up to {duration_text(outliers[-1].delay)} late, which is too long to wait for: "
+            f"{how_many(count, 'item')} came up to {duration_text(outliers[-1].delay)} late, "
+            "which is too long to wait for: "
             f"check {'its event time' if count == 1 else 'their event times'}"
         )
     if figures.missed and not is_advised:

@@ -151,7 +151,7 @@ async def with_lasting_skew(_: Path) -> sw.Status:
         roster.shards[number] = KnownShard(number)
         roster.take(number, Member("worker"), ShardAnswer(1, status, config_version=number + 1))
     assert not [*roster.why_not_ready(roster.health([]))]
-    roster._agreed_at -= SKEW_SECONDS
+    roster._configs_agreed_at -= SKEW_SECONDS
     return status.model_copy(update={"causes": [cause for _, cause in roster.why_not_ready(roster.health([]))]})
 
 
