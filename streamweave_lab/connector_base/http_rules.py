@@ -2,7 +2,8 @@
 
 There are two clients. `connectors/files/web/client.py` downloads files with aiohttp, and `connectors/web/client.py`
 talks to web APIs with httpx. Each library has its own class for URLs, so these functions take plain values. Where the
-two clients differ on purpose, a parameter says how and why. The exporter of metrics also reads Retry-After here.
+two clients differ on purpose, a parameter says how and why. The exporter of metrics and the client of
+`sw.attach` also read Retry-After here.
 """
 
 from __future__ import annotations

@@ -1,4 +1,11 @@
-"""The JSON bodies of requests and answers. They check what clients send, and the OpenAPI page is made from them."""
+"""The JSON bodies of the HTTP API of a run, as pydantic models.
+
+A client controls a run with verbs: commands such as "drain" or "pause", each a method of the run and a POST route. A
+`…Body` validates the request for a verb, and turns it into the method's arguments. A `…Document` describes an answer.
+Carrying out a verb may take long, so the answer is an "operation", which the client can poll until it has ended.
+
+The OpenAPI page is made from these classes, so their names, docstrings and descriptions are public.
+"""
 
 from __future__ import annotations
 
@@ -11,17 +18,18 @@ from streamweave_lab.engine.protocol import Verb
 from streamweave_lab.status.document import ClusterStatus, ShardStatus
 
 R = TypeVar("R")
+"""The type of a verb's report, which is what the run's method returns."""
 
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
 """The positional and the keyword arguments of a verb."""
 
 
-def _whole(value: Any) -> Any:
+def _int_if_whole(value: Any) -> Any:
     """Accept 3.0 for 3: in JSON both are integers."""
     return int(value) if isinstance(value, float) and value.is_integer() else value
 
 
-Whole = Annotated[int, BeforeValidator(_whole)]
+WholeNumber = Annotated[int, BeforeValidator(_int_if_whole)]
 Seconds = Annotated[float, Field(ge=0, le=86_400, allow_inf_nan=False)]
 
 # --- Requests ---
@@ -32,11 +40,15 @@ class Body(BaseModel):
 
     model_config = ConfigDict(extra="forbid", strict=True)
     example: ClassVar[dict[str, Any]] = {}
+    """A valid body, shown in error messages and on the OpenAPI page."""
 
     why: str = Field("", max_length=500, description="The reason; kept with events and configuration versions.")
 
-    def arguments(self, verify: float = 0.0) -> Arguments:
-        """Return the arguments of the verb. `verify` is the server's default for changes of the configuration."""
+    def arguments(self, default_verify: float = 0.0) -> Arguments:
+        """Return the arguments of the verb.
+
+        `default_verify` is the server's value for the field `verify` of a ReloadBody. Other bodies ignore it.
+        """
         return (), self.model_dump(exclude={"why"})
 
 
@@ -66,9 +78,12 @@ class ReloadBody(Body):
         "0 turns this off. By default as set with `run --verify`.",
     )
 
-    def arguments(self, verify: float = 0.0) -> Arguments:
-        """Return the arguments of the verb."""
-        return (), self.model_dump(exclude={"why"}) | {"verify": verify if self.verify is None else self.verify}
+    def arguments(self, default_verify: float = 0.0) -> Arguments:
+        """Return the arguments of the verb, with `default_verify` if the request has no `verify`."""
+        return (), self.model_dump(exclude={"why"}) | {"verify": self._verify_seconds(default_verify)}
+
+    def _verify_seconds(self, default: float) -> float:
+        return default if self.verify is None else self.verify
 
 
 class ConfigureBody(ReloadBody):
@@ -80,9 +95,9 @@ class ConfigureBody(ReloadBody):
         min_length=1, max_length=1000, description='New values by dotted name: `{"speed": 60, "sink.path": "b"}`.'
     )
 
-    def arguments(self, verify: float = 0.0) -> Arguments:
-        """Return positional arguments, so that a field may have any name."""
-        return (dict(self.changes), verify if self.verify is None else self.verify), {}
+    def arguments(self, default_verify: float = 0.0) -> Arguments:
+        """Return the arguments by position: as keywords, they would collide with a setting named "verify"."""
+        return (dict(self.changes), self._verify_seconds(default_verify)), {}
 
 
 class RollbackBody(ReloadBody):
@@ -90,7 +105,8 @@ class RollbackBody(ReloadBody):
 
     example = {"version": 1, "why": "errors rose"}
 
-    version: Whole | None = Field(
+    # JavaScript and many JSON parsers read integers exactly only up to 2**53.
+    version: WholeNumber | None = Field(
         None, ge=1, le=2**53, description="A version from GET /config/history; by default the previous one."
     )
 
@@ -108,11 +124,14 @@ class StepBody(Body):
 
     example = {"items": 1}
 
-    items: Whole | None = Field(None, ge=1, le=1_000_000, description="Items to let in; not together with `until`.")
+    items: WholeNumber | None = Field(
+        None, ge=1, le=1_000_000, description="Items to let in; not together with `until`."
+    )
     until: float | None = Field(None, allow_inf_nan=False, description="The event time to reach, in seconds.")
     timeout: Seconds = Field(30.0, description="Seconds to wait for items in flight.")
 
 
+# A tap samples the items that pass some ports of the graph's nodes, without taking them out.
 class TapBody(Body):
     """Which items to show."""
 
@@ -121,9 +140,9 @@ class TapBody(Body):
     pattern: str = Field(
         min_length=1, max_length=200, description='Ports, as a pattern like those for file names: "parse.*".'
     )
-    n: Whole = Field(10, ge=1, le=1000, description="Items to show of each port.")
+    n: WholeNumber = Field(10, ge=1, le=1000, description="Items to show of each port.")
     seconds: float | None = Field(None, ge=0, le=600, allow_inf_nan=False, description="The longest time to wait.")
-    every: Whole = Field(1, ge=1, le=1_000_000, description="Show one item in this many.")
+    every: WholeNumber = Field(1, ge=1, le=1_000_000, description="Show one item in this many.")
 
 
 # --- Answers ---
@@ -141,6 +160,7 @@ class ProblemDocument(BaseModel):
     problems: list[str] | None = Field(None, description="One sentence for each error, where there are several.")
 
 
+# A probe is one of the health checks GET /live, /ready and /startup.
 class CheckDocument(BaseModel):
     """One check of a probe."""
 
@@ -218,10 +238,10 @@ class VersionDocument(BaseModel):
     request_id: str | None
     changes: list[ChangeDocument]
     schema_version: int | None
-    fingerprint: str | None
+    fingerprint: str | None  # the sha256 of the configuration
     values: dict[str, Any]
     sources: dict[str, str] = Field(description="Where each value came from.")
-    epoch: int | None
+    epoch: int | None  # the first epoch (stretch of the stream between two barriers) in which it was in force
     restores: int | None = Field(description="The version that a rollback brought back.")
     notes: list[str]
 
@@ -240,6 +260,7 @@ class TopologyDocument(BaseModel):
     svg: str
 
 
+# A shard is a copy of the graph that handles a part of the keys.
 class ClusterDocument(ClusterStatus):
     """The health of a run on several workers, and its shards."""
 

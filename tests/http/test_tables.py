@@ -27,7 +27,7 @@ from streamweave_lab.errors import NotHereError, RemoteError, UnreachableError
 from streamweave_lab.http.client import client, polling, remote_tables
 from streamweave_lab.http.client.remote_run import attach
 from streamweave_lab.http.server import routes as app
-from streamweave_lab.http.server import table_threads as reading
+from streamweave_lab.http.server import table_threads
 from streamweave_lab.jupyter.tables.live import View
 from streamweave_lab.tables.remote import values
 from streamweave_lab.tables.rows import Query
@@ -246,11 +246,11 @@ def test_an_older_server_is_named_as_such(serving: Serve, monkeypatch: pytest.Mo
 def test_a_server_forgets_the_chart_that_asked_longest_ago_and_those_that_ask_no_more(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(reading, "CHART_SECONDS", 0.0)
+    monkeypatch.setattr(table_threads, "CHART_SECONDS", 0.0)
 
     async def main() -> None:
-        kept = reading.Reading()
-        for number in range(reading.MOST_CHARTS + 1):
+        kept = table_threads.TableThreads()
+        for number in range(table_threads.MAX_CHARTS + 1):
             kept.keep_chart(number, "points")
         assert (kept.take_chart(0), kept.take_chart(1)) == (None, "points")
         await asyncio.sleep(0.001)

@@ -189,7 +189,7 @@ def _token_problems(name: str, options: dict[str, Any]) -> Iterator[str]:
 
 def _certificate_problems(options: dict[str, Any]) -> Iterator[str]:
     if options["tls_cert"] is not None:
-        from streamweave_lab.http.server.connections import certificate_of
+        from streamweave_lab.http.server.certificate import certificate_of
 
         certificate_of(options["tls_cert"], options["tls_key"])
     yield from ()  # a generator like the other checks, although this one only raises

@@ -1,4 +1,9 @@
-"""The remote runs that this process is attached to, and the thread that talks to them. Does not need httpx."""
+"""The registry of attached runs, and the background thread that sends all requests to them.
+
+An attached run is the local handle of a run in another process, as `sw.attach(url)` returns it. Notebook tools such as
+the `%weave` magic list these with `attached()`. Runs on worker processes use the same background thread. This module
+is imported even where httpx is not installed, so it must not import the HTTP client.
+"""
 
 from __future__ import annotations
 
@@ -25,23 +30,24 @@ class AttachedRun(Run, Protocol):
 
     @property
     def detached(self) -> bool:
-        """Whether it is not followed any more."""
+        """Whether this process has stopped polling the run."""
 
     def explain(self) -> Explained:
-        """See LocalRun."""
+        """Explain how far the run has come, what slows it down, and why it is not ready."""
 
 
 _ATTACHED: WeakValueDictionary[str, AttachedRun] = WeakValueDictionary()
-"""By address, so that attaching again replaces the earlier run."""
+"""By address, so that attaching again replaces the earlier run. A run that the user no longer holds drops out."""
 
 
-def attached(taken: Collection[str] = ()) -> dict[str, AttachedRun]:
+def attached(taken_names: Collection[str] = ()) -> dict[str, AttachedRun]:
     """Return the attached runs by the name of their graph.
 
-    Where a name is `taken`, or several runs have it, the key has the address too, such as flights@127.0.0.1:8080.
+    If a name is among `taken_names`, such as those of local runs, or if several attached runs have it, the key has the
+    address too: flights@127.0.0.1:8080.
     """
     runs = [run for _, run in sorted(_ATTACHED.items()) if not run.detached]
-    names = [*taken, *(run.name for run in runs)]
+    names = [*taken_names, *(run.name for run in runs)]
     return {run.name if names.count(run.name) == 1 else _name_at_address(run): run for run in runs}
 
 
@@ -56,31 +62,31 @@ def register(run: AttachedRun) -> None:
 
 
 def hook_kernel() -> None:
-    """If this process is a kernel, have it show its runs and end them when it shuts down."""
+    """If this process is a Jupyter kernel, have it show its runs and end them when it shuts down."""
     if in_kernel():
         hook_this_kernel()
 
 
-_LOCK = threading.Lock()
+_LOOP_LOCK = threading.Lock()
 _LOOP: asyncio.AbstractEventLoop | None = None
-_THREAD = "streamweave remote"
+_THREAD_NAME = "streamweave remote"
 
 
 def background_loop() -> asyncio.AbstractEventLoop:
-    """Return the loop for all requests to remote runs. Its thread ends with the process.
+    """Return the event loop for all requests to remote runs, and start it on first use.
 
-    So the loop of a notebook never waits for a network.
+    It runs in a thread of its own until the process ends, so a notebook's own loop never waits for the network.
     """
     global _LOOP
-    with _LOCK:
+    with _LOOP_LOCK:
         if _LOOP is None:
-            # Not the loop of the kernel's policy, which may work only in the main thread.
+            # Not new_event_loop(): the policy that Jupyter has set may make loops that work only in the main thread.
             _LOOP = asyncio.SelectorEventLoop()
-            threading.Thread(target=_LOOP.run_forever, name=_THREAD, daemon=True).start()
-            # httpx logs every request, four a second, and Dask every lost connection. A notebook would show that in its
-            # cells; the events of the run say what matters.
+            threading.Thread(target=_LOOP.run_forever, name=_THREAD_NAME, daemon=True).start()
+            # httpx logs every request, four a second, and Dask every lost connection to a worker. A notebook would
+            # show that in its cells, so drop those records if they come from this thread.
             for name in ("httpx", "distributed.client"):
-                logging.getLogger(name).addFilter(lambda record: record.threadName != _THREAD)
+                logging.getLogger(name).addFilter(lambda record: record.threadName != _THREAD_NAME)
         return _LOOP
 
 

@@ -1,4 +1,12 @@
-"""An HTTP client for one run: requests, errors that say what to do, and the address, token and certificates to use."""
+"""The HTTP client that talks to the server of a run, for `sw.attach()` and the command line.
+
+`address`, `bearer` and `trusted` turn the user's URL, token and certificates into the arguments of `HttpClient`. It
+returns the JSON of an answer, and turns each failure into an error that says what to do:
+
+- `LostError`: no answer came. `BusyError`: the server asks for a pause. The caller may try again after both.
+- `RefusedRequest`: the run has answered with an error document.
+- `NotAllowedError`: the token was refused. `UnreachableError`: something other than a run has answered.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +23,7 @@ from pydantic import SecretStr
 from pydantic_core import to_json
 
 from streamweave_lab.config.text import UnreadableError, clean_environ, read_secret, reason_of, strip_secret
+from streamweave_lab.connector_base.http_rules import retry_after
 from streamweave_lab.errors import NotAllowedError, RemoteError, UnreachableError
 from streamweave_lab.extras import needing
 
@@ -22,16 +31,14 @@ with needing("attach()", "remote"):
     import httpx
 
 CONNECT_SECONDS = 10.0
+_DEFAULT_RETRY_SECONDS = 1.0
+"""The pause after a busy answer that names none."""
 ANSWER_SECONDS = 5.0
 """The longest time for an answer, besides the time that the server was asked to wait."""
-PLAN_SECONDS = 15.0
-"""The longest time for a plan, which is made on the run's own loop."""
-WAIT_SECONDS = 20.0
-"""How long a server is asked to wait for the end of an operation before it answers that the operation continues."""
 
-_JSON = ("application/json", "application/problem+json")
-_GATEWAY = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
-_REFUSED = (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.PROXY_AUTHENTICATION_REQUIRED)
+_JSON_TYPES = ("application/json", "application/problem+json")
+_GATEWAY_STATUSES = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
+_AUTH_STATUSES = (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.PROXY_AUTHENTICATION_REQUIRED)
 
 
 class LostError(UnreachableError):
@@ -54,37 +61,43 @@ class RefusedRequest(Exception):  # noqa: N818 - callers turn it into an error o
     """The run refused a request. `document` is its answer (RFC 9457), `kind` the name that programs know it by."""
 
     def __init__(self, status: int, document: dict[str, Any]) -> None:
-        self.status, self.document = status, document
+        self.status = status
+        self.document = document
+        # The type of a run's problem is "urn:streamweave:problem:<kind>". The kind is "" for anybody else's answer.
         self.kind = str(document.get("type", "")).partition(":problem:")[2]
         super().__init__(str(document.get("detail") or document.get("title") or f"HTTP status {status}"))
 
 
 class HttpClient:
-    """Sends requests to one process. Use it only on the background loop."""
+    """Sends requests to one process. Use it on one event loop only, since its connections belong to that loop."""
 
     def __init__(self, url: str, bearer: Bearer, trusted: Trusted) -> None:
         self.url = url
-        self._bearer, self._trusted = bearer, trusted
+        self._bearer = bearer
+        self._trusted = trusted
         if url.startswith("http://"):
-            trusted = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # it trusts nobody, and so loads no certificates
-        # trust_env=False: no proxy and no .netrc of the environment may come between a user and the token of a run.
+            # No TLS is needed. An empty context saves the time for loading the system's certificates.
+            trusted = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        # trust_env=False: no proxy of the environment may see the token, and no .netrc may replace it.
         self._client = httpx.AsyncClient(
             base_url=url, auth=bearer, verify=trusted, trust_env=False, headers={"Accept": "application/json"}
         )
 
-    def another(self) -> HttpClient:
+    def clone(self) -> HttpClient:
         """Return a new client for the same address, with the same token."""
         return HttpClient(self.url, self._bearer, self._trusted)
 
     async def get(self, path: str, wait: float = 0.0, seconds: float = ANSWER_SECONDS) -> Any:
-        """Return the answer. The server may take `wait` seconds for the operation, and `seconds` more.
+        """Return the JSON of the answer, which may take `wait` + `seconds` to come.
+
+        `wait` asks the server to hold its answer for up to that long, until an operation such as a drain has ended.
 
         Raises: UnreachableError, NotAllowedError, BusyError, RefusedRequest.
         """
         return await self._request("GET", path, wait, seconds)
 
     async def post(self, path: str, body: dict[str, Any], key: str, wait: float) -> Any:
-        """Ask for an operation. It is carried out once, however often it is sent with this `key`. Raises: as `get`."""
+        """Send a command. It is carried out once, however often it is sent with this `key`. Otherwise like `get`."""
         return await self._request(
             "POST",
             path,
@@ -101,47 +114,49 @@ class HttpClient:
         """Close the connections."""
         await self._client.aclose()
 
-    async def _request(self, method: str, path: str, wait: float, seconds: float, **more: Any) -> Any:
+    async def _request(self, method: str, path: str, wait: float, seconds: float, **httpx_options: Any) -> Any:
         timeout = httpx.Timeout(seconds + wait, connect=CONNECT_SECONDS)
         params = {"wait": f"{wait:g}"} if wait else None
         try:
-            answer = await self._client.request(method, path, params=params, timeout=timeout, **more)
+            answer = await self._client.request(method, path, params=params, timeout=timeout, **httpx_options)
         except httpx.ConnectTimeout:
             raise LostError(f"nothing answers at {self.url}: no connection in time", sent=False) from None
         except httpx.ConnectError as error:
-            raise LostError(self._no_connection(error), sent=False) from None
+            raise LostError(self._why_no_connection(error), sent=False) from None
         except httpx.TimeoutException:
             raise LostError(f"the process at {self.url} does not answer in time", sent=True) from None
         except httpx.TransportError:
             raise LostError(f"the connection to {self.url} was cut", sent=True) from None
-        if answer.is_redirect or not answer.headers.get("content-type", "").startswith(_JSON):
-            raise _not_a_run(answer, self.url)
+        if answer.is_redirect or not answer.headers.get("content-type", "").startswith(_JSON_TYPES):
+            raise _not_a_run_error(answer, self.url)
         if not answer.is_success:
-            raise self._refusal(answer)
+            raise self._error_for(answer)
         try:
             return json.loads(answer.content)
         except ValueError:
             raise UnreachableError(f"what answers at {self.url} is not a run: its answer is not JSON") from None
 
-    def _refusal(self, answer: httpx.Response) -> Exception:
-        refused = RefusedRequest(answer.status_code, _document(answer))
-        if answer.status_code in _REFUSED and not refused.kind:
-            return _not_a_run(answer, self.url)
+    def _error_for(self, answer: httpx.Response) -> Exception:
+        """Return the error for an answer in JSON whose status is not a success."""
+        refused = RefusedRequest(answer.status_code, _error_document(answer))
+        if answer.status_code in _AUTH_STATUSES and not refused.kind:
+            return _not_a_run_error(answer, self.url)
         if answer.status_code == HTTPStatus.UNAUTHORIZED:
             return NotAllowedError(
                 f"the run at {self.url} needs a token: give it as token=, or name its file in STREAMWEAVE_TOKEN_FILE"
-                if self._bearer.missing
+                if self._bearer.has_no_token
                 else f"the run at {self.url} refuses the token: it is not the token of its server"
             )
         if refused.kind == "host":
             return UnreachableError(f"the run at {self.url} does not accept this host name: {refused}")
         if refused.kind == "connections" or answer.status_code == HTTPStatus.TOO_MANY_REQUESTS:
-            seconds = answer.headers.get("retry-after", "")
+            seconds = retry_after(answer.headers) or _DEFAULT_RETRY_SECONDS
             what = "connections" if refused.kind == "connections" else "requests"
-            return BusyError(f"{self.url} gets too many {what}", float(seconds) if seconds.isdigit() else 1.0)
+            return BusyError(f"{self.url} gets too many {what}", seconds)
         return refused
 
-    def _no_connection(self, error: httpx.ConnectError) -> str:
+    def _why_no_connection(self, error: httpx.ConnectError) -> str:
+        """Return a message for the user, from the first known error among the causes of this one."""
         cause: BaseException | None = error
         while cause is not None:
             if isinstance(cause, ssl.SSLCertVerificationError):
@@ -155,7 +170,7 @@ class HttpClient:
         return f"nothing answers at {self.url}: no process listens there"
 
 
-def _document(answer: httpx.Response) -> dict[str, Any]:
+def _error_document(answer: httpx.Response) -> dict[str, Any]:
     try:
         document = json.loads(answer.content)
     except ValueError:
@@ -163,57 +178,61 @@ def _document(answer: httpx.Response) -> dict[str, Any]:
     return document if isinstance(document, dict) else {}
 
 
-def _not_a_run(answer: httpx.Response, url: str) -> RemoteError:
+def _not_a_run_error(answer: httpx.Response, url: str) -> RemoteError:
     """Return the error for an answer that no run has sent, but a proxy or another server."""
-    status, path = answer.status_code, answer.request.url.path
+    status = answer.status_code
+    path = answer.request.url.path
     if answer.has_redirect_location:
-        to = str(answer.headers["location"]).partition("?")[0]
+        location = str(answer.headers["location"]).partition("?")[0]
         return UnreachableError(
-            f"{url} is not a run but redirects to {to}: use that address if the run is served there; if it is a login "
-            f"page, connect to the process directly, without the proxy"
+            f"{url} is not a run but redirects to {location}: use that address if the run is served there; if it is "
+            f"a login page, connect to the process directly, without the proxy"
         )
-    if status in _REFUSED:
+    if status in _AUTH_STATUSES:
         return NotAllowedError(
             f"a proxy in front of {url} refuses the request with HTTP status {status}: connect to the process "
             f"directly, or let the proxy pass on requests that have a bearer token"
         )
-    if status in _GATEWAY:
+    if status in _GATEWAY_STATUSES:
         return UnreachableError(f"a proxy answers at {url}, but does not reach the run behind it: HTTP status {status}")
-    kind = answer.headers.get("content-type") or "nothing"
-    return UnreachableError(f"what answers at {url} is not a run: {path} gave HTTP status {status}, {kind}")
+    content_type = answer.headers.get("content-type") or "nothing"
+    return UnreachableError(f"what answers at {url} is not a run: {path} gave HTTP status {status}, {content_type}")
 
 
 # --- The token ---
 
-TOKEN, TOKEN_FILE = "STREAMWEAVE_TOKEN", "STREAMWEAVE_TOKEN_FILE"
+_TOKEN_VARIABLE = "STREAMWEAVE_TOKEN"  # noqa: S105 - the name of a variable
+_TOKEN_FILE_VARIABLE = "STREAMWEAVE_TOKEN_FILE"  # noqa: S105 - the name of a variable
 
 
 class Bearer(httpx.Auth):
     """Sends a token. If the token comes from a file and is refused, the file is read again: it may have a new one."""
 
     def __init__(self, token: SecretStr | None, file: Path | None = None) -> None:
-        self._token, self._file = token, file
+        self._token = token
+        self._file = file
 
     @property
-    def missing(self) -> bool:
+    def has_no_token(self) -> bool:
         """Return whether there is no token."""
         return self._token is None
 
     def auth_flow(self, request: httpx.Request) -> Generator[httpx.Request, httpx.Response, None]:
         """Send the request with the token. httpx calls this."""
-        sent = self._add_token(request)
+        sent_token = self._add_token(request)
         answer = yield request
         if answer.status_code == httpx.codes.UNAUTHORIZED and self._file is not None:
             try:
-                again = _from_file(self._file)
+                new_token = _read_token(self._file)
             except NotAllowedError:
                 return  # the caller gets the refusal
-            if again != sent:  # not self._token, which another request may have read again meanwhile
-                self._token = again
+            if new_token != sent_token:  # not self._token, which another request may have read again meanwhile
+                self._token = new_token
                 self._add_token(request)
                 yield request
 
     def _add_token(self, request: httpx.Request) -> SecretStr | None:
+        """Put the token into the request, and return the token that was used."""
         token = self._token
         if token is not None:
             request.headers["Authorization"] = f"Bearer {token.get_secret_value()}"
@@ -229,24 +248,24 @@ def bearer(
     """
     environ = clean_environ(environ)
     if token is not None:
-        return Bearer(_checked(token, "the given token"))
-    file = token_file or environ.get(TOKEN_FILE)
+        return Bearer(_validated_token(token, "the given token"))
+    file = token_file or environ.get(_TOKEN_FILE_VARIABLE)
     if file:
-        return Bearer(_from_file(Path(file)), Path(file))
-    if environ.get(TOKEN):
-        return Bearer(_checked(environ[TOKEN], TOKEN))
+        return Bearer(_read_token(Path(file)), Path(file))
+    if environ.get(_TOKEN_VARIABLE):
+        return Bearer(_validated_token(environ[_TOKEN_VARIABLE], _TOKEN_VARIABLE))
     return Bearer(None)
 
 
-def _from_file(file: Path) -> SecretStr:
+def _read_token(file: Path) -> SecretStr:
     try:
         text = read_secret(file)
     except UnreadableError as error:
         raise NotAllowedError(f"the token cannot be read from {file}: {error}") from None
-    return _checked(text, str(file))
+    return _validated_token(text, str(file))
 
 
-def _checked(text: str, source: str) -> SecretStr:
+def _validated_token(text: str, source: str) -> SecretStr:
     text = strip_secret(text).strip()
     if not text or not text.isascii() or not text.isprintable() or " " in text:
         raise NotAllowedError(f"{source} is not a token: a token is one word of ASCII characters")
@@ -256,7 +275,9 @@ def _checked(text: str, source: str) -> SecretStr:
 # --- The address and the certificates ---
 
 Trusted = bool | ssl.SSLContext
+"""The certificates to trust, as httpx takes them: True for the usual ones, False for any, or a context."""
 Verify = bool | str | os.PathLike[str] | ssl.SSLContext
+"""The same as a user gives it, who may also name a file or folder of certificates."""
 
 
 def address(url: str) -> str:
@@ -266,7 +287,9 @@ def address(url: str) -> str:
     """
     try:
         text = url.strip()
-        parsed = httpx.URL(text if "://" in text or not text else f"http://{text}")
+        if text and "://" not in text:
+            text = f"http://{text}"
+        parsed = httpx.URL(text)
     except (httpx.InvalidURL, TypeError, AttributeError):
         raise ValueError("the address of a run looks like http://127.0.0.1:8080") from None
     if parsed.userinfo or parsed.query or parsed.fragment:
@@ -296,8 +319,6 @@ def trusted(verify: Verify) -> Trusted:
 
 
 __all__ = [
-    "PLAN_SECONDS",
-    "WAIT_SECONDS",
     "Bearer",
     "BusyError",
     "HttpClient",

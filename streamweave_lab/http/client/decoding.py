@@ -1,4 +1,11 @@
-"""Turn the JSON answers of a run into the objects and errors that a run in this process gives."""
+"""Turn the JSON answers of a run's HTTP server into the objects and errors that a run in this process gives.
+
+Each public function is named after what it returns, and is called as `decoding.status(…)` or `decoding.report(…)`.
+A verb is a command such as "drain", and its report is the dataclass that the run's method of that name returns. The
+server may have an older release, so missing fields are filled in where that is possible.
+
+`unmasked` goes the other way: it prepares the arguments of a verb for sending.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +28,9 @@ from streamweave_lab.installation import VERSION
 from streamweave_lab.recording.past import Past
 from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import EventStatus, Status
-from streamweave_lab.status.losses import (
-    Loss,
-)
+from streamweave_lab.status.losses import Loss
 
-REPORTS: dict[str, type] = {
+_REPORT_TYPE_BY_VERB: dict[str, type] = {
     "drain": Drained,
     "suspend": Checkpointed,
     "checkpoint": Checkpointed,
@@ -43,18 +48,20 @@ REPORTS: dict[str, type] = {
 
 def report(verb: str, result: Any) -> Any:
     """Return the report of a verb. Raises: RemoteError if it cannot be read."""
-    kind = REPORTS.get(verb)
+    kind = _REPORT_TYPE_BY_VERB.get(verb)
     if kind is None:
         return None
     try:
-        read = _adapter(kind).validate_python(result)
+        decoded = _adapter(kind).validate_python(result)
     except ValidationError as error:
         raise RemoteError(
-            f"the report of {verb} cannot be read: {_first(error)}; do both processes have the same version?"
+            f"the report of {verb} cannot be read: {_first_problem(error)}; do both processes have the same version?"
         ) from None
-    if isinstance(read, Drained | Stopped | Checkpointed) and not read.losses:  # an older release has only `dropped`
-        return replace(read, losses=tuple(Loss(place, "end", items) for place, items in read.dropped.items() if items))
-    return read
+    if isinstance(decoded, Drained | Stopped | Checkpointed) and not decoded.losses:
+        # An older release sends only `dropped`: the number of items that the run's end has lost, by edge or node.
+        losses = tuple(Loss(place, "end", count) for place, count in decoded.dropped.items() if count)
+        return replace(decoded, losses=losses)
+    return decoded
 
 
 def history(document: Any) -> History:
@@ -63,24 +70,24 @@ def history(document: Any) -> History:
         versions = _adapter(tuple[Version, ...]).validate_python(document["versions"])
     except (ValidationError, KeyError, TypeError):
         raise RemoteError("the history cannot be read; do both processes have the same version?") from None
-    found = History()
-    found.versions = versions
-    return found
+    decoded = History()
+    decoded.versions = versions
+    return decoded
 
 
 def form(document: Any) -> Form:
-    """Return the form of the settings. Raises: RemoteError if it cannot be read."""
-    found: Form = _read(Form, document, "the form of the settings")
-    return found
+    """Return the description of the settings, for an input form. Raises: RemoteError if it cannot be read."""
+    decoded: Form = _validate(Form, document, "the form of the settings")
+    return decoded
 
 
 def past(document: Any) -> Past:
-    """Return the past of a run. Raises: RemoteError if it cannot be read."""
-    found: Past = _read(Past, document, "the past")
-    return found
+    """Return the recorded history of a run. Raises: RemoteError if it cannot be read."""
+    decoded: Past = _validate(Past, document, "the past")
+    return decoded
 
 
-def _read(kind: Any, document: Any, what: str) -> Any:
+def _validate(kind: Any, document: Any, what: str) -> Any:
     try:
         return _adapter(kind).validate_python(document)
     except ValidationError:
@@ -88,38 +95,43 @@ def _read(kind: Any, document: Any, what: str) -> Any:
 
 
 def status(document: Any, url: str, before: Status | None) -> Status:
-    """Return the Status. Events that were in the Status `before` are the same objects again.
+    """Return the Status, the document that describes a run.
+
+    Events that were in the Status `before` are the same objects again, so callers can find new ones by identity.
 
     Raises: UnreachableError if the document is not a Status.
     """
     try:
-        read = Status.model_validate(document)
+        decoded = Status.model_validate(document)
     except ValidationError as error:
         raise UnreachableError(
-            f"what answers at {url} is not a run that streamweave_lab {VERSION} can read: {_first(error)}"
+            f"what answers at {url} is not a run that streamweave_lab {VERSION} can read: {_first_problem(error)}"
         ) from None
-    if "causes" not in read.model_fields_set:
-        read = with_causes(read)
-    if "bottleneck_node" not in read.model_fields_set:
-        read = with_diagnosis(read)
+    # Older releases did not send these fields. They are derived from the sentences in the Status.
+    if "causes" not in decoded.model_fields_set:
+        decoded = with_causes(decoded)
+    if "bottleneck_node" not in decoded.model_fields_set:
+        decoded = with_diagnosis(decoded)
     if before is None:
-        return read
-    known = {_key(event): event for event in before.events}
-    return read.model_copy(update={"events": tuple(known.get(_key(event), event) for event in read.events)})
+        return decoded
+    known_events = {_event_key(event): event for event in before.events}
+    events = tuple(known_events.get(_event_key(event), event) for event in decoded.events)
+    return decoded.model_copy(update={"events": events})
 
 
-def _key(event: EventStatus) -> tuple[float, str, str]:
+def _event_key(event: EventStatus) -> tuple[float, str, str]:
     return event.at, event.event, event.message
 
 
-def _first(error: ValidationError) -> str:
+def _first_problem(error: ValidationError) -> str:
     first = error.errors(include_input=False, include_url=False)[0]
     return f"{'.'.join(map(str, first['loc']))}: {first['msg']}"
 
 
 def error(refused: RefusedRequest, graph: str, verb: str) -> Exception:
-    """Return the error that a run in this process would have raised."""
-    message, document = str(refused), refused.document
+    """Return the error that a run in this process would have raised, for the server's error answer to `verb`."""
+    message = str(refused)
+    document = refused.document
     problems = tuple(map(str, document.get("problems", ())))
     match refused.kind:
         case "illegal-move":

@@ -1,7 +1,10 @@
-"""Understand the Status of an older release, which has causes only in its texts.
+"""Fill in the fields that the Status of an older release lacks, when a client is attached to an older server.
 
-Those texts are what that release wrote, and do not change any more. Nothing else in the package reads the text of an
-event or of a reason to decide something.
+A Status is the document that describes a run. Today it gives each "reason" (a sentence on why the run is not ready)
+and some events a "cause": a keyword that programs can test. Older releases sent only the sentences, so `decoding.py`
+calls these functions to derive the newer fields from them.
+
+The texts below are what those releases wrote, and never change. No other module decides anything by such a text.
 """
 
 from __future__ import annotations
@@ -14,15 +17,15 @@ from streamweave_lab.status.diagnosis.standstill import SILENT_SECONDS, silent_s
 if TYPE_CHECKING:
     from streamweave_lab.status.document import EndCause, EventStatus, ReasonCause, Status
 
-_REPLACED = re.compile(r"replaced by a newer run of '[^']*'; ")
-_SUPPRESSED = re.compile(r" \(and (\d+) more since the last such event\)$")
+_REPLACED_PREFIX = re.compile(r"replaced by a newer run of '[^']*'; ")
+_SUPPRESSED_SUFFIX = re.compile(r" \(and (\d+) more since the last such event\)$")
 _HELD_BY = re.compile(r" dropped, held by (.+)$")
-_NO_NODE = "its last checkpoint, which is still being written"
-_IN_HAND = " has items in hand that it cannot send"
-_FAILED = "failed: "
+_HELD_BY_CHECKPOINT = "its last checkpoint, which is still being written"
+_CANNOT_SEND_SUFFIX = " has items in hand that it cannot send"
+_FAILED_PREFIX = "failed: "
 
-_REASONS: dict[str, ReasonCause] = {
-    _FAILED: "failed",
+_CAUSE_BY_REASON_START: dict[str, ReasonCause] = {
+    _FAILED_PREFIX: "failed",
     "starting: ": "starting",
     "draining: ": "draining",
     "replaced by a newer run": "replaced",
@@ -33,7 +36,7 @@ _REASONS: dict[str, ReasonCause] = {
 }
 """How a reason begins, and its cause."""
 
-_ENDS: dict[str, EndCause] = {
+_CAUSE_BY_STOP_MESSAGE_START: dict[str, EndCause] = {
     "all sources have ended": "finished",
     "suspended; ": "suspended",
     "stopped, not suspended": "not_suspended",
@@ -44,57 +47,82 @@ _ENDS: dict[str, EndCause] = {
 
 
 def with_causes(status: Status) -> Status:
-    """Return the Status of an older release with the fields that this release decides by."""
-    more: dict[str, Any] = {
-        "events": tuple(_event(event, status) for event in status.events),
-        "causes": tuple(_cause(reason, status) for reason in status.reasons),
+    """Return the Status of an older release with the causes of its reasons and events, and other details."""
+    new_fields: dict[str, Any] = {
+        "events": tuple(_with_event_fields(event, status) for event in status.events),
+        "causes": tuple(_cause_of_reason(reason, status) for reason in status.reasons),
     }
     if status.bottleneck is not None:
+        # The sentence about the bottleneck names the full edge: "… room on parse.out -> sink.in, …".
         names = (f"{edge.source} -> {edge.target}" for edge in status.edges)
-        more["bottleneck_edge"] = next((name for name in names if f" room on {name}, " in status.bottleneck), None)
+        new_fields["bottleneck_edge"] = next(
+            (name for name in names if f" room on {name}, " in status.bottleneck), None
+        )
     if status.pause is not None:
-        held = tuple(reason.removesuffix(_IN_HAND) for reason in status.reasons if reason.endswith(_IN_HAND))
-        more["pause"] = status.pause.model_copy(update={"held": held})
+        # The nodes that could not send their items when the run was paused. Each has a reason with its name.
+        held = tuple(
+            reason.removesuffix(_CANNOT_SEND_SUFFIX)
+            for reason in status.reasons
+            if reason.endswith(_CANNOT_SEND_SUFFIX)
+        )
+        new_fields["pause"] = status.pause.model_copy(update={"held": held})
     if status.drain is not None:
-        more["drain"] = status.drain.model_copy(update={"held_by": _held_by(status)})
-    return status.model_copy(update=more)
+        new_fields["drain"] = status.drain.model_copy(update={"held_by": _nodes_that_held_up_drain(status)})
+    return status.model_copy(update=new_fields)
 
 
 def with_diagnosis(status: Status) -> Status:
     """Return the Status of an older release with the name of its bottleneck, and the source that is silent."""
-    more: dict[str, Any] = {}
+    new_fields: dict[str, Any] = {}
     if status.bottleneck_edge is not None:
-        more["bottleneck_node"] = status.bottleneck_edge.rpartition(" -> ")[2].rpartition(".")[0]
-    holder = next((node for node in status.nodes if node.name == status.frontier_held_by), None)
-    if holder is not None and holder.state == "idle" and (holder.quiet_seconds or 0.0) >= SILENT_SECONDS:
-        more["standstill"] = silent_source(holder.name, holder.newest)
-    return status.model_copy(update=more)
+        target_port = status.bottleneck_edge.rpartition(" -> ")[2]  # "sink.in" of "parse.out -> sink.in"
+        new_fields["bottleneck_node"] = target_port.rpartition(".")[0]
+    # The frontier is how far the run has come in event time. A source that stays silent holds it back: a standstill.
+    slowest_source = next((node for node in status.nodes if node.name == status.frontier_held_by), None)
+    if (
+        slowest_source is not None
+        and slowest_source.state == "idle"
+        and (slowest_source.quiet_seconds or 0.0) >= SILENT_SECONDS
+    ):
+        new_fields["standstill"] = silent_source(slowest_source.name, slowest_source.newest)
+    return status.model_copy(update=new_fields)
 
 
-def _cause(reason: str, status: Status) -> ReasonCause:
-    found = next((cause for start, cause in _REASONS.items() if reason.startswith(start)), None)
-    return found or ("pause" if status.state == "paused" and reason != status.state else "state")
+def _cause_of_reason(reason: str, status: Status) -> ReasonCause:
+    for start, cause in _CAUSE_BY_REASON_START.items():
+        if reason.startswith(start):
+            return cause
+    if status.state == "paused" and reason != status.state:  # it says what keeps the pause from being complete
+        return "pause"
+    return "state"  # the reason only names the run's state, such as "stopped"
 
 
-def _event(event: EventStatus, status: Status) -> EventStatus:
-    more: dict[str, Any] = {}
+def _with_event_fields(event: EventStatus, status: Status) -> EventStatus:
+    """Return the event with `cause`, `error` or `suppressed`, where its kind has them."""
+    new_fields: dict[str, Any] = {}
     if event.event == "run.stopped":
-        said = _REPLACED.sub("", event.message)
-        more["cause"] = next((cause for start, cause in _ENDS.items() if said.startswith(start)), None)
+        message = _REPLACED_PREFIX.sub("", event.message)
+        new_fields["cause"] = next(
+            (cause for start, cause in _CAUSE_BY_STOP_MESSAGE_START.items() if message.startswith(start)), None
+        )
     elif event.event == "run.failed" and status.reasons:
-        more["error"] = status.reasons[0].removeprefix(_FAILED)
+        new_fields["error"] = status.reasons[0].removeprefix(_FAILED_PREFIX)
     elif event.event in ("node.failed", "node.item_refused", "node.item_skipped"):
-        message = _SUPPRESSED.sub("", event.message)
-        if found := _SUPPRESSED.search(event.message):
-            more["suppressed"] = int(found[1])
-        more |= {"message": message, "error": message.removeprefix(f"{event.node}: ")}
-    return event.model_copy(update=more) if more else event
+        message = _SUPPRESSED_SUFFIX.sub("", event.message)
+        # Of many similar events, only some were kept, and their message counted the others.
+        if match := _SUPPRESSED_SUFFIX.search(event.message):
+            new_fields["suppressed"] = int(match[1])
+        new_fields |= {"message": message, "error": message.removeprefix(f"{event.node}: ")}
+    return event.model_copy(update=new_fields) if new_fields else event
 
 
-def _held_by(status: Status) -> tuple[str, ...]:
-    told = next((event.message for event in status.events if event.event == "run.drain_timed_out"), "")
-    found = _HELD_BY.search(told)
-    return () if found is None or found[1] == _NO_NODE else tuple(found[1].split(", "))
+def _nodes_that_held_up_drain(status: Status) -> tuple[str, ...]:
+    """Return the nodes that the event of a timed-out drain names; none if there was no timeout."""
+    message = next((event.message for event in status.events if event.event == "run.drain_timed_out"), "")
+    match = _HELD_BY.search(message)
+    if match is None or match[1] == _HELD_BY_CHECKPOINT:
+        return ()
+    return tuple(match[1].split(", "))
 
 
 __all__ = ["with_causes", "with_diagnosis"]

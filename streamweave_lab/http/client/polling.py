@@ -1,6 +1,10 @@
-"""Keep the latest Status of a remote run. It is asked for often while somebody looks at it, and rarely otherwise.
+"""Keep a local copy of the Status of a run in another process, by polling its server.
 
-After an outage, all events that the server still holds are fetched.
+A Status is the frozen document that describes a run, with its latest events. `RemoteRun` has one `StatusPoller`, whose
+task runs on the client's background event loop. Any thread can read the copy at once. The poller asks often while
+somebody watches the Status, less often otherwise, and with growing pauses while the process does not answer.
+
+The poller also compares each Status with the one before, to call observers with the new events and to notice the end.
 """
 
 from __future__ import annotations
@@ -23,17 +27,19 @@ from streamweave_lab.status.ending import ENDED
 WATCHED_SECONDS = 0.25
 """Seconds between two requests while somebody watches the Status."""
 UNWATCHED_SECONDS = 0.8
-"""Seconds between two requests otherwise. `streamweave-lab run` waits 1 s at its end, so that the end is seen."""
+"""Seconds between two requests otherwise. It is below 1 s, for which `streamweave-lab run` serves an ended run."""
 OFTEN_SECONDS = 0.5
 """A caller that reads the Status at least this often is watching it. A visible console does, a hidden one does not."""
-WATCHING_LASTS = 1.0
+WATCHING_LASTS_SECONDS = 1.0
 """Seconds after the last read for which a caller still counts as watching."""
 SILENT_SECONDS = 3.0
 """Seconds without the expected answer after which the Status is stale, even if the connection seems to be open."""
-FIRST_RETRY, LONGEST_RETRY = 0.25, 5.0
+FIRST_RETRY = 0.25
+"""The base of the pause after a failed request, in seconds. It is doubled for each failure in a row."""
+LONGEST_RETRY = 5.0
 
 
-class Feed(Protocol):
+class StatusSource(Protocol):
     """Where a Status comes from."""
 
     url: str
@@ -45,11 +51,12 @@ class Feed(Protocol):
         """Close the connections."""
 
 
-class HttpFeed:
+class HttpStatusSource:
     """The Status of a run that a process serves over HTTP."""
 
     def __init__(self, client: HttpClient) -> None:
-        self.url, self._client = client.url, client
+        self.url = client.url
+        self._client = client
 
     async def status(self, before: Status) -> Status:
         """Return the present Status. Raises: RemoteError, RefusedRequest."""
@@ -63,38 +70,52 @@ class HttpFeed:
 class StatusPoller:
     """Asks for the Status of one run, in a task on the background loop."""
 
-    def __init__(self, feed: Feed, first: Status, loop: asyncio.AbstractEventLoop) -> None:
-        self._feed, self._loop = feed, loop
-        self._last, self._heard_at = first, SYSTEM_CLOCK.now()
-        self._read_at, self._is_read_often = self._heard_at, False
-        self._trouble: str | None = None
-        self._failures = self._waiting = 0
-        self._observers: list[Observing] = []
-        self._on_end: list[Callable[[], object]] = []
+    def __init__(self, source: StatusSource, first: Status, loop: asyncio.AbstractEventLoop) -> None:
+        self._source = source
+        self._loop = loop
         self.closed = False
         self.settled = first.state in ENDED
-        self._wake = asyncio.Event()
-        self._over = asyncio.Event()
-        self._requesting = asyncio.Lock()
-        self._is_slow = False
+        """Whether the run has ended, so that the last Status is final."""
+
+        self._last = first
+        self._received_at = SYSTEM_CLOCK.now()
+        self._last_error: str | None = None
+        """Why the latest request failed; None if it succeeded."""
+        self._failures_in_a_row = 0
+        self._request_lock = asyncio.Lock()
+
+        self._read_at = self._received_at
+        """When `status()` was last called."""
+        self._is_read_often = False
+        self._end_waiters = 0
+        """How many callers are in `wait_until_finished`. They count as watching."""
+        self._is_in_long_sleep = False
         """Whether the poller sleeps for UNWATCHED_SECONDS, so that a new watcher has to wake it."""
-        loop.call_soon_threadsafe(self._begin)
+        self._wake = asyncio.Event()
+        """Set to cut short the sleep between two requests."""
+
+        self._observers: list[Observing] = []  # Observing wraps a user's callback, and catches its errors
+        self._end_callbacks: list[Callable[[], object]] = []
+        self._finished = asyncio.Event()
+        """Set when polling is over, because the run has ended or the poller is closed."""
+        loop.call_soon_threadsafe(self._start_task)
 
     # --- From any thread ---
 
     def status(self) -> Status:
         """Return the latest Status, marked as stale if the process does not answer."""
         now = SYSTEM_CLOCK.now()
-        self._read_at, self._is_read_often = now, now - self._read_at < OFTEN_SECONDS
-        if self._is_read_often and self._is_slow and not self.settled and not self.closed:
-            self._is_slow = False
+        self._is_read_often = now - self._read_at < OFTEN_SECONDS
+        self._read_at = now
+        if self._is_read_often and self._is_in_long_sleep and not self.settled and not self.closed:
+            self._is_in_long_sleep = False
             self._loop.call_soon_threadsafe(self._wake.set)
-        why = self.lost
+        why = self.why_stale
         if why is None:
             return self._last
         return self._last.model_copy(
             update={
-                "stale_seconds": now - self._heard_at,
+                "stale_seconds": now - self._received_at,
                 "ready": False,
                 "reasons": (f"no news: {why}",),
                 "causes": ("no_news",),
@@ -107,31 +128,31 @@ class StatusPoller:
         return self._last
 
     @property
-    def lost(self) -> str | None:
+    def why_stale(self) -> str | None:
         """Return why no Status arrives, as a sentence; None while the process answers."""
-        silent = SYSTEM_CLOCK.now() - self._heard_at
+        silent_seconds = SYSTEM_CLOCK.now() - self._received_at
         if self.settled:
             return None
         if self.closed:
             return "it has been detached"
-        if self._trouble is None and silent > self._pace() + SILENT_SECONDS:
-            return f"the process at {self._feed.url} does not answer"
-        return self._trouble
+        if self._last_error is None and silent_seconds > self._poll_interval() + SILENT_SECONDS:
+            return f"the process at {self._source.url} does not answer"
+        return self._last_error
 
     def observe(self, observer: Callable[[EventStatus], None]) -> Callable[[], None]:
-        """See RemoteRun."""
+        """Call `observer` on the background loop with each new event. Return a function that ends this."""
         observing = Observing(observer)
         self._observers.append(observing)
 
-        def end() -> None:
+        def unsubscribe() -> None:
             with suppress(ValueError):
                 self._observers.remove(observing)
 
-        return end
+        return unsubscribe
 
     def on_end(self, callback: Callable[[], object]) -> None:
-        """See RemoteRun."""
-        self._on_end.append(callback)
+        """Call `callback` on the background loop when the run has ended, or soon if it has ended already."""
+        self._end_callbacks.append(callback)
         if self.settled:
             self._loop.call_soon_threadsafe(self._report_end)
 
@@ -139,71 +160,73 @@ class StatusPoller:
         """Stop asking, and close the connections."""
         if not self.closed:
             self.closed = True
-            self._loop.call_soon_threadsafe(self._end)
+            self._loop.call_soon_threadsafe(self._stop_task)
 
-    def _pace(self) -> float:
+    def _poll_interval(self) -> float:
         """Return the seconds between two requests."""
-        watched = self._is_read_often and SYSTEM_CLOCK.now() - self._read_at < WATCHING_LASTS
-        return WATCHED_SECONDS if self._waiting or watched else UNWATCHED_SECONDS
+        watched = self._is_read_often and SYSTEM_CLOCK.now() - self._read_at < WATCHING_LASTS_SECONDS
+        return WATCHED_SECONDS if self._end_waiters or watched else UNWATCHED_SECONDS
 
     # --- On the background loop ---
 
-    async def over(self) -> None:
+    async def wait_until_finished(self) -> None:
         """Wait until the run has ended or the poller is closed."""
-        self._waiting += 1
+        self._end_waiters += 1
         self._wake.set()
         try:
-            await self._over.wait()
+            await self._finished.wait()
         finally:
-            self._waiting -= 1
+            self._end_waiters -= 1
 
     async def refresh(self) -> Status:
         """Ask for the Status now. Raises: RemoteError, RefusedRequest."""
-        async with self._requesting:
+        async with self._request_lock:
             if not self.settled:
-                self._take(await self._feed.status(self._last))
+                self._accept(await self._source.status(self._last))
             return self._last
 
-    def ended(self, status: Status) -> None:
-        """Take the last Status from a report, because the process may be gone before the next request."""
+    def set_final_status(self, status: Status) -> None:
+        """Accept a Status that the caller has made up, because the process ended before it could send its last one."""
         if not self.settled:
-            self._take(status)
+            self._accept(status)
 
-    def _begin(self) -> None:
+    def _start_task(self) -> None:
         self._task = self._loop.create_task(self._poll())
 
-    def _end(self) -> None:
+    def _stop_task(self) -> None:
         self._task.cancel()
-        self._over.set()
-        self._closing = self._loop.create_task(self._feed.close())
+        self._finished.set()
+        self._closing = self._loop.create_task(self._source.close())  # kept, so that it is not garbage collected
 
     async def _poll(self) -> None:
         try:
             while not self.settled:
-                pause = await self._request()
+                pause = await self._poll_once()
                 if not self.settled:
-                    self._is_slow = pause >= UNWATCHED_SECONDS and self._trouble is None
+                    self._is_in_long_sleep = pause >= UNWATCHED_SECONDS and self._last_error is None
                     await self._sleep(pause)
         finally:
-            self._over.set()
+            self._finished.set()
 
-    async def _request(self) -> float:
+    async def _poll_once(self) -> float:
         """Ask once. Return the seconds to wait before the next request."""
         try:
             await self.refresh()
         except BusyError as error:
             return error.seconds
         except (RemoteError, RefusedRequest) as error:
-            return self._failed(str(error))
+            return self._record_failure(str(error))
         except Exception as error:  # an unexpected error must be shown, not look like silence
-            return self._failed(f"{type(error).__name__}: {error}")
-        return self._pace()
+            return self._record_failure(f"{type(error).__name__}: {error}")
+        return self._poll_interval()
 
-    def _failed(self, why: str) -> float:
-        self._trouble = why
-        self._failures += 1
-        longest = min(FIRST_RETRY * 2 ** min(self._failures, 10), LONGEST_RETRY)
-        pause: float = longest * random.uniform(0.5, 1.0)  # noqa: S311 - spreads the clients that lost the process
+    def _record_failure(self, why: str) -> float:
+        """Remember why a request has failed. Return the seconds to wait before the next one."""
+        self._last_error = why
+        self._failures_in_a_row += 1
+        doublings = min(self._failures_in_a_row, 10)  # bounded, so that a long outage cannot overflow the float
+        longest_pause = min(FIRST_RETRY * 2**doublings, LONGEST_RETRY)
+        pause: float = longest_pause * random.uniform(0.5, 1.0)  # noqa: S311 - spreads the clients that lost the process
         return pause
 
     async def _sleep(self, seconds: float) -> None:
@@ -212,16 +235,19 @@ class StatusPoller:
             async with asyncio.timeout(seconds):
                 await self._wake.wait()
 
-    def _take(self, status: Status) -> None:
+    def _accept(self, status: Status) -> None:
+        """Make `status` the latest, and notify observers. Raises: UnreachableError if it is that of another graph."""
         before = self._last
         is_restarted = status.graph == before.graph and status.started_at != before.started_at
-        if not is_restarted and _shape(status) != _shape(before):
+        if not is_restarted and _graph_shape(status) != _graph_shape(before):
             raise UnreachableError(
-                f"another graph runs at {self._feed.url} now, {status.graph!r} of "
+                f"another graph runs at {self._source.url} now, {status.graph!r} of "
                 f"{how_many(len(status.nodes), 'node')}: attach to it again"
             )
-        self._last, self._heard_at = status, SYSTEM_CLOCK.now()
-        self._trouble, self._failures = None, 0
+        self._last = status
+        self._received_at = SYSTEM_CLOCK.now()
+        self._last_error = None
+        self._failures_in_a_row = 0
         self._report_events(before, status)
         if status.state in ENDED:
             self.settled = True
@@ -229,25 +255,27 @@ class StatusPoller:
             self._report_end()
 
     def _report_end(self) -> None:
-        while self._on_end:
-            Observing(self._on_end.pop(0)).call()
+        while self._end_callbacks:
+            Observing(self._end_callbacks.pop(0)).call()
 
     def _report_events(self, before: Status, status: Status) -> None:
         if not self._observers:
             return
-        seen = {id(event) for event in before.events}
-        for event in reversed([event for event in status.events if id(event) not in seen]):
+        # The source returns known events as the same objects, and the newest first.
+        known_ids = {id(event) for event in before.events}
+        new_events = [event for event in status.events if id(event) not in known_ids]
+        for event in reversed(new_events):
             for observing in tuple(self._observers):
                 observing.call(event)
 
 
-def _shape(status: Status) -> tuple[object, ...]:
-    """Return the parts of a Status that stay the same while a graph runs. Consoles depend on that."""
+def _graph_shape(status: Status) -> tuple[object, ...]:
+    """Return the names of the graph, its nodes, their ports, and its edges. Consoles rely on these not changing."""
     return (
         status.graph,
-        tuple((node.name, node.role, *node.items_in, None, *node.items_out) for node in status.nodes),
+        tuple((node.name, node.role, tuple(node.items_in), tuple(node.items_out)) for node in status.nodes),
         tuple((edge.source, edge.target) for edge in status.edges),
     )
 
 
-__all__ = ["Feed", "HttpFeed", "StatusPoller"]
+__all__ = ["HttpStatusSource", "StatusPoller", "StatusSource"]

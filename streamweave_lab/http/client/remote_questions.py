@@ -1,4 +1,9 @@
-"""The Insight of a run in another process."""
+"""Send a question, such as that of `run.state_of`, to a run in another process.
+
+A `Question` is a dataclass that asks a run for something without changing it. Each class has a route GET /<name>, and
+its fields go into the URL's query. Every kind of run has an "Insight", an object that takes questions to the run's
+nodes; `RemoteInsight` is that of an attached run. The server hides sensitive values before it answers.
+"""
 
 from __future__ import annotations
 
@@ -18,21 +23,27 @@ from streamweave_lab.threads import outcome_of
 
 T = TypeVar("T")
 
+_SERVER_WAIT_SECONDS = 10.0
+"""How long the server waits for a blocked run, before it answers that the run is blocked."""
+
 
 class RemoteInsight:
-    """Asks the server of a run. It searches and redacts, so only what is shown leaves its process."""
+    """Asks the server of a run. `ask` may be called from any thread."""
 
     def __init__(self, http: HttpClient, loop: AbstractEventLoop, status: Callable[[], Status]) -> None:
-        self._http, self._loop, self._status = http, loop, status
+        self._http = http
+        self._loop = loop
+        """The background loop that sends the requests."""
+        self._latest_status = status
 
     def ask(self, question: Question[T]) -> Future[T]:
         """Send the question to its route, or answer it from the last Status if the run has ended."""
         seconds = ANSWER_SECONDS
-        if not question.is_quick:
-            status = self._status()
+        if not question.is_quick:  # a quick question has its answer at hand, even after the run's end
+            status = self._latest_status()
             if status.ended_at is not None:  # its process is gone, or soon will be
-                return outcome_of(lambda: question.without_nodes(status))
-            seconds += question.duration() + ANSWER_SECONDS + 1  # the server waits 10 s for its run, and then says why
+                return outcome_of(lambda: question.without_nodes(status))  # a future that is done already
+            seconds = question.duration() + _SERVER_WAIT_SECONDS + 1  # longer than the server, to get its explanation
         return on_loop(self._loop, self._get(question, seconds))
 
     async def _get(self, question: Question[T], seconds: float) -> T:
@@ -40,10 +51,10 @@ class RemoteInsight:
         query = {name: value for name, value in asdict(question).items() if value is not None}
         try:
             body = await self._http.get(f"{path}?{urlencode(query, errors='replace')}", seconds=seconds)
-            found: T = adapter(question.answer_type).validate_python(body)
+            answer: T = adapter(question.answer_type).validate_python(body)
         except RefusedRequest as refused:
-            if refused.kind == "refused":
+            if refused.kind == "refused":  # the run has raised ValueError, as a local one would for this caller
                 raise ValueError(str(refused)) from None
-            older = f"the run's process does not answer GET {path}; do both processes have the same version?"
-            raise RemoteError(older if refused.status == 404 else str(refused)) from None
-        return found
+            version_hint = f"the run's process does not answer GET {path}; do both processes have the same version?"
+            raise RemoteError(version_hint if refused.status == 404 else str(refused)) from None
+        return answer

@@ -1,4 +1,12 @@
-"""RemoteRun: a run of another process, controlled over HTTP like a run of this process."""
+"""`attach(url)` and the `RemoteRun` that it returns: a run of another process, controlled over HTTP.
+
+A RemoteRun has the methods of a local run, so the same console and the same code work with both. Its requests are sent
+from one background event loop, and it divides the work between these helpers:
+
+- `StatusPoller` keeps a copy of the Status, the document that describes the run, so that reading never waits;
+- `VerbCaller` sends verbs (the commands, such as drain or pause) and returns their reports;
+- `RemoteInsight` sends questions about nodes, and `RemoteRows` fetches their tables.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +16,6 @@ import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -28,7 +35,7 @@ from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.http.client import client, decoding
 from streamweave_lab.http.client.attached import background_loop, register
 from streamweave_lab.http.client.client import HttpClient, LostError, RefusedRequest
-from streamweave_lab.http.client.polling import HttpFeed, StatusPoller
+from streamweave_lab.http.client.polling import HttpStatusSource, StatusPoller
 from streamweave_lab.http.client.remote_questions import RemoteInsight
 from streamweave_lab.http.client.remote_tables import RemoteNode, RemoteRows
 from streamweave_lab.http.client.verb_caller import VerbCaller
@@ -46,22 +53,23 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-_DURATIONS = ("timeout", "verify", "seconds")
+_DURATION_ARGUMENTS = ("timeout", "verify", "seconds")
 """The arguments of verbs that are durations. They are sent as seconds."""
-_PAST_SECONDS = 60.0
-_SEQUEL_SECONDS, _SEQUEL_PAUSE = 600.0, 1.0
-"""For how long, and how often, the console of an ended run looks for the next process."""
-_THERE = "call it in the process that started the run"
-_INSTEAD = {
+_PAST_TIMEOUT_SECONDS = 60.0
+_NEXT_RUN_WAIT_SECONDS = 600.0
+"""For how long the console of an ended run looks for a new process at the same address."""
+_NEXT_RUN_POLL_SECONDS = 1.0
+_CALL_IT_THERE = "call it in the process that started the run"
+_ADVICE_BY_LOCAL_ATTRIBUTE = {
     "config": "its values are in run.status().config",
     "graph": "its nodes and edges are in run.status()",
     "heartbeat": "run.status().stale_seconds says for how long it has not answered",
     "plan_reload": "write `await run.plan()`",
     "started": "run.status().state says whether it is still starting",
-    **dict.fromkeys(("export", "keep_history", "serve", "watch_config"), _THERE),
+    **dict.fromkeys(("export", "keep_history", "serve", "watch_config"), _CALL_IT_THERE),
     **dict.fromkeys(("scheduler", "spread"), "its shards and workers, if it has any, are in run.status()"),
 }
-"""What only a run of this process has, and what to do instead."""
+"""The attributes that only a run of this process has, each with what to do instead."""
 
 
 def attach(
@@ -82,10 +90,12 @@ def attach(
     ValueError if `url` is not an address.
     """
     timeout = seconds_if_duration("sw.attach", "timeout", timeout)
-    where, trusted, bearer = client.address(url), client.trusted(verify), client.bearer(token, token_file)
+    address = client.address(url)
+    trusted = client.trusted(verify)
+    bearer = client.bearer(token, token_file)
     del token  # some tracebacks show the values of variables
     loop = background_loop()
-    http, first = asyncio.run_coroutine_threadsafe(_connect(where, bearer, trusted, timeout), loop).result()
+    http, first = asyncio.run_coroutine_threadsafe(_connect(address, bearer, trusted, timeout), loop).result()
     run = RemoteRun(http, first, loop)
     register(run)
     return run
@@ -105,7 +115,7 @@ async def _connect(
     http = HttpClient(url, bearer, trusted)
     try:
         async with asyncio.timeout(timeout):
-            return http, decoding.status(await http.get("/status"), url, None)
+            return http, decoding.status(await http.get("/status"), url, before=None)
     except TimeoutError:
         await http.close()
         raise UnreachableError(f"nothing answers at {url} within {timeout:g} s") from None
@@ -116,8 +126,10 @@ async def _connect(
         ) from None
     except LostError as error:
         await http.close()
-        tls = "; if it is served with TLS, the address begins with https"
-        raise UnreachableError(f"{error}{tls if error.sent and url.startswith('http:') else ''}") from None
+        message = str(error)
+        if error.sent and url.startswith("http:"):  # a TLS server accepts the connection, and then cuts it
+            message += "; if it is served with TLS, the address begins with https"
+        raise UnreachableError(message) from None
     except RemoteError:
         await http.close()
         raise
@@ -134,7 +146,7 @@ class RemoteRun(AnyRun):
     """
 
     _has_warned = False
-    """Whether the end of the run has warned of its losses, as that of a run in this process may."""
+    """Tables read this of every run: whether it has already warned of lost items. A remote run does not warn."""
 
     def __init__(self, http: HttpClient, first: Status, loop: asyncio.AbstractEventLoop) -> None:
         self.name = first.graph
@@ -142,41 +154,41 @@ class RemoteRun(AnyRun):
         self.loop = loop
         """The loop that sends all requests. Observers are called on it, in its thread."""
         self._http = http
-        self._poller = StatusPoller(HttpFeed(http), first, loop)
+        self._poller = StatusPoller(HttpStatusSource(http), first, loop)
         self._caller = VerbCaller(self.name, http, self._poller)
-        self._new_rows = partial(RemoteRows, http=http, poller=self._poller, loop=loop)
-        self._rows: dict[str, RemoteRows] = {}
+        self._rows_by_node: dict[str, RemoteRows] = {}
+        # Polling stops when nothing refers to this object any more.
         weakref.finalize(self, self._poller.close).atexit = False
 
     def __repr__(self) -> str:
-        known = self._poller.last
-        return f"<Run of {self.name!r} at {self.url}: {size_text(known.nodes, known.edges)}>"
+        status = self._poller.last
+        return f"<Run of {self.name!r} at {self.url}: {size_text(status.nodes, status.edges)}>"
 
     def __getitem__(self, name: str) -> Any:
-        """Return the node `name` for its table, `plot()` and `to_pandas()`. These show what `redact` allows.
+        """Return the node `name` for its table, `plot()` and `to_pandas()`. They show what `redact` allows.
 
         Raises: KeyError for an unknown name; NotHereError, which is a KeyError, for a node without a table;
         RemoteError if the process has an older release.
         """
-        if name not in self._rows:
-            self._rows[name] = self._new_rows(name)
-        self._rows[name].check()
-        return RemoteNode(self, self._rows[name])
+        if name not in self._rows_by_node:
+            self._rows_by_node[name] = RemoteRows(name, self._http, self._poller, self.loop)
+        self._rows_by_node[name].check()
+        return RemoteNode(self, self._rows_by_node[name])
 
     def _node_to_complete(self, name: str) -> object:
+        """Return the class whose attributes a notebook offers after `run["name"].`, without sending a request."""
         return RemoteNode
 
-    if not TYPE_CHECKING:  # type checkers shall refuse these too
+    if not TYPE_CHECKING:  # hidden from type checkers, which would otherwise accept any attribute
 
         def __getattr__(self, name: str) -> Any:
             """Raise AttributeError, with what to do instead if only a run of this process has the attribute."""
-            if name in _INSTEAD:
-                raise AttributeError(
-                    f"run {self.name!r} is in another process, so it has no {name!r}; {_INSTEAD[name]}"
-                )
+            if name in _ADVICE_BY_LOCAL_ATTRIBUTE:
+                advice = _ADVICE_BY_LOCAL_ATTRIBUTE[name]
+                raise AttributeError(f"run {self.name!r} is in another process, so it has no {name!r}; {advice}")
             raise AttributeError(f"a run has no {name!r}")
 
-        __await__ = BaseRun.__await__
+        __await__ = BaseRun.__await__  # raises a TypeError that says to write `await run.done()`
 
     def _repr_mimebundle_(self, **_: Any) -> Any:
         return run_bundle(self)
@@ -219,6 +231,7 @@ class RemoteRun(AnyRun):
             raise failure
 
     def _insight(self) -> RemoteInsight:
+        """Return the object through which inherited methods such as `state_of` ask their questions."""
         return RemoteInsight(self._http, self.loop, self._poller.status)
 
     def status(self) -> Status:
@@ -240,18 +253,18 @@ class RemoteRun(AnyRun):
         self._poller.on_end(callback)
 
     def explain(self) -> Explained:
-        """Explain the frontier, the bottleneck, and why the run is not ready, as of the latest Status."""
+        """Explain the progress in event time, the bottleneck, and why the run is not ready, by the latest Status."""
         return explain(self.status())
 
     def report(self, path: str | os.PathLike[str]) -> Path:
-        """Write a report on this machine; see LocalRun. This waits up to 10 s for the history of the settings."""
+        """Write a report to a file on this machine. This waits up to 10 s for the history of the settings."""
         return write_report(self, path)
 
     def detach(self) -> None:
         """Stop following the run, which continues. A console keeps its last view."""
         self._poller.close()
 
-    # --- Controlling the run: see LocalRun for what each verb does ---
+    # --- Controlling the run ---
 
     def ask(self, verb: Verb, /, *args: Any, **kwargs: Any) -> Future[Any]:
         """Ask for a verb, from any thread. Return a future of its report, without waiting for the network.
@@ -259,72 +272,76 @@ class RemoteRun(AnyRun):
         Raises: ValueError for an unknown verb.
         """
         check_verb(verb)
-        if args:
+        if args:  # a request needs names, so go through the verb's method, which calls this again with keywords
             return asyncio.run_coroutine_threadsafe(getattr(self, verb)(*args, **kwargs), self.loop)
-        return self._ask(verb, {"changes": kwargs} if verb == "configure" else kwargs)
+        return self._send_verb(verb, {"changes": kwargs} if verb == "configure" else kwargs)
 
     async def drain(self, timeout: Duration = 30.0) -> Drained:
-        """See LocalRun."""
-        return await self._report(Drained, self.ask("drain", timeout=timeout))
+        """Take in nothing new, finish everything in flight, close windows, and end."""
+        return await self._await_report(Drained, self.ask("drain", timeout=timeout))
 
     async def suspend(self, timeout: Duration = 30.0) -> Checkpointed:
-        """See LocalRun."""
-        return await self._report(Checkpointed, self.ask("suspend", timeout=timeout))
+        """Finish what is in flight, save everything else in a checkpoint, and end."""
+        return await self._await_report(Checkpointed, self.ask("suspend", timeout=timeout))
 
     async def stop(self) -> Stopped:
-        """See LocalRun."""
-        return await self._report(Stopped, self.ask("stop"))
+        """End now. Items in flight are lost, and counted."""
+        return await self._await_report(Stopped, self.ask("stop"))
 
     async def configure(
         self, config: Config | Mapping[str, Any] | None = None, verify: Duration = 0.0, /, **changes: Any
     ) -> Reloaded:
-        """See LocalRun, but give only the fields that change. Raises: TypeError for a whole configuration."""
-        body = {"changes": _changes(config, changes), "verify": verify or None}
-        return await self._report(Reloaded, self._ask("configure", body))
+        """Change some fields of the configuration. Raises: TypeError if it is given a whole configuration.
+
+        The run is then watched for `verify` seconds, and the change is rolled back if it does worse. With 0, the
+        server's default applies. `reload` and `rollback` take `verify` in the same way.
+        """
+        body = {"changes": _merge_changes(config, changes), "verify": verify or None}  # None: the server's default
+        return await self._await_report(Reloaded, self._send_verb("configure", body))
 
     async def reload(self, verify: Duration = 0.0) -> Reloaded:
-        """See LocalRun."""
-        return await self._report(Reloaded, self.ask("reload", verify=verify or None))
+        """Read the configuration's file and environment again, in the run's process. Apply all changes or none."""
+        return await self._await_report(Reloaded, self.ask("reload", verify=verify or None))
 
     async def rollback(self, version: int | None = None, *, verify: Duration = 0.0) -> Reloaded:
-        """See LocalRun."""
-        return await self._report(Reloaded, self.ask("rollback", version=version, verify=verify or None))
+        """Restore the values of an earlier configuration version, by default the previous one."""
+        return await self._await_report(Reloaded, self.ask("rollback", version=version, verify=verify or None))
 
     async def plan(self) -> Plan:
-        """See LocalRun."""
-        return await self._report(Plan, self.ask("plan"))
+        """Return what `reload` would change now, and change nothing."""
+        return await self._await_report(Plan, self.ask("plan"))
 
     async def history(self) -> History:
         """Return the configuration versions, newest first. This asks the process; in a LocalRun it is a property.
 
         Raises: UnreachableError, RemoteError.
         """
-        asked = asyncio.run_coroutine_threadsafe(self._caller.history(), self.loop)
-        return await asyncio.wrap_future(asked)
+        future = asyncio.run_coroutine_threadsafe(self._caller.history(), self.loop)
+        return await asyncio.wrap_future(future)
 
     async def checkpoint(self) -> Checkpointed:
-        """See LocalRun."""
-        return await self._report(Checkpointed, self.ask("checkpoint"))
+        """Save the state of the whole graph in the run's store."""
+        return await self._await_report(Checkpointed, self.ask("checkpoint"))
 
     async def savepoint(self, name: str) -> Savepoint:
-        """See LocalRun."""
-        return await self._report(Savepoint, self.ask("savepoint", name=name))
+        """Save the state of the whole graph under a name, and keep it until it is deleted."""
+        return await self._await_report(Savepoint, self.ask("savepoint", name=name))
 
     async def pause(self) -> None:
-        """See LocalRun."""
+        """Hold all items where they are, until `resume`."""
         await asyncio.wrap_future(self.ask("pause"))
 
     async def step(self, items: int | None = None, *, until: float | None = None, timeout: Duration = 30.0) -> Stepped:
-        """See LocalRun."""
-        return await self._report(Stepped, self.ask("step", items=items, until=until, timeout=timeout))
+        """While the run is paused, bring in one batch or some items, and process them completely."""
+        return await self._await_report(Stepped, self.ask("step", items=items, until=until, timeout=timeout))
 
     async def resume(self) -> None:
-        """See LocalRun."""
+        """Continue after `pause`."""
         await asyncio.wrap_future(self.ask("resume"))
 
     async def tap(self, pattern: str, n: int = 10, seconds: Duration | None = None, every: int = 1) -> Tapped:
-        """See LocalRun. The items are as they are in JSON."""
-        return await self._report(Tapped, self.ask("tap", pattern=pattern, n=n, seconds=seconds, every=every))
+        """Return the next `n` items at each port whose name matches `pattern`, as JSON values."""
+        return await self._await_report(Tapped, self.ask("tap", pattern=pattern, n=n, seconds=seconds, every=every))
 
     async def done(self) -> Status:
         """Wait until the run has ended, also through outages, and return its last Status.
@@ -332,24 +349,26 @@ class RemoteRun(AnyRun):
         Raises: RunFailedError if a node failed, or if the last checkpoint was not written; UnreachableError if the run
         is detached first.
         """
-        await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(self._poller.over(), self.loop))
+        await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(self._poller.wait_until_finished(), self.loop))
         if not self.settled:
             raise UnreachableError(f"run {self.name!r} was detached before it ended")
         self.raise_failure()
         return self._poller.last
 
     def _may_have_past(self) -> bool:
+        """Tell a console that it is worth calling `_fetch_past`."""
         return True
 
     async def _fetch_past(self) -> Past:
-        """Ask the process for what a console shows of the time before it."""
+        """Ask the process for the run's recorded history, for a console that has just attached."""
 
         async def request() -> Past:
-            return decoding.past(await self._http.get("/past", seconds=_PAST_SECONDS))
+            return decoding.past(await self._http.get("/past", seconds=_PAST_TIMEOUT_SECONDS))
 
         return await self._on_own_loop(request())
 
     def _next_process(self, last: Status) -> Awaitable[RemoteRun | None]:
+        """Wait for a new run at this address, after this one has ended with `last`. A console then shows it."""
         return self._on_own_loop(_find_next_run(self._http, weakref.ref(self), last))
 
     def _on_own_loop(self, work: Coroutine[Any, Any, T]) -> Awaitable[T]:
@@ -357,43 +376,52 @@ class RemoteRun(AnyRun):
         return asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, self.loop))
 
     async def _settings(self) -> tuple[Form | None, History]:
-        """Ask the process for what the console and reports show of its settings. Call this on `loop`."""
+        """Ask the process for the form of its settings, and for their versions. Call this on `loop`."""
         return await self._caller.form(), await self._caller.history()
 
-    def _ask(self, verb: str, body: dict[str, Any]) -> Future[Any]:
-        body = body | {name: seconds_if_duration(verb, name, body[name]) for name in _DURATIONS if name in body}
-        return asyncio.run_coroutine_threadsafe(self._caller.call(verb, _with_reason(body)), self.loop)
+    def _send_verb(self, verb: str, body: dict[str, Any]) -> Future[Any]:
+        body = body | {
+            name: seconds_if_duration(verb, name, body[name]) for name in _DURATION_ARGUMENTS if name in body
+        }
+        return asyncio.run_coroutine_threadsafe(self._caller.call(verb, _request_body(body)), self.loop)
 
     @staticmethod
-    async def _report(kind: type[T], asked: Future[Any]) -> T:  # noqa: ARG004 - for type checkers
-        report: T = await asyncio.wrap_future(asked)
+    async def _await_report(kind: type[T], future: Future[Any]) -> T:  # noqa: ARG004 - for type checkers
+        """Return the result of the future. `kind` only tells type checkers which report that is."""
+        report: T = await asyncio.wrap_future(future)
         return report
 
 
 async def _find_next_run(http: HttpClient, ended: weakref.ref[RemoteRun], last: Status) -> RemoteRun | None:
     """Return the next run of the graph at the address of an ended one, if one comes soon. Call this on its loop."""
-    http, until, found = http.another(), SYSTEM_CLOCK.now() + _SEQUEL_SECONDS, None
+    http = http.clone()  # the ended run closes its own client
+    deadline = SYSTEM_CLOCK.now() + _NEXT_RUN_WAIT_SECONDS
+    next_run = None
     try:
-        while SYSTEM_CLOCK.now() < until and not getattr(ended(), "detached", False):
+        while SYSTEM_CLOCK.now() < deadline and not _is_detached(ended()):
             with suppress(RemoteError, RefusedRequest):
-                status = decoding.status(await http.get("/status"), http.url, None)
+                status = decoding.status(await http.get("/status"), http.url, before=None)
                 if status.graph == last.graph and status.started_at not in (None, last.started_at):
-                    found = RemoteRun(http, status, asyncio.get_running_loop())
+                    next_run = RemoteRun(http, status, asyncio.get_running_loop())
                     break
-            await asyncio.sleep(_SEQUEL_PAUSE)
+            await asyncio.sleep(_NEXT_RUN_POLL_SECONDS)
     finally:
-        if found is None:
+        if next_run is None:
             await http.close()
-    return found
+    return next_run
 
 
-def _with_reason(arguments: dict[str, Any]) -> dict[str, Any]:
-    """Return the body of a request: the arguments that are set, and the reason that `acting` gives."""
+def _is_detached(run: RemoteRun | None) -> bool:
+    return run is not None and run.detached
+
+
+def _request_body(arguments: dict[str, Any]) -> dict[str, Any]:
+    """Return the body of a request: the arguments that are set, and the reason of a `with acting(…)` around it."""
     reason = {"why": actor().why} if actor().why else {}
     return reason | {name: decoding.unmasked(value) for name, value in arguments.items() if value is not None}
 
 
-def _changes(config: Any, named: dict[str, Any]) -> dict[str, Any]:
+def _merge_changes(config: Any, named: dict[str, Any]) -> dict[str, Any]:
     """Return the changes for `configure`. Raises: TypeError for a whole configuration, whose secrets are masked."""
     if config is not None and not isinstance(config, Mapping):
         raise TypeError("a remote run takes only the fields that change, such as run.configure(limit=3)")
@@ -404,12 +432,14 @@ def _failure(status: Status) -> RunFailedError | None:
     """Return the failure as an error made from the Status; None if the run ended well."""
     if status.state != "failed":
         stopped = any(event.cause == "stopped" for event in status.events)
+        # A run that was stopped was not meant to write a last checkpoint.
         if stopped or status.checkpoint is None or not status.checkpoint.problem:
             return None
         problem = f"everything was finished, but its last checkpoint was not written: {status.checkpoint.problem}"
         return RunFailedError(status.graph, "", None, StateError(problem), error_shown=problem)
-    failed = failure_of(status)
-    node = next((node.name for node in status.nodes if node.state == "failed"), failed and failed.node)
+    failure_event = failure_of(status)
+    node_of_event = None if failure_event is None else failure_event.node
+    node = next((node.name for node in status.nodes if node.state == "failed"), node_of_event)
     return RunFailedError(status.graph, node or "unknown", None, RemoteError(error_of(status)))
 
 

@@ -1,4 +1,11 @@
-"""The nodes of an attached run, as far as they have tables. Their rows are read in the run's process."""
+"""The tables of a run in another process: `run["name"]` of an attached run returns a `RemoteNode`.
+
+The rows stay in the run's process. The node inherits `table`, `plot` and `to_pandas` from `Tabular`, and these fetch
+what they show through a `RemoteRows`, which sends the HTTP requests on the client's background loop.
+
+The calls block their thread. On the thread of an event loop, such as a notebook's, a table or chart therefore waits
+only briefly, and then says that the process does not answer.
+"""
 
 from __future__ import annotations
 
@@ -24,12 +31,13 @@ from streamweave_lab.status.diagnosis.trouble import trouble_of
 LOOP_SECONDS = 0.5
 """The longest time for which the thread of an event loop, such as a notebook's, waits to show a table or a chart."""
 READ_SECONDS = 120.0
-"""The longest time for reading rows, as long as the process sends its Status."""
+"""The longest time for reading rows, as long as the process still answers the polls for its Status."""
 _CHECK_SECONDS = 0.1
+"""How often a waiting thread checks whether to give up."""
 
 
 class _NoAttributeError(NotHereError, AttributeError):
-    """It is also a NotHereError, which programs catch around `run["out"].items`."""
+    """A RemoteNode lacks this attribute. It is also a NotHereError, which programs catch around `run["out"].items`."""
 
     def __init__(self, run: str, node: RemoteNode, name: str) -> None:
         super().__init__(run, node.name)
@@ -40,19 +48,24 @@ class RemoteNode(Tabular):
     """A node of an attached run. It has only `table`, `plot` and `to_pandas`; Polars and DuckDB can read it."""
 
     def __init__(self, run: Any, rows: RemoteRows) -> None:
-        self.name, self.kind = rows.name, rows.kind
-        self._run = run  # a run that nobody keeps is detached
+        self.name = rows.name
+        self.kind = rows.kind
+        self._run = run  # keeps the run attached: it stops polling once nothing refers to it
+        # Gives the warning that a table shows if the run has lost items.
         trouble = trouble_of(run, lambda run: run._poller.last.losses)
-        self._table_origin = Origin(ref(run), show_item, Secrets(), True, trouble, (), remote=rows)
+        # Tabular finds the rows through this. The server has hidden sensitive values already, so none are hidden here.
+        self._table_origin = Origin(
+            ref(run), redact=show_item, secrets=Secrets(), copied=True, trouble=trouble, columns=(), remote=rows
+        )
 
     def __repr__(self) -> str:
         return f"{self.kind}({self.name!r})"
 
-    if not TYPE_CHECKING:  # type checkers shall refuse these too
+    if not TYPE_CHECKING:  # hidden from type checkers, which would otherwise accept any attribute
 
         def __getattr__(self, name: str) -> Any:
             if name.startswith("_") or hasattr(Tabular, name):
-                return object.__getattribute__(self, name)
+                return object.__getattribute__(self, name)  # raises the ordinary AttributeError
             raise _NoAttributeError(self._run.name, self, name)
 
 
@@ -61,78 +74,97 @@ class RemoteRows:
 
     def __init__(self, name: str, http: HttpClient, poller: StatusPoller, loop: asyncio.AbstractEventLoop) -> None:
         """Raises: KeyError if the run has no such node."""
-        self.name, self.kind = name, poller.last.node(name).kind
+        self.name = name
+        self.kind = poller.last.node(name).kind
         self.is_history = self.kind == "Collect"
-        self._http, self._poller, self._loop = http, poller, loop
-        self._started_at, self._has_followed = poller.last.started_at, not poller.settled
-        self._is_checked = self._is_slow = False
+        """Whether the node is a Collect, whose rows are items in the order of arrival. `check` asks the server."""
+        self._http = http
+        self._poller = poller
+        """Keeps the run's latest Status in `last`. It is `settled` once the run has ended, `closed` once detached."""
+        self._loop = loop
+        self._started_at = poller.last.started_at
+        """The first start time that was seen. Another one means that the process has been restarted."""
+        self._was_running_at_first = not poller.settled
+        self._is_known_to_have_table = False
+        self._has_timed_out = False
+        """Whether the last wait was given up. Then an event loop does not wait again until a request has returned."""
 
     def check(self) -> None:
         """Make sure that the node has a table, if the process answers. Raises: NotHereError; RemoteError."""
-        if not self._is_checked:
-            with suppress(UnreachableError):  # its table will say so
-                self.is_history, self._is_checked = bool(self.ask("/table/check", {})["history"]), True
+        if not self._is_known_to_have_table:
+            with suppress(UnreachableError):  # the table reports that when it is shown
+                self.is_history = bool(self.ask("/table/check", {})["history"])
+                self._is_known_to_have_table = True
 
     def misfit(self, arguments: Mapping[str, Any]) -> str:
-        """See Remote."""
-        with suppress(UnreachableError):  # the table or chart will say both
+        """Return why the arguments of a table or chart do not fit the rows; "" if they fit, or nothing answers."""
+        with suppress(UnreachableError):  # the table or chart reports that, and any misfit, when it is shown
             return str(self.ask("/table/check", arguments)["problem"])
         return ""
 
     def columns(self) -> dict[Any, list[Any]]:
-        """See Remote."""
+        """Return all values, by column. Raises: RemoteError; ValueError if they are too many."""
         from streamweave_lab.tables.remote.values import decoded
 
         return decoded(self.ask("/table/values", {}, patient=True))
 
     def noted(self, note: str) -> str:
-        """See Remote."""
+        """Return the note under a table or chart, preceded by a sentence if the run has ended or restarted."""
         started_at = self._poller.last.started_at
         self._started_at = self._started_at or started_at
-        if self._has_followed and self._poller.settled:
+        if self._was_running_at_first and self._poller.settled:
             return f"These are the last rows of this run. {ATTACH_AGAIN} {note}".strip()
         if started_at is None or started_at == self._started_at:
             return note
         return f"The run was started again at {instant(started_at)}. {note}".strip()
 
     def ask(self, path: str, query: Mapping[str, Any], *, patient: bool = False) -> Any:
-        """See Remote."""
-        poller, is_hurried = self._poller, not patient and _is_on_a_loop()
-        silent = f"the process at {self._http.url} does not answer in time"
-        if (lost := poller.lost) and (poller.closed or not patient):
-            raise UnreachableError(f"run {poller.last.graph!r} has been detached" if poller.closed else lost)
-        if is_hurried and self._is_slow:  # one cell waits only once
-            raise UnreachableError(silent)
+        """Return the answer of an endpoint. The thread of an event loop waits only briefly, unless it is `patient`.
+
+        Raises: RemoteError; NotHereError if the node has no table.
+        """
+        poller = self._poller
+        waits_briefly = not patient and _is_on_a_loop()
+        timeout_message = f"the process at {self._http.url} does not answer in time"
+        why_stale = poller.why_stale  # None while the process answers
+        if why_stale and poller.closed:
+            raise UnreachableError(f"run {poller.last.graph!r} has been detached")
+        if why_stale and not patient:
+            raise UnreachableError(why_stale)
+        if waits_briefly and self._has_timed_out:  # so that a cell with several tables waits only once
+            raise UnreachableError(timeout_message)
         began = SYSTEM_CLOCK.now()
-        asked = asyncio.run_coroutine_threadsafe(self._get(path, query), self._loop)
+        future = asyncio.run_coroutine_threadsafe(self._get(path, query), self._loop)
         try:
-            while not wait([asked], _CHECK_SECONDS).done:
+            while not wait([future], _CHECK_SECONDS).done:
                 waited = SYSTEM_CLOCK.now() - began
-                if (is_hurried and waited >= LOOP_SECONDS) or (poller.lost and waited >= SILENT_SECONDS):
-                    self._is_slow = True
-                    raise UnreachableError(poller.lost or silent)
-            self._is_slow = False
-            return asked.result()
+                blocks_loop_too_long = waits_briefly and waited >= LOOP_SECONDS
+                process_is_silent = poller.why_stale and waited >= SILENT_SECONDS
+                if blocks_loop_too_long or process_is_silent:
+                    self._has_timed_out = True
+                    raise UnreachableError(poller.why_stale or timeout_message)
+            self._has_timed_out = False
+            return future.result()
         finally:
-            asked.cancel()
+            future.cancel()
 
     async def _get(self, path: str, query: Mapping[str, Any]) -> Any:
         poller = self._poller
-        asked = {"node": self.name, "query": json.dumps(query, separators=(",", ":"))}
+        parameters = {"node": self.name, "query": json.dumps(query, separators=(",", ":"))}
         try:
-            if poller.lost:  # it may be back, or another graph may run there now
+            if poller.why_stale:  # it may be back, or another graph may run there now
                 await poller.refresh()
-            if poller.settled:  # nobody would notice that a newer run has taken the address
-                asked["started_at"] = repr(poller.last.started_at)
+            if poller.settled:  # polling has ended, so let the server refuse if a newer run has taken the address
+                parameters["started_at"] = repr(poller.last.started_at)
             elif poller.last.state == "starting" and path != "/table/check":
                 raise UnreachableError(f"run {poller.last.graph!r} is still starting")
-            return await self._http.get(f"{path}?{urlencode(asked, errors='replace')}", seconds=READ_SECONDS)
+            return await self._http.get(f"{path}?{urlencode(parameters, errors='replace')}", seconds=READ_SECONDS)
         except BusyError as error:
             raise UnreachableError(str(error)) from None
         except RefusedRequest as refused:
-            raise self._error(refused) from None
+            raise self._error_for(refused) from None
 
-    def _error(self, refused: RefusedRequest) -> Exception:
+    def _error_for(self, refused: RefusedRequest) -> Exception:
         if refused.kind == "no-table":
             return NotHereError(self._poller.last.graph, self.name)
         if refused.kind == "too-large":

@@ -1,15 +1,18 @@
-"""Check every request: its token, its Host header, its size, and how many come from one address."""
+"""Decide whether a request may be answered: by its size, its Host header, its rate, and its token.
+
+`Guard` is middleware and sees every request. It checks the size of the headers, then the Host header, then the
+number of requests from the client's address. After that, a route that is not open to everybody calls `demand_token`,
+and one that takes a body calls `read_body`. A refusal is a `Problem`: an error answer in JSON.
+
+The probes are the health checks that an orchestrator or a load balancer sends. They are exempt from the rate limit.
+"""
 
 from __future__ import annotations
 
-import hashlib
-import hmac
-import os
 import re
 import secrets
-from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from pathlib import Path
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from starlette.datastructures import Headers, MutableHeaders
@@ -17,10 +20,9 @@ from starlette.requests import Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.config.text import UnreadableError, clean_environ, read_secret, strip_secret
 from streamweave_lab.durations import Seconds, seconds_if_duration
-from streamweave_lab.errors import ConfigError
 from streamweave_lab.http.problems import Problem, problem_response
+from streamweave_lab.http.server.tokens import Token
 from streamweave_lab.status.health import SILENT
 
 # --- Limits ---
@@ -49,9 +51,9 @@ class Limits:
     streams: int = 64
     """Clients that read events at the same time."""
     running: int = 32
-    """Operations of one verb that run at the same time."""
+    """Operations of one verb (a command such as drain or tap) that run at the same time."""
     silent: Seconds = SILENT
-    """Seconds without a heartbeat of the run's loop after which /live answers that a restart would help."""
+    """Seconds for which the run's event loop may be blocked before GET /live fails, and so asks for a restart."""
     read_seconds: Seconds = 10.0
     """Seconds within which a request must have arrived completely."""
     write_seconds: Seconds = 10.0
@@ -62,6 +64,11 @@ class Limits:
             object.__setattr__(self, name, seconds_if_duration("Limits", name, getattr(self, name)))
 
 
+class _Bucket(NamedTuple):
+    uses_left: float
+    counted_at: float
+
+
 class RateLimiter:
     """Limits how often each address may do something: `burst` times at once, and `rate` times a second after that.
 
@@ -69,154 +76,36 @@ class RateLimiter:
     """
 
     def __init__(self, rate: float, burst: int, addresses: int = 4096) -> None:
-        self._rate, self._burst, self._addresses = rate, burst, addresses
-        self._left: dict[str, tuple[float, float]] = {}
-        """Address -> (how often it may still, when that was computed)"""
+        self._rate = rate
+        self._burst = float(burst)
+        self._max_addresses = addresses
+        self._buckets: dict[str, _Bucket] = {}
+        """By address, the least recently used first."""
 
     def spend(self, address: str, now: float) -> float:
         """Count one use. Return 0.0 if it is allowed, else the seconds until the next one will be."""
-        left, at = self._left.pop(address, (float(self._burst), now))
-        left = min(float(self._burst), left + (now - at) * self._rate)
-        wait = 0.0 if left >= 1.0 else (1.0 - left) / self._rate
-        self._left[address] = (left if wait else left - 1.0, now)
-        if len(self._left) > self._addresses:
-            del self._left[next(iter(self._left))]
+        bucket = self._buckets.pop(address, _Bucket(self._burst, now))
+        uses_left = min(self._burst, bucket.uses_left + (now - bucket.counted_at) * self._rate)
+        if uses_left >= 1.0:
+            uses_left -= 1.0
+            wait = 0.0
+        else:
+            wait = (1.0 - uses_left) / self._rate
+        self._buckets[address] = _Bucket(uses_left, now)
+        if len(self._buckets) > self._max_addresses:
+            del self._buckets[next(iter(self._buckets))]
         return wait
-
-
-# --- The token of a server ---
-
-SHORTEST = 16
-"""Characters that a token needs if other machines can reach the server."""
-_MAKE = "make one with: python -c 'import secrets; print(secrets.token_urlsafe(32))'"
-
-
-FileStamp = tuple[int, int, int]
-EmitEvent = Callable[[str, str, str], None]
-"""Emits an event of the run: its name, message and level."""
-
-
-class Token:
-    """The secret that clients must send. A token from a file is read again when the file changes.
-
-    A new token must meet the same conditions as the first; they are stricter for a server that is `exposed` to other
-    machines. While the file holds no usable token, the old one stays valid.
-    """
-
-    def __init__(self, text: str, path: Path | None = None, *, made: bool = False, exposed: bool = False) -> None:
-        self.text, self.made = text, made
-        self.emit_event: EmitEvent = lambda _event, _message, _level: None
-        """Set this to report a new token, and a file without a usable one."""
-        self._path, self._exposed = path, exposed
-        self._read = self._last = _stamp(path)
-        self._problem: str | None = None
-
-    def __repr__(self) -> str:
-        return "Token(**********)"
-
-    @property
-    def is_from_file(self) -> bool:
-        """Return whether `check_file` has a file to check."""
-        return self._path is not None
-
-    def fits(self, given: str) -> bool:
-        """Return whether `given` is the token. Takes the same time for every text."""
-        if (stamp := _stamp(self._path)) != self._read and stamp is not None:
-            self._take(stamp)
-        # Digests are compared, because comparing the texts would reveal the length of the token.
-        return hmac.compare_digest(_digest(self.text), _digest(given))
-
-    def check_file(self) -> None:
-        """Read the file if it has changed, and report what is wrong with it. Call this every few seconds."""
-        stamp = _stamp(self._path)
-        settled, self._last = stamp == self._last, stamp
-        is_due = stamp is None or stamp != self._read or self._problem is not None
-        if settled and is_due and (problem := self._take(stamp)):
-            self._report(problem)
-
-    def _take(self, stamp: FileStamp | None) -> str | None:
-        """Use the token in the file. Return what is wrong with it, if anything; then the old token stays valid."""
-        assert self._path is not None  # noqa: S101 - only a token from a file is read again
-        try:
-            text = _from_file(self._path, self._exposed)
-        except ConfigError as error:
-            return str(error)
-        changed, mended = text != self.text, self._problem is not None
-        self.text, self._read, self._problem = text, stamp, None
-        if changed:
-            self.emit_event("token.renewed", f"token file {self._path}: the server now expects the new token", "info")
-        elif mended:
-            self.emit_event("token.renewed", f"token file {self._path}: it holds the token again", "info")
-        return None
-
-    def _report(self, problem: str) -> None:
-        if problem != self._problem:
-            self._problem = problem
-            self.emit_event("token.refused", f"{problem}; until then the old token stays valid", "warning")
-
-
-def find_token(
-    token: str | None, token_file: str | os.PathLike[str] | None, environ: Mapping[str, str], *, exposed: bool
-) -> Token:
-    """Return the token from the arguments or the environment; if neither has one, a random one.
-
-    Raises: ConfigError if both a token and a file are given, or if the token or its file cannot be used.
-    """
-    if token is not None and token_file is not None:
-        raise ConfigError("token", ("token and token_file are both given; give one of them",))
-    if token is None and token_file is None:
-        environ = clean_environ(environ)
-        token, token_file = environ.get("STREAMWEAVE_TOKEN"), environ.get("STREAMWEAVE_TOKEN_FILE")
-        if token is not None and token_file is not None:
-            both = "STREAMWEAVE_TOKEN and STREAMWEAVE_TOKEN_FILE are both set; unset one of them"
-            raise ConfigError("environment", (both,))
-    if token_file is not None:
-        path = Path(token_file)
-        return Token(_from_file(path, exposed), path, exposed=exposed)
-    if token is not None:
-        return Token(_checked(strip_secret(token), "token", exposed))
-    return Token(secrets.token_urlsafe(32), made=True)
-
-
-def _from_file(path: Path, exposed: bool) -> str:
-    source = f"token file {path}"
-    try:
-        text = read_secret(path).strip()
-    except UnreadableError as error:
-        remedy = "check that the file exists and that the user of this process may read it"
-        raise ConfigError(source, (f"it cannot be read: {error}; {remedy}",)) from error
-    return _checked(text, source, exposed)
-
-
-def _checked(text: str, source: str, exposed: bool) -> str:
-    if not text:
-        raise ConfigError(source, (f"it is empty; {_MAKE}",))
-    if not (text.isascii() and text.isprintable() and " " not in text):
-        raise ConfigError(source, (f"a token is one line of visible ASCII characters without spaces; {_MAKE}",))
-    if exposed and len(text) < SHORTEST:
-        raise ConfigError(source, (f"it is too short; use at least {SHORTEST} characters; {_MAKE}",))
-    return text
-
-
-def _stamp(path: Path | None) -> FileStamp | None:
-    try:
-        return None if path is None else (s := path.stat()) and (s.st_ctime_ns, s.st_ino, s.st_size)
-    except OSError:
-        return None
-
-
-def _digest(text: str) -> bytes:
-    return hashlib.sha256(text.encode("utf-8", "surrogateescape")).digest()
 
 
 # --- Checks before every endpoint ---
 
-ANY = "*"
+ANY_HOST = "*"
+"""As the only allowed host name, this turns off the check of the Host header."""
 PROBES = frozenset({"/live", "/ready", "/startup"})
 """Paths without a rate limit: a refused probe would get the process restarted."""
-_ALLOWED = "GET, HEAD, OPTIONS"
+_PROBE_METHODS = "GET, HEAD, OPTIONS"
 
-HEADERS = {
+_SECURITY_HEADERS = {
     "Cache-Control": "no-store",
     "X-Content-Type-Options": "nosniff",
     "Content-Security-Policy": "default-src 'none'",
@@ -224,15 +113,22 @@ HEADERS = {
 
 _REQUEST_ID = re.compile(r"[A-Za-z0-9._:/+=@-]{1,128}")
 _HOST = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[^:\[\]]*)(?::\d{1,5})?")
+"""A Host header: an IPv6 address in brackets or a name (group 1), and perhaps a port."""
 
 
 class Guard:
-    """ASGI middleware: refuses bad requests, and adds a request id and security headers to every answer."""
+    """ASGI middleware: refuses bad requests, and adds a request id and security headers to every answer.
+
+    `hosts` are the names that a Host header may have. `exposed` says whether other machines can reach the server.
+    """
 
     def __init__(self, app: ASGIApp, hosts: frozenset[str], limits: Limits, *, exposed: bool) -> None:
-        self._app, self._hosts, self._head = app, hosts, limits.head
-        self._any_host = PROBES if exposed else frozenset[str]()
-        self._requests = RateLimiter(limits.rate, limits.burst)
+        self._app = app
+        self._hosts = hosts
+        self._max_header_bytes = limits.head
+        # A probe from another machine is sent to an IP address, so its Host header has none of our names.
+        self._paths_for_any_host = PROBES if exposed else frozenset[str]()
+        self._request_limiter = RateLimiter(limits.rate, limits.burst)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Handle one request."""
@@ -240,50 +136,51 @@ class Guard:
             return await self._app(scope, receive, send)
         scope = _normalized(scope)
         headers = Headers(scope=scope)
-        given = headers.get("x-request-id", "")
-        name = given if _REQUEST_ID.fullmatch(given) else secrets.token_hex(8)
-        scope.setdefault("state", {})["request_id"] = name
+        client_id = headers.get("x-request-id", "")
+        request_id = client_id if _REQUEST_ID.fullmatch(client_id) else secrets.token_hex(8)
+        scope.setdefault("state", {})["request_id"] = request_id
 
         async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
-                sent = MutableHeaders(scope=message)
-                sent["X-Request-ID"] = name
-                for header, value in HEADERS.items():
-                    sent.setdefault(header, value)
-                if "options" in scope["state"]:
-                    sent["Allow"] = _ALLOWED
+                answer_headers = MutableHeaders(scope=message)
+                answer_headers["X-Request-ID"] = request_id
+                for header, value in _SECURITY_HEADERS.items():
+                    answer_headers.setdefault(header, value)
+                if "options" in scope["state"]:  # set by `_normalized` for a probe that came as OPTIONS
+                    answer_headers["Allow"] = _PROBE_METHODS
             await send(message)
 
         refusal = self._refusal(scope, headers)
-        return await (self._app if refusal is None else problem_response(refusal))(scope, receive, send_with_headers)
+        respond = self._app if refusal is None else problem_response(refusal)
+        return await respond(scope, receive, send_with_headers)
 
     def _refusal(self, scope: Scope, headers: Headers) -> Problem | None:
         """Return why the request is refused; None if it may pass."""
-        # h11 has a limit too, but only for headers that have not arrived completely.
-        if sum(len(name) + len(value) for name, value in scope["headers"]) > self._head:
-            return Problem(431, "too-large", f"the headers are larger than {self._head} bytes")
-        checked = self._hosts != {ANY} and scope["path"] not in self._any_host
-        if checked and not self._is_known(headers.getlist("host"), scope["http_version"]):
+        # h11, the HTTP parser, has a limit too, but only for headers that have not arrived completely.
+        if sum(len(name) + len(value) for name, value in scope["headers"]) > self._max_header_bytes:
+            return Problem(431, "too-large", f"the headers are larger than {self._max_header_bytes} bytes")
+        must_check_host = self._hosts != {ANY_HOST} and scope["path"] not in self._paths_for_any_host
+        if must_check_host and not self._is_allowed_host(headers.getlist("host"), scope["http_version"]):
             allowed = ", ".join(sorted(self._hosts))
             remedy = "use one of these names, let the proxy send one of them, or allow yours with hosts="
             return Problem(400, "host", f"the Host header must be one of {allowed}; {remedy}")
         if scope["path"] in PROBES:
             return None
-        wait = self._requests.spend(_address(scope), SYSTEM_CLOCK.now())
-        return None if not wait else _too_often("requests", wait)
+        wait = self._request_limiter.spend(_client_address(scope), SYSTEM_CLOCK.now())
+        return _too_many("requests", wait) if wait else None
 
-    def _is_known(self, hosts: list[str], version: str) -> bool:
+    def _is_allowed_host(self, host_headers: list[str], http_version: str) -> bool:
         """Return whether the Host header holds one of the server's names.
 
         This stops DNS rebinding, where a web page points its own name at 127.0.0.1: the browser sends that name.
         Browsers always send a Host and never use HTTP 1.0; some load balancers probe with HTTP 1.0 and no Host.
         """
-        if not hosts:
-            return version == "1.0"
-        if hosts == [""]:  # sent by clients that only have an address (RFC 9112, 3.2)
+        if not host_headers:
+            return http_version == "1.0"
+        if host_headers == [""]:  # sent by clients that only have an address (RFC 9112, 3.2)
             return True
-        fits = _HOST.fullmatch(hosts[0]) if len(hosts) == 1 else None
-        return fits is not None and fits[1].lower().removesuffix(".") in self._hosts
+        match = _HOST.fullmatch(host_headers[0]) if len(host_headers) == 1 else None
+        return match is not None and match[1].lower().removesuffix(".") in self._hosts
 
 
 def _normalized(scope: Scope) -> Scope:
@@ -304,8 +201,10 @@ def _normalized(scope: Scope) -> Scope:
 
 def has_token(token: Token, request: Request) -> bool:
     """Return whether the request carries the token."""
-    given = request.headers.getlist("authorization")
-    scheme, _, text = given[0].partition(" ") if len(given) == 1 else ("", "", "")
+    headers = request.headers.getlist("authorization")
+    if len(headers) != 1:
+        return False
+    scheme, _, text = headers[0].partition(" ")
     return scheme.lower() == "bearer" and token.fits(text.strip())
 
 
@@ -315,15 +214,17 @@ def demand_token(token: Token, wrong_tokens: RateLimiter, request: Request) -> N
         return
     challenge = 'Bearer realm="streamweave"'
     if "authorization" in request.headers:
-        wait = wrong_tokens.spend(_address(request.scope), SYSTEM_CLOCK.now())
+        wait = wrong_tokens.spend(_client_address(request.scope), SYSTEM_CLOCK.now())
         if wait:
-            raise _too_often("wrong tokens", wait)
-        what = "this is not the token of this server; it is in server.token, or in the file the server was started with"
+            raise _too_many("wrong tokens", wait)
+        detail = (
+            "this is not the token of this server; it is in server.token, or in the file the server was started with"
+        )
     else:
-        what = "this needs the token of this server: send the header Authorization: Bearer TOKEN"
-    if any(given[:7].lower() == "bearer " for given in request.headers.getlist("authorization")):
+        detail = "this needs the token of this server: send the header Authorization: Bearer TOKEN"
+    if any(header[:7].lower() == "bearer " for header in request.headers.getlist("authorization")):
         challenge += ', error="invalid_token"'  # RFC 6750, 3.1: only if the request has a bearer token
-    raise Problem(401, "token", what, headers={"WWW-Authenticate": challenge})
+    raise Problem(401, "token", detail, headers={"WWW-Authenticate": challenge})
 
 
 def request_id(request: Request) -> str:
@@ -333,25 +234,28 @@ def request_id(request: Request) -> str:
 
 async def read_body(request: Request, limit: int) -> bytes:
     """Return the body. Raises: Problem 413 as soon as the body turns out to be larger than `limit` bytes."""
-    large = Problem(413, "too-large", f"the body is larger than {limit} bytes, which is more than any request needs")
+    too_large = Problem(
+        413, "too-large", f"the body is larger than {limit} bytes, which is more than any request needs"
+    )
     if int(request.headers.get("content-length") or 0) > limit:  # h11 has checked that this is a number
-        raise large
-    text = bytearray()
+        raise too_large
+    body = bytearray()
     async for part in request.stream():
-        text += part
-        if len(text) > limit:
-            raise large
-    return bytes(text)
+        body += part
+        if len(body) > limit:
+            raise too_large
+    return bytes(body)
 
 
-def _address(scope: Scope) -> str:
+def _client_address(scope: Scope) -> str:
     return str(scope["client"][0]) if scope.get("client") else ""
 
 
-def _too_often(what: str, wait: float) -> Problem:
-    seconds = max(1, int(wait + 0.999))
+def _too_many(what: str, wait: float) -> Problem:
+    """Return the 429 answer that asks the client to try again after `wait` seconds."""
+    seconds = max(1, int(wait + 0.999))  # rounded up
     sentence = f"too many {what} from this address; try again in {seconds} s"
     return Problem(429, "too-many", sentence, headers={"Retry-After": str(seconds)})
 
 
-__all__ = ["Limits", "RateLimiter", "Token", "find_token"]
+__all__ = ["Limits", "RateLimiter"]

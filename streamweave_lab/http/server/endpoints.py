@@ -1,4 +1,11 @@
-"""The answer of each endpoint. The table of endpoints is in `app.py`."""
+"""The handlers of a run's HTTP API: health probes, metrics, reading its status, and controlling it.
+
+`routes.py` maps each path to a handler, and checks the token before it calls one. A handler takes the server's `Api`
+and the request. It returns a response, or raises a `Problem`, which is sent as an error in JSON.
+
+Most handlers only read `run.status()`, a snapshot that any thread can get at once. So they answer even while the run's
+event loop is blocked. A verb (a command such as "drain") is handed to that loop, and tracked as an `Operation`.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +18,8 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from difflib import get_close_matches
-from math import inf, isfinite
-from typing import Any
+from math import inf
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from prometheus_client import CollectorRegistry
@@ -27,10 +34,11 @@ from streamweave_lab.config.form import Form, form_of
 from streamweave_lab.engine.protocol import Verb
 from streamweave_lab.http.models import Body, ClusterDocument
 from streamweave_lab.http.problems import Problem, problem_of, to_json
-from streamweave_lab.http.server.access import Limits, RateLimiter, Token, has_token, read_body, request_id
-from streamweave_lab.http.server.event_stream import Feed
+from streamweave_lab.http.server.access import Limits, RateLimiter, has_token, read_body, request_id
+from streamweave_lab.http.server.event_stream import EventFeed
 from streamweave_lab.http.server.operations import Operation, Operations, ServableRun
-from streamweave_lab.http.server.table_threads import Reading
+from streamweave_lab.http.server.table_threads import TableThreads
+from streamweave_lab.http.server.tokens import Token
 from streamweave_lab.ops.metrics import prometheus
 from streamweave_lab.recording.past import Past
 from streamweave_lab.status import health
@@ -39,29 +47,36 @@ from streamweave_lab.status.shards.problems import health_text
 
 
 class Api:
-    """What the endpoints of one server share."""
+    """The run and the other objects that the handlers of one server share."""
 
     def __init__(
         self, run: ServableRun, token: Token, limits: Limits, verify: float, fetch_past: Callable[[], Awaitable[Past]]
     ) -> None:
-        self.run, self.token, self.limits, self.verify = run, token, limits, verify
+        self.run = run
+        self.token = token
+        self.limits = limits
+        self.default_verify = verify
+        """Seconds to watch the run after a change of its configuration, unless the request says how long."""
         self.fetch_past = fetch_past
         """Returns the recorded history of the run, for GET /past."""
+        self.past_lock = asyncio.Lock()
+        # A lambda, because `run` may be a weak proxy, and its bound method would keep the run itself in memory.
         self.registry: CollectorRegistry = prometheus.registry(lambda: run.status())
         self.operations = Operations(run, limits.running)
-        self.feed = Feed(run)
-        self.reading = Reading()
+        self.feed = EventFeed(run)
+        self.table_threads = TableThreads()
         self.wrong_tokens = RateLimiter(limits.wrong_tokens, limits.wrong_burst)
         self.openapi = b""
+        """The OpenAPI page as JSON; `routes.application` sets it."""
         self.stream_seconds = inf
+        """Seconds after which GET /events ends its stream; by default never."""
         self.loop: asyncio.AbstractEventLoop | None = None
         """The server's loop, once the server runs."""
-        self._turn = asyncio.Lock()
-        self.reading_past = asyncio.Lock()
+        self._turn_lock = asyncio.Lock()
 
-    async def turn(self) -> None:
-        """Wait for a turn of the server's loop without another answer, so that probes can come in between."""
-        async with self._turn:
+    async def wait_for_turn(self) -> None:
+        """Let only one caller go on per iteration of the server's loop. Probes skip this queue, and so stay fast."""
+        async with self._turn_lock:
             await asyncio.sleep(0)
 
     def close(self) -> None:
@@ -73,81 +88,95 @@ class Api:
 
 
 Answer = Callable[[Api, Request], Awaitable[Response]]
+"""A handler."""
 
 
-def _prefix(request: Request) -> str:
+def _mount_prefix(request: Request) -> str:
     """Return the path under which the endpoints are mounted; "" in a server of their own."""
     return quote(getattr(request.state, "run_prefix", ""))
 
 
-def _json(document: Any, status: int = 200, headers: Mapping[str, str] | None = None) -> Response:
+def _json_response(document: Any, status: int = 200, headers: Mapping[str, str] | None = None) -> Response:
     return Response(to_json(document), status, headers, "application/json")
 
 
 # --- Probes, metrics and the index: open to everybody ---
 
 
+class _Check(NamedTuple):
+    """One line of a probe's answer to `?verbose`."""
+
+    name: str
+    ok: bool
+    detail: str
+
+
 async def live(api: Api, request: Request) -> Response:
-    """GET /live."""
-    status, silent = api.run.status(), max(0.0, SYSTEM_CLOCK.now() - api.run.heartbeat())
-    found = health.live(status, silent, api.limits.silent)
-    return _probe("live", found, status, request, [("event loop", found.ok, f"last heartbeat {silent:.1f} s ago")])
+    """GET /live: 503 if the run's event loop has been blocked for so long that a restart would help."""
+    status = api.run.status()
+    silent_seconds = max(0.0, SYSTEM_CLOCK.now() - api.run.heartbeat())
+    verdict = health.live(status, silent_seconds, api.limits.silent)
+    checks = [_Check("event loop", verdict.ok, f"last heartbeat {silent_seconds:.1f} s ago")]
+    return _probe_response("live", verdict, status, request, checks)
 
 
 async def ready(api: Api, request: Request) -> Response:
-    """GET /ready."""
+    """GET /ready: 503 unless the run does its work."""
     status = api.run.status()
-    found = _as_public(health.ready(status), status, api, request)
-    stalled, flow, cluster = status.loop.stalled_seconds, health.flow(status), status.cluster
-    quorum = cluster is None or cluster.quorum_healthy
-    well = status.state == "running" and (found.ok or not flow.ok or not quorum)  # else the reason is about the run
+    verdict = _hide_private_reasons(health.ready(status), status, api, request)
+    stalled_seconds = status.loop.stalled_seconds
+    flow = health.flow(status)  # whether items can move
+    has_quorum = status.cluster is None or status.cluster.quorum_healthy
+
+    if status.state != "running":
+        run_check = _Check("run", ok=False, detail=f"it is {status.state}")
+    elif verdict.ok or not flow.ok or not has_quorum:  # all is well, or one of the checks below shows what is not
+        run_check = _Check("run", ok=True, detail=f"it is {status.state}")
+    else:
+        run_check = _Check("run", ok=False, detail="; ".join(verdict.reasons))
+    loop_detail = f"silent for {stalled_seconds:.1f} s" if stalled_seconds else "it answers"
     checks = [
-        ("run", well, "; ".join(found.reasons) if status.state == "running" and not well else f"it is {status.state}"),
-        ("event loop", not stalled, f"silent for {stalled:.1f} s" if stalled else "it answers"),
-        ("flow", flow.ok, "; ".join(flow.reasons) or "items can move"),
+        run_check,
+        _Check("event loop", not stalled_seconds, loop_detail),
+        _Check("flow", flow.ok, "; ".join(flow.reasons) or "items can move"),
     ]
-    if cluster is not None:
-        checks.append(("quorum", quorum, health_text(cluster)))
-    return _probe("ready", found, status, request, checks)
+    if status.cluster is not None:
+        checks.append(_Check("quorum", has_quorum, health_text(status.cluster)))
+    return _probe_response("ready", verdict, status, request, checks)
 
 
 async def startup(api: Api, request: Request) -> Response:
-    """GET /startup."""
+    """GET /startup: 503 until the run has restored its state and started."""
     status = api.run.status()
-    found = _as_public(health.startup(status), status, api, request)
-    resumed = status.checkpoint.resumed_from if status.checkpoint is not None else None
-    restored = "nothing to restore" if resumed is None else f"from checkpoint {resumed}"
-    return _probe(
-        "started",
-        found,
-        status,
-        request,
-        [
-            ("restored", found.ok, restored if found.ok else "not yet"),
-            ("started", found.ok, f"the run is {status.state}"),
-        ],
-    )
+    verdict = _hide_private_reasons(health.startup(status), status, api, request)
+    resumed_from = status.checkpoint.resumed_from if status.checkpoint is not None else None
+    restored = "nothing to restore" if resumed_from is None else f"from checkpoint {resumed_from}"
+    checks = [
+        _Check("restored", verdict.ok, restored if verdict.ok else "not yet"),
+        _Check("started", verdict.ok, f"the run is {status.state}"),
+    ]
+    return _probe_response("started", verdict, status, request, checks)
 
 
-def _as_public(found: health.Health, status: Status, api: Api, request: Request) -> health.Health:
-    """Return the health; for a client without the token, only with reasons that everybody may read."""
-    if found.ok or has_token(api.token, request):
-        return found
-    return replace(found, reasons=health.public_reasons(status) or found.reasons)
+def _hide_private_reasons(verdict: health.Health, status: Status, api: Api, request: Request) -> health.Health:
+    """Return the verdict; for a client without the token, only with reasons that everybody may read."""
+    if verdict.ok or has_token(api.token, request):
+        return verdict
+    return replace(verdict, reasons=health.public_reasons(status) or verdict.reasons)
 
 
-def _probe(
-    word: str, found: health.Health, status: Status, request: Request, checks: list[tuple[str, bool, str]]
+def _probe_response(
+    ok_word: str, verdict: health.Health, status: Status, request: Request, checks: list[_Check]
 ) -> Response:
     body: dict[str, Any] = {
-        "status": word if found.ok else f"not {word}",
-        "reasons": list(found.reasons),
-        "since": None if found.since is None else _rfc3339(found.since),
+        "status": ok_word if verdict.ok else f"not {ok_word}",
+        "reasons": list(verdict.reasons),
+        "since": None if verdict.since is None else _rfc3339(verdict.since),
     }
     if "verbose" in request.query_params:
         details = [{"name": name, "ok": ok, "detail": detail} for name, ok, detail in checks]
         body |= {"graph": status.graph, "state": status.state, "checks": details}
-    return _json(body, 200 if found.ok else 503)
+    return _json_response(body, 200 if verdict.ok else 503)
 
 
 def _rfc3339(seconds: float) -> str:
@@ -162,8 +191,8 @@ async def metrics(api: Api, request: Request) -> Response:
 
 async def openapi(api: Api, request: Request) -> Response:
     """GET /openapi.json."""
-    if prefix := _prefix(request):
-        return _json(from_json(api.openapi) | {"servers": [{"url": prefix}]})
+    if prefix := _mount_prefix(request):
+        return _json_response(from_json(api.openapi) | {"servers": [{"url": prefix}]})
     return Response(api.openapi, media_type="application/json")
 
 
@@ -171,7 +200,7 @@ async def index(api: Api, request: Request) -> Response:
     """GET /."""
     title = html.escape(f"Run {api.run.name}")
     links = "".join(
-        f'<li><a href="{_prefix(request)}{path}">{path}</a>: {what}'
+        f'<li><a href="{_mount_prefix(request)}{path}">{path}</a>: {what}'
         for path, what in (
             ("/live", "would a restart help? 200 or 503"),
             ("/ready", "is the run ready for work? 200 or 503, with reasons"),
@@ -188,23 +217,25 @@ async def index(api: Api, request: Request) -> Response:
 # --- Reading the run: needs the token, changes nothing ---
 
 LOOP_SECONDS = 10.0
-"""Seconds within which the run's loop must answer a plan."""
+"""Seconds within which the run's loop must answer a request that needs it, such as GET /plan."""
+
+_EVENT_ID = re.compile(r"[0-9]{1,18}")
 
 
 async def status(api: Api, _: Request) -> Response:
     """GET /status."""
-    return _model(api.run.status())
+    return _model_response(api.run.status())
 
 
 async def cluster(api: Api, _: Request) -> Response:
-    """GET /cluster."""
-    now = api.run.status()
-    if now.cluster is None:
+    """GET /cluster: the health of a run on several worker processes."""
+    status = api.run.status()
+    if status.cluster is None:
         raise Problem(404, "not-found", "the run is in one process, not on a cluster; use GET /status")
-    return _model(ClusterDocument(**dict(now.cluster), shards=now.shards))
+    return _model_response(ClusterDocument(**dict(status.cluster), shards=status.shards))
 
 
-def _model(document: BaseModel) -> Response:
+def _model_response(document: BaseModel) -> Response:
     try:
         text = document.model_dump_json().encode()
     except ValueError:  # it has text that cannot be encoded, such as half a surrogate pair in an event
@@ -213,165 +244,180 @@ def _model(document: BaseModel) -> Response:
 
 
 async def events(api: Api, request: Request) -> Response:
-    """GET /events."""
-    if api.feed.readers >= api.limits.streams:
-        what = f"{api.limits.streams} clients already read events; end one of them"
-        raise Problem(429, "too-many-streams", what, headers={"Retry-After": "5"})
-    last = request.headers.get("last-event-id")
-    if last is not None and not (last.isascii() and last.isdigit() and len(last) <= 18):
-        what = f"Last-Event-ID must be the number of an event, not {last[:40]!r}; 0 begins with the oldest that is kept"
-        raise Problem(422, "refused", what)
+    """GET /events: the run's log as Server-Sent Events."""
+    if api.feed.open_streams >= api.limits.streams:
+        detail = f"{api.limits.streams} clients already read events; end one of them"
+        raise Problem(429, "too-many-streams", detail, headers={"Retry-After": "5"})
+    last_id = request.headers.get("last-event-id")
+    if last_id is not None and _EVENT_ID.fullmatch(last_id) is None:
+        detail = (
+            f"Last-Event-ID must be the number of an event, not {last_id[:40]!r}; 0 begins with the oldest that is kept"
+        )
+        raise Problem(422, "refused", detail)
     if request.method == "HEAD":
         return Response(media_type="text/event-stream")
-    after = api.feed.newest if last is None else int(last)
+    after = api.feed.newest_number if last_id is None else int(last_id)
     return StreamingResponse(
         api.feed.stream(after, api.stream_seconds), media_type="text/event-stream", headers={"X-Accel-Buffering": "no"}
     )
 
 
 async def plan(api: Api, request: Request) -> Response:
-    """GET /plan."""
-    with acting("http", request_id=request_id(request)):
+    """GET /plan: the changes that a reload of the configuration would make."""
+    with acting("http", request_id=request_id(request)):  # tells the run who asks
         try:
             future = api.run.ask("plan")
-            return _json(await asyncio.wait_for(asyncio.wrap_future(future), LOOP_SECONDS))
+            return _json_response(await asyncio.wait_for(asyncio.wrap_future(future), LOOP_SECONDS))
         except TimeoutError:
-            what = f"the run's event loop has not answered for {LOOP_SECONDS:g} s; see GET /ready?verbose"
-            raise Problem(409, "silent", what) from None
+            detail = f"the run's event loop has not answered for {LOOP_SECONDS:g} s; see GET /ready?verbose"
+            raise Problem(409, "silent", detail) from None
         except Exception as error:
             raise problem_of(error, "plan") from error
 
 
 async def config(api: Api, _: Request) -> Response:
-    """GET /config."""
+    """GET /config: the configuration in force."""
     in_force = api.run.status().config
     if in_force is None:
         raise Problem(404, "not-found", "the run was started without a configuration; pass config= to start")
-    return _json(in_force)
+    return _json_response(in_force)
 
 
 async def form(api: Api, _: Request) -> Response:
-    """GET /config/form."""
+    """GET /config/form: the type, limits and value of each setting."""
     in_force = getattr(api.run, "config", None)
-    return _json(Form() if in_force is None else form_of(in_force))
+    return _json_response(Form() if in_force is None else form_of(in_force))
 
 
 async def history(api: Api, _: Request) -> Response:
     """GET /config/history."""
     versions = getattr(api.run, "history", ())
-    return _json({"versions": [version.public() for version in versions]})
+    return _json_response({"versions": [version.public() for version in versions]})
 
 
 async def topology(api: Api, _: Request) -> Response:
-    """GET /topology."""
+    """GET /topology: the drawing of the graph."""
     graph = getattr(api.run, "graph", None)
     if graph is None:
         raise Problem(404, "not-found", "this process does not have the graph of the run")
-    return _json({"graph": graph.name, "mermaid": graph.mermaid(), "svg": graph.svg()})
+    return _json_response({"graph": graph.name, "mermaid": graph.mermaid(), "svg": graph.svg()})
 
 
 async def operations(api: Api, _: Request) -> Response:
     """GET /operations."""
-    api.operations.end_stranded()
+    api.operations.end_stranded()  # fails those that the ended run will never answer
     status = api.run.status()
-    # Without the items of taps, which can be long: no probe is answered while this list is made.
-    shown = [each.document(status) | ({"result": None} if each.verb == "tap" else {}) for each in api.operations]
-    return _json({"operations": shown})
+    documents = []
+    for each in api.operations:
+        document = each.document(status)
+        if each.verb == "tap":  # its result is sample items, and no probe would be answered while many are encoded
+            document["result"] = None
+        documents.append(document)
+    return _json_response({"operations": documents})
 
 
 async def operation(api: Api, request: Request) -> Response:
     """GET /operations/{id}."""
     api.operations.end_stranded()
-    found, wait = api.operations.find(request.path_params["id"]), _wait(request)
-    await found.wait(wait)
-    return _operation(api, request, found, 200)
+    operation = api.operations.find(request.path_params["id"])
+    await operation.wait(_wait_seconds(request))
+    return _operation_response(api, request, operation, 200)
 
 
 # --- Controlling the run: each POST starts an operation, which can be read until some time after its end ---
 
-LONGEST_WAIT = 30.0
+MAX_WAIT_SECONDS = 30.0
+"""The longest that a client may ask the server to wait, with `?wait=`, for the end of an operation."""
 REFUSAL_SECONDS = 0.25
-"""Seconds to wait for a refusal in any case, so that the first answer can already report it."""
+"""Seconds that a POST waits even without `?wait=`, so that its answer can report a verb that the run refuses."""
 
-_KEY = re.compile(r"[!-~]{1,255}")
+_IDEMPOTENCY_KEY = re.compile(r"[!-~]{1,255}")
 
 
-def act(verb: Verb, body: type[Body]) -> Answer:
+def verb_endpoint(verb: Verb, body: type[Body]) -> Answer:
     """Return the endpoint for POST /`verb`."""
 
     async def answer(api: Api, request: Request) -> Response:
-        wait, key = _wait(request), _key(request)
-        sent = _parsed(body, await read_body(request, api.limits.body))
-        arguments, name = sent.arguments(api.verify), request_id(request)
-        operation = api.operations.begin(verb, arguments, why=sent.why, request_id=name, key=key)
-        over = await operation.wait(max(REFUSAL_SECONDS, wait))
+        wait = _wait_seconds(request)
+        key = _idempotency_key(request)
+        parsed = _parse_body(body, await read_body(request, api.limits.body))
+        arguments = parsed.arguments(api.default_verify)
+        operation = api.operations.begin(verb, arguments, why=parsed.why, request_id=request_id(request), key=key)
+        has_ended = await operation.wait(max(REFUSAL_SECONDS, wait))
         if operation.problem is not None:
-            raise _problem(request, operation, operation.problem)
-        return _operation(api, request, operation, 200 if over and wait else 202)
+            raise _with_operation(request, operation, operation.problem)
+        # A client that did not ask to wait always gets 202, however fast the operation was.
+        return _operation_response(api, request, operation, 200 if has_ended and wait > 0 else 202)
 
     return answer
 
 
-def _operation(api: Api, request: Request, operation: Operation, status: int) -> Response:
-    return _json(
-        operation.document(api.run.status()), status, {"Location": f"{_prefix(request)}/operations/{operation.id}"}
+def _operation_response(api: Api, request: Request, operation: Operation, status: int) -> Response:
+    return _json_response(
+        operation.document(api.run.status()),
+        status,
+        {"Location": f"{_mount_prefix(request)}/operations/{operation.id}"},
     )
 
 
-def _problem(request: Request, operation: Operation, problem: Problem) -> Problem:
-    """Return a copy that also names the operation."""
-    where = {"Location": f"{_prefix(request)}/operations/{operation.id}"}
-    more = problem.more | {"operation": operation.id}
-    return Problem(problem.status, problem.kind, problem.detail, problems=problem.problems, headers=where, **more)
+def _with_operation(request: Request, operation: Operation, problem: Problem) -> Problem:
+    """Return a copy of the problem that also names the failed operation."""
+    headers = {"Location": f"{_mount_prefix(request)}/operations/{operation.id}"}
+    members = problem.extra_members | {"operation": operation.id}
+    return Problem(problem.status, problem.kind, problem.detail, problems=problem.problems, headers=headers, **members)
 
 
-def _parsed(body: type[Body], text: bytes) -> Body:
+def _parse_body(body: type[Body], text: bytes) -> Body:
+    """Return the validated body. Raises: Problem 400 if it is not JSON, or 422 if it is the wrong JSON."""
     try:
         document = from_json(text, allow_inf_nan=False) if text.strip() else {}
     except ValueError as error:
-        what = f"the body is not JSON: {error}; send an object, such as {json.dumps(body.example)}"
-        raise Problem(400, "malformed", what) from error
+        detail = f"the body is not JSON: {error}; send an object, such as {json.dumps(body.example)}"
+        raise Problem(400, "malformed", detail) from error
     if not isinstance(document, dict):
-        what = f"the body is a JSON {_kind(document)}; send an object, such as {json.dumps(body.example)}"
-        raise Problem(422, "invalid", what)
+        detail = f"the body is a JSON {_json_type_name(document)}; send an object, such as {json.dumps(body.example)}"
+        raise Problem(422, "invalid", detail)
     try:
         return body.model_validate(document)
     except ValidationError as error:
-        problems = tuple(_sentence(body, each) for each in error.errors(include_url=False))
-        what = f"the body has wrong members; send an object such as {json.dumps(body.example)}"
-        raise Problem(422, "invalid", what, problems=problems) from error
+        problems = tuple(_describe_error(body, each) for each in error.errors(include_url=False))
+        detail = f"the body has wrong members; send an object such as {json.dumps(body.example)}"
+        raise Problem(422, "invalid", detail, problems=problems) from error
 
 
-def _sentence(body: type[Body], error: ErrorDetails) -> str:
-    where = ".".join(map(str, error["loc"])) or "body"
+def _describe_error(body: type[Body], error: ErrorDetails) -> str:
+    member = ".".join(map(str, error["loc"])) or "body"
     match error["type"]:
         case "missing":
-            return f"{where}: is missing"
+            return f"{member}: is missing"
         case "extra_forbidden":
-            near = get_close_matches(where, body.model_fields, n=1)
-            remedy = f"did you mean {near[0]}?" if near else f"use one of {', '.join(body.model_fields)}"
-            return f"{where}: is not known; {remedy}"
-    return f"{where}: {error['msg']}"
+            similar_names = get_close_matches(member, body.model_fields, n=1)
+            remedy = (
+                f"did you mean {similar_names[0]}?" if similar_names else f"use one of {', '.join(body.model_fields)}"
+            )
+            return f"{member}: is not known; {remedy}"
+    return f"{member}: {error['msg']}"
 
 
-def _kind(document: object) -> str:
+def _json_type_name(document: object) -> str:
     return {list: "array", str: "string", bool: "boolean", type(None): "null"}.get(type(document), "number")
 
 
-def _wait(request: Request) -> float:
+def _wait_seconds(request: Request) -> float:
+    """Return the parameter `wait`, by default 0. Raises: Problem 422."""
     text = request.query_params.get("wait", "0")
-    try:
-        seconds = float(text) if len(text) < 32 else -1.0
-    except ValueError:
-        seconds = -1.0
-    if not (isfinite(seconds) and 0 <= seconds <= LONGEST_WAIT):
-        what = f"wait must be 0 to {LONGEST_WAIT:g} seconds, not {text[:40]!r}; to wait longer, ask again"
-        raise Problem(422, "invalid", what)
+    seconds = None
+    if len(text) < 32:  # no sensible number is longer
+        with suppress(ValueError):
+            seconds = float(text)
+    if seconds is None or not 0 <= seconds <= MAX_WAIT_SECONDS:  # the comparison also refuses NaN
+        detail = f"wait must be 0 to {MAX_WAIT_SECONDS:g} seconds, not {text[:40]!r}; to wait longer, ask again"
+        raise Problem(422, "invalid", detail)
     return seconds
 
 
-def _key(request: Request) -> str | None:
+def _idempotency_key(request: Request) -> str | None:
     key = request.headers.get("idempotency-key")
-    if key is not None and _KEY.fullmatch(key) is None:
+    if key is not None and _IDEMPOTENCY_KEY.fullmatch(key) is None:
         raise Problem(422, "invalid", "Idempotency-Key must be 1 to 255 visible ASCII characters, such as a UUID")
     return key

@@ -1,10 +1,17 @@
-"""The events of a run as Server-Sent Events. They are numbered, so a client that was cut off can resume."""
+"""The events of a run as Server-Sent Events, for GET /events.
+
+An event is an entry in the run's log, such as "run.stopped". The server's one `EventFeed` numbers the events and
+keeps the newest. A client that was cut off sends the last number it got as Last-Event-ID, and continues from there.
+
+The run delivers events in its own thread, and the streams run on the server's event loop. They share only the deque of
+events; the streams are woken with `call_soon_threadsafe`.
+"""
 
 from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import suppress
 from math import inf
 
@@ -13,101 +20,116 @@ from streamweave_lab.engine.protocol import Run
 from streamweave_lab.http.problems import to_json
 from streamweave_lab.status.document import EventStatus
 
-# Not sse-starlette: importing it replaces uvicorn's signal handler for the whole process, which may run other servers.
+# The library sse-starlette is not used, because importing it replaces uvicorn's signal handler for the whole process.
 
-KEPT = 1000
+MAX_KEPT_EVENTS = 1000
 """Events that a client can still get later."""
-QUIET = 15.0
+KEEP_ALIVE_SECONDS = 15.0
 """Seconds without an event after which a comment is sent, so that no proxy closes the connection."""
 
 
-class Feed:
+class EventFeed:
     """The newest events of one run. Numbers rise by one and are higher than those of any earlier server."""
 
     def __init__(self, run: Run) -> None:
-        self._next = int(SYSTEM_CLOCK.wall() * 1e6)
-        self._kept: deque[tuple[int, EventStatus]] = deque(maxlen=KEPT)
-        self._readers: set[asyncio.Event] = set()
-        """One event for each open stream; set when there is news."""
+        self._next_number = int(SYSTEM_CLOCK.wall() * 1e6)  # microseconds, so that a later server counts from higher up
+        self._numbered_events: deque[tuple[int, EventStatus]] = deque(maxlen=MAX_KEPT_EVENTS)
+        self._wakeups: set[asyncio.Event] = set()
+        """One flag for each open stream. It is set when an event has arrived, or the feed is closed."""
         self._loop: asyncio.AbstractEventLoop | None = None
+        """The server's loop; None until the first stream is opened."""
         self._closed = False
-        arrived: list[EventStatus] = []
-        self._take: Callable[[EventStatus], None] = arrived.append
-        self._stop_observing = run.observe(lambda event: self._take(event))
-        for event in reversed(run.status().events):
-            self._keep(event)
-        known = {id(event) for _, event in self._kept}
-        self._take = self._keep
-        for event in arrived:  # while the earlier events were read
-            if id(event) not in known:
-                self._keep(event)
+
+        # Subscribe first and read the earlier events second, so that none is missed. Events that arrive in between
+        # are held back to keep the order, and may be among the earlier ones as well.
+        held_back: list[EventStatus] = []
+        self._held_back: list[EventStatus] | None = held_back
+        self._stop_observing = run.observe(self._on_event)
+        for event in reversed(run.status().events):  # the Status has the newest first
+            self._append(event)
+        earlier_ids = {id(event) for _, event in self._numbered_events}
+        self._held_back = None
+        for event in held_back:
+            if id(event) not in earlier_ids:
+                self._append(event)
 
     @property
-    def readers(self) -> int:
+    def open_streams(self) -> int:
         """Return how many streams are open."""
-        return len(self._readers)
+        return len(self._wakeups)
 
     @property
-    def newest(self) -> int:
+    def newest_number(self) -> int:
         """Return the number of the newest event."""
-        return self._next - 1
+        return self._next_number - 1
 
     def close(self) -> None:
         """End every stream. May be called from any thread."""
         self._closed = True
         self._stop_observing()
-        self._wake()
+        self._wake_streams()
 
     async def stream(self, after: int, seconds: float = inf) -> AsyncIterator[bytes]:
         """Yield the events after number `after`, then each new one, for `seconds` or until the client leaves."""
         self._loop = asyncio.get_running_loop()
-        news = asyncio.Event()
-        self._readers.add(news)
-        after, until = min(after, self.newest), self._loop.time() + seconds
+        wakeup = asyncio.Event()
+        self._wakeups.add(wakeup)
+        after = min(after, self.newest_number)
+        ends_at = self._loop.time() + seconds
         try:
             yield b": the events of a run; Last-Event-ID resumes, and 0 begins with the oldest that is kept\n\n"
             while not self._closed:
-                news.clear()
-                for number, event in self._since(after):
-                    if 0 < after < number - 1:
+                wakeup.clear()
+                for number, event in self._events_after(after):
+                    if 0 < after < number - 1:  # a gap; a client that sent 0 expects no particular number
                         yield b": earlier events are no longer kept\n\n"
                     after = number
-                    yield _block(number, event)
-                if (left := until - self._loop.time()) <= 0:
-                    yield b"id: %d\nretry: 100\n\n" % after  # also a client that got no event resumes from here
+                    yield _encode_event(number, event)
+                seconds_left = ends_at - self._loop.time()
+                if seconds_left <= 0:
+                    # Ask the client to reconnect in 100 ms. The id tells it where to resume, even if it got no event.
+                    yield b"id: %d\nretry: 100\n\n" % after
                     return
-                if not await _set_within(min(QUIET, left), news):
+                if not await _is_set_within(min(KEEP_ALIVE_SECONDS, seconds_left), wakeup):
                     yield b": quiet\n\n"
         finally:
-            self._readers.discard(news)
+            self._wakeups.discard(wakeup)
 
-    def _since(self, after: int) -> list[tuple[int, EventStatus]]:
-        return [kept for kept in self._kept.copy() if kept[0] > after]
+    def _events_after(self, after: int) -> list[tuple[int, EventStatus]]:
+        snapshot = self._numbered_events.copy()  # the run's thread may append meanwhile
+        return [(number, event) for number, event in snapshot if number > after]
 
-    def _keep(self, event: EventStatus) -> None:
-        self._kept.append((self._next, event))
-        self._next += 1
-        self._wake()
+    def _on_event(self, event: EventStatus) -> None:
+        held_back = self._held_back
+        if held_back is None:
+            self._append(event)
+        else:
+            held_back.append(event)
 
-    def _wake(self) -> None:
+    def _append(self, event: EventStatus) -> None:
+        self._numbered_events.append((self._next_number, event))
+        self._next_number += 1
+        self._wake_streams()
+
+    def _wake_streams(self) -> None:
         if self._loop is not None:
             with suppress(RuntimeError):  # the server's loop has ended
-                self._loop.call_soon_threadsafe(self._wake_readers)
+                self._loop.call_soon_threadsafe(self._set_wakeups)
 
-    def _wake_readers(self) -> None:
-        for news in self._readers:
-            news.set()
+    def _set_wakeups(self) -> None:
+        for wakeup in self._wakeups:
+            wakeup.set()
 
 
-async def _set_within(seconds: float, news: asyncio.Event) -> bool:
+async def _is_set_within(seconds: float, wakeup: asyncio.Event) -> bool:
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
-            return await news.wait()
+            return await wakeup.wait()
     return False
 
 
-def _block(number: int, event: EventStatus) -> bytes:
+def _encode_event(number: int, event: EventStatus) -> bytes:
     return b"id: %d\nevent: %s\ndata: %s\n\n" % (number, event.event.encode(), to_json(event))
 
 
-__all__ = ["Feed"]
+__all__ = ["EventFeed"]

@@ -1,4 +1,13 @@
-"""The endpoints of a run, inside a Starlette or FastAPI application of your own."""
+"""`sw.Endpoints`: the HTTP API of a run, mounted inside a user's own Starlette or FastAPI application.
+
+`run.serve()` starts a server of its own; this uses the application's server and event loop instead. The object is
+mounted before there is a run, and gets the run in the application's lifespan:
+
+    endpoints = sw.Endpoints(token_file="token")
+    app.mount("/run", endpoints)
+    async with endpoints.serving(graph.start()):  # in the lifespan
+        yield
+"""
 
 from __future__ import annotations
 
@@ -47,15 +56,18 @@ class Endpoints:
     ) -> None:
         verify = seconds_if_duration("sw.Endpoints", "verify", verify)
         with needing("sw.Endpoints", "ops"):
-            from streamweave_lab.http.server.access import ANY, Limits, find_token
+            from streamweave_lab.http.server.access import ANY_HOST, Limits
             from streamweave_lab.http.server.server import LOOPBACK, bracketed
+            from streamweave_lab.http.server.tokens import find_token
 
         self._token = find_token(token, token_file, os.environ, exposed=True)
-        if self._token.made:
+        if self._token.is_generated:
             raise ConfigError("Endpoints", ("there is no token; give token_file=, or set STREAMWEAVE_TOKEN_FILE",))
-        self._hosts = frozenset({*map(bracketed, hosts), *LOOPBACK} if hosts else {ANY})
-        self._limits, self._verify = limits or Limits(), verify
+        self._hosts = frozenset({*map(bracketed, hosts), *LOOPBACK} if hosts else {ANY_HOST})
+        self._limits = limits or Limits()
+        self._verify = verify
         self._app: ASGIApp | None = None
+        """The routes of the run that is being served; None outside `serving`."""
 
     @asynccontextmanager
     async def serving(
@@ -63,7 +75,8 @@ class Endpoints:
     ) -> AsyncIterator[Any]:
         """Answer for `run` during an `async with` block, and then drain or suspend it within `timeout` seconds.
 
-        Use this in the lifespan of your application. The block gets the run.
+        Use this in the lifespan of your application. The block gets the run. To drain is to finish all items and
+        close open windows; to suspend is to save the state in a checkpoint, from which a later run continues.
 
         Raises: ValueError for an unknown `end`, for "suspend" without a store, or if another run is being served.
         At the end: RunFailedError if the run has failed; StreamweaveError if it has dropped items or was not saved.
@@ -81,19 +94,21 @@ class Endpoints:
             raise ValueError(f'end="suspend" needs a store; pass store= to the start of {run.name!r}')
         if self._app is not None:
             raise ValueError("these Endpoints already serve a run; mount one Endpoints for each run")
-        internals = internals_of(run)
-        report_folded(internals, run.status(), port_limit())
-        internals._keep_recent()
+        internals = internals_of(run)  # the package's private interface of a run
+        report_folded(internals, run.status(), port_limit())  # an event, if the graph is too large for metrics per node
+        internals._keep_recent()  # record the last minutes, which `_fetch_past` returns for GET /past
         api = Api(run, self._token, self._limits, self._verify, internals._fetch_past)
-        api.loop, api.stream_seconds = asyncio.get_running_loop(), STREAM_SECONDS
-        self._token.emit_event = internals._tell
+        api.loop = asyncio.get_running_loop()
+        api.stream_seconds = STREAM_SECONDS
+        self._token.emit_event = internals._tell  # a renewed or broken token file becomes an event of the run
         self._app = application(api, self._hosts, exposed=True)
-        checking = asyncio.create_task(check_regularly([self._token.check_file] if self._token.is_from_file else []))
+        checks = [self._token.check_file] if self._token.is_from_file else []
+        checking = asyncio.create_task(check_regularly(checks))
         try:
             yield run
         finally:
             try:
-                await _end(run, end, timeout)
+                await _end_run(run, end, timeout)
             finally:
                 self._app = None
                 checking.cancel()
@@ -108,16 +123,17 @@ class Endpoints:
         if self._app is None:
             from streamweave_lab.http.problems import Problem, problem_response
 
-            what = "no run is served here now; use `async with endpoints.serving(graph.start())` in the lifespan"
-            return await problem_response(Problem(503, "refused", what))(scope, receive, send)
+            detail = "no run is served here now; use `async with endpoints.serving(graph.start())` in the lifespan"
+            return await problem_response(Problem(503, "refused", detail))(scope, receive, send)
+        # The routes know their paths without the prefix of the mount. They put `run_prefix` in front of their links.
         prefix = scope.get("root_path", "")
         state = {**scope.get("state", {}), "run_prefix": prefix}
-        inner = {**scope, "path": scope["path"].removeprefix(prefix) or "/", "root_path": "", "state": state}
-        return await self._app(inner, receive, send)
+        inner_scope = {**scope, "path": scope["path"].removeprefix(prefix) or "/", "root_path": "", "state": state}
+        return await self._app(inner_scope, receive, send)
 
 
-async def _end(run: Any, end: str, timeout: float) -> None:
-    """End the run. A loss is raised, so that it appears in the log of the server."""
+async def _end_run(run: Any, end: str, timeout: float) -> None:
+    """Drain or suspend the run. Raises: StreamweaveError for lost items or state, so that the server logs it."""
     if end == "suspend" and run.status().state in ("running", "paused"):
         report = await run.suspend(timeout)
         is_clean = report.committed and not report.dropped

@@ -1,4 +1,11 @@
-"""The verbs that clients asked for over HTTP: how far each has come, and its result."""
+"""Track the commands that HTTP clients give to a run, from the request to the result.
+
+A command such as "drain" or "pause" is called a verb. It may take longer than a request, so each POST begins an
+`Operation`, which the client polls by its id. The run carries out the verb on its own event loop and completes a
+future; everything here happens on the server's loop.
+
+A client may send an Idempotency-Key. A repeated request with that key gets the first operation, and begins no other.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +16,7 @@ from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -18,14 +25,14 @@ from streamweave_lab.http.models import Arguments
 from streamweave_lab.http.problems import Problem, problem_of, to_jsonable
 from streamweave_lab.status.document import Status
 
-KEPT = 256
+MAX_KEPT = 256
 """Operations that are remembered after they have ended, together with their idempotency keys."""
 
-LONGEST_TAP = 600.0
-"""Seconds after which a tap is cancelled."""
+MAX_TAP_SECONDS = 600.0
+"""Seconds after which a tap, the verb that waits for sample items at some ports, is cancelled."""
 
-STRANDED = 5.0
-"""Seconds that an ended run has to answer. After that its loop is gone and never will."""
+STRANDED_SECONDS = 5.0
+"""Seconds that an ended run has to answer a verb. After that, its loop is taken to be gone."""
 
 
 class ServableRun(Run, Protocol):
@@ -45,7 +52,9 @@ class Operation:
     id: str
     verb: str
     asked_at: float
+    """Wall time in seconds, like `ended_at`."""
     future: Future[Any]
+    """The run completes this with the verb's report, which is what the run's method returns."""
     released: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when the operation has ended, or when the server closes and nobody may wait any longer."""
     ended_at: float | None = None
@@ -54,17 +63,20 @@ class Operation:
     @property
     def state(self) -> str:
         """Return "running", "done" or "failed"."""
-        return "running" if not self.over else "done" if self.problem is None else "failed"
+        if not self.has_ended:
+            return "running"
+        return "done" if self.problem is None else "failed"
 
     @property
-    def over(self) -> bool:
+    def has_ended(self) -> bool:
         """Return whether the operation has ended."""
         return self.ended_at is not None
 
     def end(self, problem: Problem | None) -> None:
         """Mark the operation as ended: failed if there is a problem, else done."""
-        if not self.over:
-            self.ended_at, self.problem = SYSTEM_CLOCK.wall(), problem
+        if not self.has_ended:
+            self.ended_at = SYSTEM_CLOCK.wall()
+            self.problem = problem
             self.released.set()
 
     async def wait(self, seconds: float) -> bool:
@@ -72,7 +84,7 @@ class Operation:
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self.released.wait()
-        return self.over
+        return self.has_ended
 
     @cached_property
     def _report(self) -> Any:
@@ -91,92 +103,109 @@ class Operation:
             "state": self.state,
             "asked_at": self.asked_at,
             "ended_at": self.ended_at,
-            "progress": None if self.over else _progress(status, SYSTEM_CLOCK.wall() - self.asked_at),
+            "progress": None if self.has_ended else _progress(status, SYSTEM_CLOCK.wall() - self.asked_at),
             "result": self.result,
-            "problem": self.problem and self.problem.document(),
+            "problem": None if self.problem is None else self.problem.document(),
         }
+
+
+class _KeyedRequest(NamedTuple):
+    """The request that first used an idempotency key."""
+
+    verb: Verb
+    arguments: Arguments
+    operation_id: str
 
 
 class Operations:
     """The operations of one server. Call every method on the server's loop."""
 
-    def __init__(self, run: ServableRun, running: int) -> None:
-        self._run, self._most_running = run, running
-        self._all: dict[str, Operation] = {}
-        self._keys: dict[str, tuple[Any, str]] = {}
-        """Idempotency key -> (verb and arguments, id of the operation)"""
+    def __init__(self, run: ServableRun, max_running: int) -> None:
+        self._run = run
+        self._max_running = max_running
+        """The limit for running operations of each verb."""
+        self._by_id: dict[str, Operation] = {}
+        self._by_key: dict[str, _KeyedRequest] = {}
 
     def __iter__(self) -> Iterator[Operation]:
         """Iterate over a copy, newest first."""
-        return iter([*reversed(self._all.values())])
+        return iter([*reversed(self._by_id.values())])
 
-    def find(self, name: str) -> Operation:
+    def find(self, operation_id: str) -> Operation:
         """Return the operation with this id. Raises: Problem 404."""
-        found = self._all.get(name)
-        if found is None:
-            what = f"there is no operation {name!r}; GET /operations lists the last {KEPT}"
-            raise Problem(404, "not-found", what)
-        return found
+        operation = self._by_id.get(operation_id)
+        if operation is None:
+            detail = f"there is no operation {operation_id!r}; GET /operations lists the last {MAX_KEPT}"
+            raise Problem(404, "not-found", detail)
+        return operation
 
     def begin(self, verb: Verb, arguments: Arguments, *, why: str, request_id: str, key: str | None) -> Operation:
         """Ask the run for a verb, or return the operation that was begun with the same key. Raises: Problem."""
-        if key is not None and key in self._keys:
-            asked, name = self._keys[key]
-            if asked != (verb, arguments):
-                what = f"this Idempotency-Key was used for another request (operation {name}); use a new one"
-                raise Problem(422, "key-used", what)
-            return self._all[name]
+        if key is not None and key in self._by_key:
+            first = self._by_key[key]
+            if (first.verb, first.arguments) != (verb, arguments):
+                detail = (
+                    f"this Idempotency-Key was used for another request (operation {first.operation_id}); use a new one"
+                )
+                raise Problem(422, "key-used", detail)
+            return self._by_id[first.operation_id]
         self.end_stranded()
         # Counted for each verb, so that open taps, or reloads that a blocked loop does not take, never prevent a drain.
-        most = self._most_running
-        if sum(each.verb == verb and not each.over for each in self._all.values()) >= most:
-            what = f"{most} {verb} operations are running; wait for one to end, GET /operations lists them"
-            raise Problem(429, "too-many-operations", what, headers={"Retry-After": "5"})
-        operation = self._ask(verb, arguments, why, request_id)
+        running = [each for each in self._by_id.values() if each.verb == verb and not each.has_ended]
+        if len(running) >= self._max_running:
+            detail = (
+                f"{self._max_running} {verb} operations are running; wait for one to end, GET /operations lists them"
+            )
+            raise Problem(429, "too-many-operations", detail, headers={"Retry-After": "5"})
+        operation = self._start(verb, arguments, why, request_id)
         if key is not None:
-            self._keys[key] = ((verb, arguments), operation.id)
-        self._forget()
+            self._by_key[key] = _KeyedRequest(verb, arguments, operation.id)
+        self._forget_oldest()
         return operation
 
-    def _ask(self, verb: Verb, arguments: Arguments, why: str, request_id: str) -> Operation:
-        at, name = SYSTEM_CLOCK.wall(), secrets.token_hex(8)
+    def _start(self, verb: Verb, arguments: Arguments, why: str, request_id: str) -> Operation:
+        """Hand the verb to the run. If the run refuses at once, the operation fails like one that is refused later."""
+        asked_at = SYSTEM_CLOCK.wall()
+        args, kwargs = arguments
         try:
-            with acting("http", why, request_id):
-                future = self._run.ask(verb, *arguments[0], **arguments[1])
+            with acting("http", why, request_id):  # the run's events then say who asked, and why
+                future = self._run.ask(verb, *args, **kwargs)
         except Exception as error:
             future = Future()
             future.set_exception(error)
-        operation = self._all[name] = Operation(name, verb, at, future)
+        operation = Operation(secrets.token_hex(8), verb, asked_at, future)
+        self._by_id[operation.id] = operation
         loop = asyncio.get_running_loop()
-        future.add_done_callback(_on(loop, lambda: operation.end(_problem(operation))))
+        future.add_done_callback(_callback_on(loop, lambda: operation.end(_problem_if_failed(operation))))
         if verb == "tap":
-            loop.call_later(LONGEST_TAP, future.cancel)
+            loop.call_later(MAX_TAP_SECONDS, future.cancel)
         return operation
 
     def close(self) -> None:
         """Release every request that waits for an operation."""
-        for operation in self._all.values():
+        for operation in self._by_id.values():
             operation.released.set()
 
     def end_stranded(self) -> None:
         """End the operations that can never end themselves, because the run's loop closed before it answered them."""
-        for operation in self._all.values():
-            if operation.over or not self._run.settled:
+        for operation in self._by_id.values():
+            if operation.has_ended or not self._run.settled:  # settled: the run has ended completely
                 continue
-            ended = self._run.status().ended_at or 0.0
+            run_ended_at = self._run.status().ended_at or 0.0
             # abs(), because the clock may have been set back since.
-            if abs(SYSTEM_CLOCK.wall() - max(ended, operation.asked_at)) > STRANDED:
-                what = f"the run ended before it could {operation.verb}"
-                operation.end(Problem(409, "ended", what))
+            if abs(SYSTEM_CLOCK.wall() - max(run_ended_at, operation.asked_at)) > STRANDED_SECONDS:
+                detail = f"the run ended before it could {operation.verb}"
+                operation.end(Problem(409, "ended", detail))
 
-    def _forget(self) -> None:
-        ended = [name for name, each in self._all.items() if each.over]
-        for name in ended[: max(0, len(self._all) - KEPT)]:
-            del self._all[name]
-        self._keys = {key: asked for key, asked in self._keys.items() if asked[1] in self._all}
+    def _forget_oldest(self) -> None:
+        """Forget the oldest ended operations and their keys, so that at most MAX_KEPT remain if possible."""
+        ended = [operation_id for operation_id, each in self._by_id.items() if each.has_ended]
+        for operation_id in ended[: max(0, len(self._by_id) - MAX_KEPT)]:
+            del self._by_id[operation_id]
+        self._by_key = {key: first for key, first in self._by_key.items() if first.operation_id in self._by_id}
 
 
-def _on(loop: asyncio.AbstractEventLoop, call: Callable[[], None]) -> Callable[[Future[Any]], None]:
+def _callback_on(loop: asyncio.AbstractEventLoop, call: Callable[[], None]) -> Callable[[Future[Any]], None]:
     """Return a callback for a future that makes `call` on `loop`."""
 
     def done(_: Future[Any]) -> None:
@@ -186,7 +215,7 @@ def _on(loop: asyncio.AbstractEventLoop, call: Callable[[], None]) -> Callable[[
     return done
 
 
-def _problem(operation: Operation) -> Problem | None:
+def _problem_if_failed(operation: Operation) -> Problem | None:
     if operation.future.cancelled():
         return Problem(409, "ended", f"{operation.verb} was cancelled before it was done")
     error = operation.future.exception()

@@ -1,4 +1,12 @@
-"""The table of endpoints. The ASGI application and the OpenAPI page are made from it."""
+"""The table of all endpoints of a run's HTTP API. The ASGI application and the OpenAPI page are made from it.
+
+Each row of `TABLE` has a path, its handler, and the texts and types that describe it. The `_…_row` functions fill in
+what the rows of one kind share:
+
+- probes are the health checks for an orchestrator; like the metrics, they need no token;
+- questions look inside one node, and the table endpoints send a node's rows;
+- verbs are the commands, such as drain. Each POST begins an "operation", which the client can poll until it has ended.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +30,7 @@ from streamweave_lab.config.form import Form
 from streamweave_lab.engine.protocol import Verb
 from streamweave_lab.engine.questions import QUESTIONS
 from streamweave_lab.engine.questions.base import Question, adapter
-from streamweave_lab.engine.questions.peek import LONGEST_TEXT, Peek, Peeked
+from streamweave_lab.engine.questions.peek import LONGEST_TEXT, Peeked
 from streamweave_lab.engine.questions.settings import NodeSettings, SettingsQuestion
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
@@ -62,6 +70,7 @@ class Parameter:
 
     name: str
     place: str
+    """Either "path", "query" or "header"."""
     description: str
     schema: Mapping[str, Any]
     required: bool = False
@@ -74,6 +83,7 @@ class Endpoint:
     method: str
     path: str
     answer: Answer
+    """The handler."""
     summary: str
     description: str
     result: Any = None
@@ -82,62 +92,72 @@ class Endpoint:
     open: bool = False
     """Whether the endpoint needs no token."""
     body: type[Body] | None = None
+    """The model of the request's body."""
     verb: Verb | None = None
     parameters: tuple[Parameter, ...] = ()
     statuses: Mapping[int, str] = field(default_factory=lambda: {200: "The answer."})
+    """The statuses whose body is `result`, with their descriptions."""
     problems: tuple[int, ...] = ()
     """The error statuses, besides those that any endpoint can answer."""
 
 
 WAIT = Parameter(
-    "wait", "query", "Seconds to wait for the end of the operation.",
-    {"type": "number", "minimum": 0, "maximum": endpoints.LONGEST_WAIT},
-)  # fmt: skip
+    "wait",
+    "query",
+    "Seconds to wait for the end of the operation.",
+    {"type": "number", "minimum": 0, "maximum": endpoints.MAX_WAIT_SECONDS},
+)
 VERBOSE = Parameter("verbose", "query", "Answer with every check. Any value will do.", {"type": "string"})
-KEY = Parameter(
-    "Idempotency-Key", "header",
+IDEMPOTENCY_KEY = Parameter(
+    "Idempotency-Key",
+    "header",
     "A second request with the same key does nothing and answers with the first operation, while that is remembered.",
     {"type": "string", "pattern": "^[!-~]{1,255}$"},
-)  # fmt: skip
-LAST = Parameter(
-    "Last-Event-ID", "header", "Continue after this event; 0 begins with the oldest that is kept.",
+)
+LAST_EVENT_ID = Parameter(
+    "Last-Event-ID",
+    "header",
+    "Continue after this event; 0 begins with the oldest that is kept.",
     {"type": "string", "pattern": "^[0-9]{1,18}$"},
-)  # fmt: skip
-_SHORT = {"type": "string", "maxLength": LONGEST_TEXT}
-READER = Parameter("reader", "query", "Any name that no other client uses.", _SHORT)
+)
+_SHORT_TEXT = {"type": "string", "maxLength": LONGEST_TEXT}
+READER = Parameter("reader", "query", "Any name that no other client uses.", _SHORT_TEXT)
 PORT = Parameter("port", "query", 'Such as "parse.out". Without it, the reader is forgotten.', {"type": "string"})
-TEXT = Parameter("text", "query", "Only items that contain this text, in upper or lower case.", _SHORT)
+TEXT = Parameter("text", "query", "Only items that contain this text, in upper or lower case.", _SHORT_TEXT)
 NODE = Parameter("node", "query", "The name of the node.", {"type": "string"}, required=True)
 QUERY = Parameter("query", "query", "A JSON object with the arguments.", {"type": "string"})
-STARTED = Parameter("started_at", "query", "Refuse unless the run has this `started_at`.", {"type": "string"})
+STARTED_AT = Parameter("started_at", "query", "Refuse unless the run has this `started_at`.", {"type": "string"})
 ID = Parameter("id", "path", "The id of the operation.", {"type": "string", "minLength": 1}, required=True)
 
 
-def _open(path: str, answer: Answer, summary: str, description: str, result: Any = None, *media: str) -> Endpoint:
+def _open_row(path: str, answer: Answer, summary: str, description: str, result: Any = None, *media: str) -> Endpoint:
+    """Return the row of a GET that needs no token. `media` are the content types of its answer, by default JSON."""
     return Endpoint("GET", path, answer, summary, description, result, media or ("application/json",), open=True)
 
 
-def _probe(path: str, answer: Answer, summary: str, description: str) -> Endpoint:
+def _probe_row(path: str, answer: Answer, summary: str, description: str) -> Endpoint:
     statuses = {200: "Yes.", 503: "No, with the reasons."}
     return Endpoint(
         "GET", path, answer, summary, description, HealthDocument, open=True, parameters=(VERBOSE,), statuses=statuses
     )
 
 
-def _read(path: str, answer: Answer, summary: str, description: str, result: Any, **more: Any) -> Endpoint:
-    return Endpoint("GET", path, answer, summary, description, result, **more)
+def _get_row(path: str, answer: Answer, summary: str, description: str, result: Any, **fields: Any) -> Endpoint:
+    """Return the row of a GET that needs the token. `fields` are further fields of Endpoint."""
+    return Endpoint("GET", path, answer, summary, description, result, **fields)
 
 
-def _question(kind: type[Question[Any]]) -> Endpoint:
+def _question_row(kind: type[Question[Any]]) -> Endpoint:
+    """Return the row for a class of questions. Its docstring gives the texts, and its fields the parameters."""
     summary, _, description = inspect.cleandoc(kind.__doc__ or "").partition("\n")
     schemas = adapter(kind).json_schema()["properties"]
     parameters = tuple(
         NODE if name == "node" else Parameter(name, "query", f"See `{name}` in the description.", schema)
         for name, schema in schemas.items()
     )
-    return _read(
+    return _get_row(
         f"/{kind.name}",
-        question_endpoints.question(kind),
+        question_endpoints.question_endpoint(kind),
         summary.rstrip("."),
         description.strip() or summary,
         kind.answer_type,
@@ -146,13 +166,14 @@ def _question(kind: type[Question[Any]]) -> Endpoint:
     )
 
 
-def _rows(path: str, answer: Answer, summary: str, description: str) -> Endpoint:
+def _table_row(path: str, answer: Answer, summary: str, description: str) -> Endpoint:
     description += " Only what the graph's `redact` allows is sent, and secrets are masked."
-    parameters = (NODE, QUERY, STARTED)
-    return _read(path, answer, summary, description, dict[str, Any], parameters=parameters, problems=(404, 409, 422))
+    parameters = (NODE, QUERY, STARTED_AT)
+    return _get_row(path, answer, summary, description, dict[str, Any], parameters=parameters, problems=(404, 409, 422))
 
 
-def _act(verb: Verb, body: type[Body], summary: str, result: Any, *problems: int) -> Endpoint:
+def _verb_row(verb: Verb, body: type[Body], summary: str, result: Any, *problems: int) -> Endpoint:
+    """Return the row of POST /`verb`. `result` is the type of the report that the finished operation carries."""
     statuses = {200: "The operation ended within `wait`.", 202: "The operation has begun and continues."}
     description = (
         "Answers with the operation, and with its address in `Location`. With `wait`, answers when it has ended. "
@@ -161,77 +182,79 @@ def _act(verb: Verb, body: type[Body], summary: str, result: Any, *problems: int
     return Endpoint(
         "POST",
         f"/{verb}",
-        endpoints.act(verb, body),
+        endpoints.verb_endpoint(verb, body),
         summary,
         description,
         OperationDocument[result],
         body=body,
         verb=verb,
-        parameters=(WAIT, KEY),
+        parameters=(WAIT, IDEMPOTENCY_KEY),
         statuses=statuses,
         problems=(400, 409, 413, 422, *problems),
     )
 
 
+# The columns are: path, handler, summary, description, and the type of the answer. Those of a verb are: its name, the
+# model of the request, summary, and the type of its report.
 TABLE: tuple[Endpoint, ...] = (
-    _open("/", endpoints.index, "Index", "A page with links.", None, "text/html"),
-    _probe("/live", endpoints.live, "Is the run's event loop alive?",
-           "503 once it has been silent for 60 s: then a restart would help."),
-    _probe("/ready", endpoints.ready, "Is the run ready for work?", "503 as soon as a drain begins."),
-    _probe("/startup", endpoints.startup, "Has the run been restored and started?", "Once it has, this stays 200."),
-    _open("/metrics", endpoints.metrics, "All metrics, for Prometheus", "Text 0.0.4 unless OpenMetrics is asked for.",
-          None, "text/plain", "application/openmetrics-text"),
-    _open("/openapi.json", endpoints.openapi, "This description", "OpenAPI 3.1.", dict[str, Any]),
-    _read("/status", endpoints.status, "The run as it is now", "The whole Status document.", Status),
-    _read("/cluster", endpoints.cluster, "The shards and workers of the run", "Only of a run on several workers.",
-          ClusterDocument, problems=(404,)),
-    _read("/events", endpoints.events, "Events as they happen",
-          "Server-Sent Events: `id` is a rising number, `event` the event's name, `data` an EventStatus. Without "
-          "Last-Event-ID, only new events. A comment every 15 s.",
-          None, media=("text/event-stream",), parameters=(LAST,), problems=(422,)),
-    _read("/plan", endpoints.plan, "What a reload would change", "Reads the sources again, and changes nothing.",
-          PlanDocument, problems=(409, 422)),
-    _read("/config", endpoints.config, "The configuration in force", "Secrets are masked.", ConfigStatus,
-          problems=(404,)),
-    _read("/config/form", endpoints.form, "The settings as a form",
-          "The type, limits, choices, description and value of each field. Secrets are masked.", Form),
-    _read("/config/history", endpoints.history, "All configuration versions", "Newest first.", HistoryDocument),
-    _read("/topology", endpoints.topology, "The drawing of the graph", "As Mermaid text and as SVG.", TopologyDocument,
-          problems=(404,)),
-    _read("/items", question_endpoints.question(Peek), "The latest items of a port, as text",
-          "What has passed since this reader last asked. A reader that does not ask for 3 s is forgotten.", Peeked,
-          parameters=(READER, PORT, TEXT), problems=(404, 409, 422)),
-    _read("/arguments", question_endpoints.question(SettingsQuestion), "What a node was made with",
-          "Secrets are masked.", NodeSettings, parameters=(NODE,), problems=(404,)),
-    _read("/past", question_endpoints.past, "The last ten minutes, and the runs before this one",
-          "Oldest first: how each run ended, its last Status, and some earlier ones. Earlier runs need a store.", Past),
-    *map(_question, QUESTIONS.values()),
-    _rows("/table", table_endpoints.page, "One page of a node's table, as text",
-          "The query may have `sort`, `descending`, `bars`, `start` (up to 10,000 if sorted), and `rows` up to 200."),
-    _rows("/table/values", table_endpoints.values, "All values of a node's table",
-          "`names` and `columns`; more than 1,000,000 rows or 100 MB are refused. A value that JSON lacks is an object "
-          "with one member, which names its type."),
-    _rows("/table/check", table_endpoints.check, "Whether a node has a table",
-          "`problem` says why the query's `table` or `chart` does not fit the rows."),
-    _rows("/chart", table_endpoints.chart, "What has changed in a node's chart",
-          "For `plot()` of an attached run. A chart that does not ask for 60 s is forgotten."),
-    _read("/operations", endpoints.operations, "The latest operations",
-          "Newest first. The items of a tap are only in the operation itself.", OperationsDocument),
-    _read("/operations/{id}", endpoints.operation, "How far an operation has come",
-          "With `wait`, answers when it has ended.", OperationDocument[Any], parameters=(ID, WAIT),
-          problems=(404, 422)),
-    _act("drain", TimeoutBody, "Take in nothing new, finish everything, and stop", Drained),
-    _act("suspend", TimeoutBody, "Save everything in a checkpoint, and stop", Checkpointed),
-    _act("stop", EmptyBody, "Stop now; items in flight are dropped and counted", Stopped),
-    _act("reload", ReloadBody, "Read the configuration's sources again, and apply the changes", Reloaded),
-    _act("configure", ConfigureBody, "Change values of the configuration, on a barrier", Reloaded),
-    _act("rollback", RollbackBody, "Go back to an earlier configuration version", Reloaded),
-    _act("checkpoint", EmptyBody, "Save the state of the whole graph", Checkpointed),
-    _act("savepoint", SavepointBody, "Save the state of the whole graph under a name, and keep it", Savepoint),
-    _act("pause", EmptyBody, "Pause the run", None),
-    _act("resume", EmptyBody, "Resume a paused run", None),
-    _act("step", StepBody, "Let a paused run process some items", Stepped),
-    _act("tap", TapBody, "Show items that pass some ports", Tapped),
+    _open_row("/", endpoints.index, "Index", "A page with links.", None, "text/html"),
+    _probe_row("/live", endpoints.live, "Is the run's event loop alive?",
+        "503 once it has been silent for 60 s: then a restart would help."),
+    _probe_row("/ready", endpoints.ready, "Is the run ready for work?", "503 as soon as a drain begins."),
+    _probe_row("/startup", endpoints.startup, "Has the run been restored and started?", "Once it has, this stays 200."),
+    _open_row("/metrics", endpoints.metrics, "All metrics, for Prometheus",
+        "Text 0.0.4 unless OpenMetrics is asked for.", None, "text/plain", "application/openmetrics-text"),
+    _open_row("/openapi.json", endpoints.openapi, "This description", "OpenAPI 3.1.", dict[str, Any]),
+    _get_row("/status", endpoints.status, "The run as it is now", "The whole Status document.", Status),
+    _get_row("/cluster", endpoints.cluster, "The shards and workers of the run", "Only of a run on several workers.",
+        ClusterDocument, problems=(404,)),
+    _get_row("/events", endpoints.events, "Events as they happen",
+        "Server-Sent Events: `id` is a rising number, `event` the event's name, `data` an EventStatus. Without "
+        "Last-Event-ID, only new events. A comment every 15 s.",
+        None, media=("text/event-stream",), parameters=(LAST_EVENT_ID,), problems=(422,)),
+    _get_row("/plan", endpoints.plan, "What a reload would change", "Reads the sources again, and changes nothing.",
+        PlanDocument, problems=(409, 422)),
+    _get_row("/config", endpoints.config, "The configuration in force", "Secrets are masked.", ConfigStatus,
+        problems=(404,)),
+    _get_row("/config/form", endpoints.form, "The settings as a form",
+        "The type, limits, choices, description and value of each field. Secrets are masked.", Form),
+    _get_row("/config/history", endpoints.history, "All configuration versions", "Newest first.", HistoryDocument),
+    _get_row("/topology", endpoints.topology, "The drawing of the graph", "As Mermaid text and as SVG.",
+        TopologyDocument, problems=(404,)),
+    _get_row("/items", question_endpoints.items, "The latest items of a port, as text",
+        "What has passed since this reader last asked. A reader that does not ask for 3 s is forgotten.", Peeked,
+        parameters=(READER, PORT, TEXT), problems=(404, 409, 422)),
+    _get_row("/arguments", question_endpoints.question_endpoint(SettingsQuestion), "What a node was made with",
+        "Secrets are masked.", NodeSettings, parameters=(NODE,), problems=(404,)),
+    _get_row("/past", question_endpoints.past, "The last ten minutes, and the runs before this one",
+        "Oldest first: how each run ended, its last Status, and some earlier ones. Earlier runs need a store.", Past),
+    *map(_question_row, QUESTIONS.values()),
+    _table_row("/table", table_endpoints.page, "One page of a node's table, as text",
+        "The query may have `sort`, `descending`, `bars`, `start` (up to 10,000 if sorted), and `rows` up to 200."),
+    _table_row("/table/values", table_endpoints.values, "All values of a node's table",
+        "`names` and `columns`; more than 1,000,000 rows or 100 MB are refused. A value that JSON lacks is an object "
+        "with one member, which names its type."),
+    _table_row("/table/check", table_endpoints.check, "Whether a node has a table",
+        "`problem` says why the query's `table` or `chart` does not fit the rows."),
+    _table_row("/chart", table_endpoints.chart, "What has changed in a node's chart",
+        "For `plot()` of an attached run. A chart that does not ask for 60 s is forgotten."),
+    _get_row("/operations", endpoints.operations, "The latest operations",
+        "Newest first. The items of a tap are only in the operation itself.", OperationsDocument),
+    _get_row("/operations/{id}", endpoints.operation, "How far an operation has come",
+        "With `wait`, answers when it has ended.", OperationDocument[Any], parameters=(ID, WAIT),
+        problems=(404, 422)),
+    _verb_row("drain", TimeoutBody, "Take in nothing new, finish everything, and stop", Drained),
+    _verb_row("suspend", TimeoutBody, "Save everything in a checkpoint, and stop", Checkpointed),
+    _verb_row("stop", EmptyBody, "Stop now; items in flight are dropped and counted", Stopped),
+    _verb_row("reload", ReloadBody, "Read the configuration's sources again, and apply the changes", Reloaded),
+    _verb_row("configure", ConfigureBody, "Change values of the configuration, on a barrier", Reloaded),
+    _verb_row("rollback", RollbackBody, "Go back to an earlier configuration version", Reloaded),
+    _verb_row("checkpoint", EmptyBody, "Save the state of the whole graph", Checkpointed),
+    _verb_row("savepoint", SavepointBody, "Save the state of the whole graph under a name, and keep it", Savepoint),
+    _verb_row("pause", EmptyBody, "Pause the run", None),
+    _verb_row("resume", EmptyBody, "Resume a paused run", None),
+    _verb_row("step", StepBody, "Let a paused run process some items", Stepped),
+    _verb_row("tap", TapBody, "Show items that pass some ports", Tapped),
 )  # fmt: skip
 
 
@@ -251,21 +274,24 @@ def application(api: Api, hosts: frozenset[str], *, exposed: bool) -> Starlette:
 
     The application waits for the run's loop only if a client asks for that; every other answer is made at once.
     """
-    described = _description()
-    api.openapi = to_json(described | {"info": described["info"] | {"title": f"Run {api.run.name}"}})
+    document = _description()  # shared by all servers, so the title goes into a copy
+    info = document["info"] | {"title": f"Run {api.run.name}"}
+    api.openapi = to_json(document | {"info": info})
     app = Starlette(
-        routes=[Route(each.path, _answer(api, each), methods=[each.method]) for each in TABLE],
+        routes=[Route(each.path, _guarded_handler(api, each), methods=[each.method]) for each in TABLE],
         middleware=[Middleware(Guard, hosts=hosts, limits=api.limits, exposed=exposed)],
-        exception_handlers={Problem: _problem, HTTPException: _no_route},
+        exception_handlers={Problem: _on_problem, HTTPException: _on_no_route},
     )
     app.router.redirect_slashes = False
     return app
 
 
-def _answer(api: Api, endpoint: Endpoint) -> Callable[[Request], Awaitable[Response]]:
+def _guarded_handler(api: Api, endpoint: Endpoint) -> Callable[[Request], Awaitable[Response]]:
+    """Return the endpoint's handler for Starlette: it first checks the token, and turns every error into a Problem."""
+
     async def answer(request: Request) -> Response:
         if endpoint.path not in PROBES:
-            await api.turn()
+            await api.wait_for_turn()  # a queue that probes skip, so that they stay fast under load
         if not endpoint.open:
             demand_token(api.token, api.wrong_tokens, request)
         try:
@@ -281,24 +307,26 @@ def _answer(api: Api, endpoint: Endpoint) -> Callable[[Request], Awaitable[Respo
     return answer
 
 
-async def _problem(_: Request, problem: Exception) -> Response:
+async def _on_problem(_: Request, problem: Exception) -> Response:
     assert isinstance(problem, Problem)  # noqa: S101 - registered for this class only
     return problem_response(problem)
 
 
-async def _no_route(request: Request, error: Exception) -> Response:
+async def _on_no_route(request: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)  # noqa: S101 - registered for this class only
     if error.status_code == 405:
         allowed = (error.headers or {}).get("Allow", "")
-        kind, what = "method", f"use {allowed} here, not {request.method}"
+        kind = "method"
+        detail = f"use {allowed} here, not {request.method}"
     else:
-        kind, what = "not-found", "there is nothing here; GET /openapi.json lists every endpoint"
-    return problem_response(Problem(error.status_code, kind, what, headers=error.headers))
+        kind = "not-found"
+        detail = "there is nothing here; GET /openapi.json lists every endpoint"
+    return problem_response(Problem(error.status_code, kind, detail, headers=error.headers))
 
 
 # --- The OpenAPI page ---
 
-ERRORS = {
+_ERROR_DESCRIPTIONS = {
     400: "The request, its Host header or its body is malformed.",
     401: "The token is missing or wrong.",
     404: "There is no such thing.",
@@ -316,7 +344,7 @@ def _description() -> dict[str, Any]:
     schemas, components = _schemas()
     paths: dict[str, dict[str, Any]] = {}
     for endpoint in TABLE:
-        paths.setdefault(endpoint.path, {})[endpoint.method.lower()] = _operation(endpoint, schemas)
+        paths.setdefault(endpoint.path, {})[endpoint.method.lower()] = _describe_endpoint(endpoint, schemas)
     return {
         "openapi": "3.1.0",
         "info": {
@@ -336,24 +364,25 @@ def _description() -> dict[str, Any]:
 
 def _schemas() -> tuple[dict[Any, Any], dict[str, Any]]:
     """Return the schema of each type in the table, and the schemas that these refer to."""
-    kinds: dict[Any, JsonSchemaMode] = {ProblemDocument: "serialization"}
-    kinds |= {each.result: "serialization" for each in TABLE if each.result is not None}
-    kinds |= {each.body: "validation" for each in TABLE if each.body is not None}
-    inputs = [(kind, mode, TypeAdapter(kind)) for kind, mode in kinds.items()]
-    found, rest = TypeAdapter.json_schemas(inputs, ref_template="#/components/schemas/{model}")
-    return {kind: schema for (kind, _), schema in found.items()}, rest.get("$defs", {})
+    mode_by_type: dict[Any, JsonSchemaMode] = {ProblemDocument: "serialization"}
+    mode_by_type |= {each.result: "serialization" for each in TABLE if each.result is not None}
+    mode_by_type |= {each.body: "validation" for each in TABLE if each.body is not None}
+    inputs = [(kind, mode, TypeAdapter(kind)) for kind, mode in mode_by_type.items()]
+    schemas, definitions = TypeAdapter.json_schemas(inputs, ref_template="#/components/schemas/{model}")
+    return {kind: schema for (kind, _), schema in schemas.items()}, definitions.get("$defs", {})
 
 
-def _operation(endpoint: Endpoint, schemas: dict[Any, Any]) -> dict[str, Any]:
+def _describe_endpoint(endpoint: Endpoint, schemas: dict[Any, Any]) -> dict[str, Any]:
+    """Return the endpoint's Operation Object of OpenAPI."""
     described: dict[str, Any] = {
-        "operationId": _name(endpoint),
+        "operationId": _operation_id(endpoint),
         "summary": endpoint.summary,
         "description": endpoint.description,
         "security": [] if endpoint.open else [{"token": []}],
-        "responses": _responses(endpoint, schemas),
+        "responses": _describe_responses(endpoint, schemas),
     }
     if endpoint.parameters:
-        described["parameters"] = [_parameter(each) for each in endpoint.parameters]
+        described["parameters"] = [_describe_parameter(each) for each in endpoint.parameters]
     if body := endpoint.body:
         content = {"application/json": {"schema": schemas[body], "example": body.example}}
         required = any(each.is_required() for each in body.model_fields.values())
@@ -361,22 +390,27 @@ def _operation(endpoint: Endpoint, schemas: dict[Any, Any]) -> dict[str, Any]:
     return described
 
 
-def _responses(endpoint: Endpoint, schemas: dict[Any, Any]) -> dict[str, Any]:
-    schema = {} if endpoint.result is None else {"schema": schemas[endpoint.result]}
-    content = {media: schema or {"schema": {"type": "string"}} for media in endpoint.media}
-    responses: dict[str, Any] = {str(s): {"description": d, "content": content} for s, d in endpoint.statuses.items()}
-    problems = {400, 429, 431, *endpoint.problems} | (set() if endpoint.open else {401})
+def _describe_responses(endpoint: Endpoint, schemas: dict[Any, Any]) -> dict[str, Any]:
+    schema = {"type": "string"} if endpoint.result is None else schemas[endpoint.result]
+    content = {media: {"schema": schema} for media in endpoint.media}
+    responses: dict[str, Any] = {
+        str(status): {"description": description, "content": content}
+        for status, description in endpoint.statuses.items()
+    }
+    problems = {400, 429, 431, *endpoint.problems}  # `Guard` may refuse any request with the first three
+    if not endpoint.open:
+        problems.add(401)
     for status in sorted(problems):
         problem = {"application/problem+json": {"schema": schemas[ProblemDocument]}}
-        responses[str(status)] = {"description": ERRORS[status], "content": problem}
+        responses[str(status)] = {"description": _ERROR_DESCRIPTIONS[status], "content": problem}
     if endpoint.body is not None:
-        where = {"description": "The address of the operation.", "schema": {"type": "string"}}
+        location = {"description": "The address of the operation.", "schema": {"type": "string"}}
         for status in endpoint.statuses:
-            responses[str(status)]["headers"] = {"Location": where}
+            responses[str(status)]["headers"] = {"Location": location}
     return responses
 
 
-def _parameter(parameter: Parameter) -> dict[str, Any]:
+def _describe_parameter(parameter: Parameter) -> dict[str, Any]:
     return {
         "name": parameter.name,
         "in": parameter.place,
@@ -386,6 +420,7 @@ def _parameter(parameter: Parameter) -> dict[str, Any]:
     }
 
 
-def _name(endpoint: Endpoint) -> str:
+def _operation_id(endpoint: Endpoint) -> str:
+    """Return the name of the endpoint for generated clients, such as "get_config_form"."""
     words = endpoint.path.strip("/").replace("{", "").replace("}", "").replace(".json", "").replace("/", "_")
     return f"{endpoint.method.lower()}_{words or 'index'}"

@@ -1,4 +1,11 @@
-"""Serve a run over HTTP from a thread of its own, which answers even while the run's event loop is blocked."""
+"""Serve a run over HTTP from a thread of its own, which answers even while the run's event loop is blocked.
+
+`run.serve()` calls `serve`, which checks the token and the certificate, opens the port, and starts uvicorn in a
+`_ServerThread`. The user gets a `Server`, the handle to close it. The endpoints are listed in `routes.py`.
+
+The thread reaches the run only through a `RunLink`, which becomes a weak reference when the run ends. So an ended run
+is served as long as the user holds it or its Server; after that, both the run and the thread go away.
+"""
 
 from __future__ import annotations
 
@@ -21,19 +28,13 @@ from streamweave_lab.extras import needing
 with needing("run.serve()", "ops"):
     import uvicorn
 
-    from streamweave_lab.http.server.access import ANY, Limits, Token, find_token
-    from streamweave_lab.http.server.connections import (
-        AT_ONCE,
-        CHECK_SECONDS,
-        BoundedListener,
-        Certificate,
-        File,
-        certificate_of,
-        limited_protocol,
-    )
+    from streamweave_lab.http.server.access import ANY_HOST, Limits
+    from streamweave_lab.http.server.certificate import Certificate, File, certificate_of
+    from streamweave_lab.http.server.connections import ACCEPTS_PER_TURN, BoundedListener, limited_protocol
     from streamweave_lab.http.server.endpoints import Api
     from streamweave_lab.http.server.operations import ServableRun
     from streamweave_lab.http.server.routes import application
+    from streamweave_lab.http.server.tokens import Token, find_token
     from streamweave_lab.ops.metrics.series_limit import port_limit, report_folded
 
 if TYPE_CHECKING:
@@ -41,16 +42,19 @@ if TYPE_CHECKING:
 
     from streamweave_lab.recording.past import Past
 
-_EXPOSED = (
+_EXPOSED_MESSAGE = (
     "other machines can reach this address, and there is no token; give token_file= (or set STREAMWEAVE_TOKEN_FILE), "
     "or serve on 127.0.0.1 and reach it through a tunnel, such as ssh -L"
 )
-_REMEDIES = {
+_REMEDY_BY_ERRNO = {
     errno.EADDRINUSE: "end the program that uses it, or give port=0 to take a free one",
     errno.EACCES: "ports below 1024 need administrator rights; use a higher one",
 }
 _LARGEST_PORT = 65535
 CLOSE_SECONDS = 5.0
+"""The longest wait for the thread of a server to end."""
+CHECK_SECONDS = 1.0
+"""Seconds between two checks whether the files of the token and the certificate have been renewed."""
 LOOPBACK = frozenset({"localhost", "127.0.0.1", "[::1]"})
 
 
@@ -92,18 +96,26 @@ def serve(
         raise ConfigError(
             f"run {run.name!r}", (f"port {port} is out of range; use 1 to {_LARGEST_PORT}, or 0 for any free port",)
         )
-    loopback = _is_loopback(host)
-    found = token_for(run.name, host, token, token_file)
+    is_loopback = _is_loopback(host)
+    server_token = token_for(run.name, host, token, token_file)
     certificate = certificate_of(certfile, keyfile)
     for earlier in [each for each in _servers if (each.port, each.name) == (port, run.name)]:
         earlier.close(CLOSE_SECONDS)
-    allowed = {*map(bracketed, hosts), *LOOPBACK, bracketed(host)} if hosts or loopback else {ANY}
+    checks_host = is_loopback or bool(hosts)
+    allowed_hosts = {*map(bracketed, hosts), *LOOPBACK, bracketed(host)} if checks_host else {ANY_HOST}
     listening = _listen(host, port)
-    internals = internals_of(run)
-    report_folded(internals, run.status(), port_limit())
-    internals._keep_recent()
+    internals = internals_of(run)  # the package's private interface of a run
+    report_folded(internals, run.status(), port_limit())  # an event, if the graph is too large for metrics per node
+    internals._keep_recent()  # record the last minutes, for GET /past
     thread = _ServerThread(
-        run, listening, found, not loopback, frozenset(allowed), certificate, limits or Limits(), verify
+        run,
+        listening,
+        token=server_token,
+        exposed=not is_loopback,
+        hosts=frozenset(allowed_hosts),
+        certificate=certificate,
+        limits=limits or Limits(),
+        verify=verify,
     )
     _servers.add(thread)
     return Server(run, thread, _url(host, thread.port, tls=certificate is not None))
@@ -119,7 +131,7 @@ def check(
     keyfile: File | None = None,
 ) -> None:
     """Check that a run `name` could be served, before there is one. Raises: the errors of `serve`."""
-    token_for(name, host, None, token_file)
+    token_for(name, host, token=None, token_file=token_file)
     certificate_of(certfile, keyfile)
     _listen(host, port).close()
 
@@ -127,10 +139,10 @@ def check(
 def token_for(name: str, host: str, token: str | None, token_file: File | None) -> Token:
     """Return the token for run `name` at `host`. Raises: ConfigError if it cannot be used, or is needed and missing."""
     exposed = not _is_loopback(host)
-    found = find_token(token, token_file, os.environ, exposed=exposed)
-    if found.made and exposed:
-        raise ConfigError(f"run {name!r} on {host!r}", (_EXPOSED,))
-    return found
+    server_token = find_token(token, token_file, os.environ, exposed=exposed)
+    if server_token.is_generated and exposed:
+        raise ConfigError(f"run {name!r} on {host!r}", (_EXPOSED_MESSAGE,))
+    return server_token
 
 
 class Server:
@@ -140,7 +152,9 @@ class Server:
     """
 
     def __init__(self, run: ServableRun, thread: _ServerThread, url: str) -> None:
-        self.run, self.url, self.port = run, url, thread.port
+        self.run = run
+        self.url = url
+        self.port = thread.port
         self._thread = thread
 
     def __repr__(self) -> str:
@@ -159,7 +173,8 @@ class Server:
 
     @property
     def _has_sent_tables(self) -> bool:
-        return self._thread._api.reading.is_used
+        """Whether a client has asked for a table. The command line then serves an ended run a little longer."""
+        return self._thread._api.table_threads.is_used
 
     def close(self, timeout: Duration = CLOSE_SECONDS) -> None:
         """Stop answering and free the port, within `timeout` seconds. The run continues. Safe to call twice."""
@@ -176,6 +191,7 @@ class _ServerThread:
         self,
         run: ServableRun,
         listening: socket.socket,
+        *,
         token: Token,
         exposed: bool,
         hosts: frozenset[str],
@@ -183,18 +199,19 @@ class _ServerThread:
         limits: Limits,
         verify: float,
     ) -> None:
-        self.name, self.port = run.name, int(listening.getsockname()[1])
-        self.token, self._certificate = token, certificate
+        self.name = run.name
+        self.port = int(listening.getsockname()[1])
+        self.token = token
+        self._certificate = certificate
         self._listener = BoundedListener(listening, limits.arriving)
         self._link = RunLink(run)
-        self._run = cast("ServableRun", self._link)
-        files = certificate.files if certificate is not None else (None, None)
-        self._api = Api(self._run, token, limits, verify, self._link._fetch_past)
+        certfile, keyfile = certificate.files if certificate is not None else (None, None)
+        self._api = Api(cast("ServableRun", self._link), token, limits, verify, self._link._fetch_past)
         self._uvicorn = uvicorn.Server(
             uvicorn.Config(
                 application(self._api, hosts, exposed=exposed),
                 http=limited_protocol(limits, self._listener),
-                backlog=AT_ONCE,
+                backlog=ACCEPTS_PER_TURN,
                 ws="none",
                 lifespan="off",
                 log_config=None,
@@ -203,13 +220,14 @@ class _ServerThread:
                 proxy_headers=False,
                 timeout_graceful_shutdown=1,
                 h11_max_incomplete_event_size=limits.head,
-                ssl_certfile=files[0],
-                ssl_keyfile=files[1],
+                ssl_certfile=certfile,
+                ssl_keyfile=keyfile,
             )
         )
         self._thread = threading.Thread(target=self._serve, name=f"serve {run.name}", daemon=True)
         self._thread.start()
         self._stop_with_run = weakref.finalize(run, self.stop)
+        """Stops the server when the run is garbage collected."""
         self._stop_with_run.atexit = False
 
     @property
@@ -229,13 +247,14 @@ class _ServerThread:
         self._thread.join(timeout)
 
     def _serve(self) -> None:
-        # A loop of its own, whatever the kernel's policy is. Outside the main thread there are no signal handlers.
-        with asyncio.Runner(loop_factory=_Loop) as runner, self._listener:
+        # A loop of its own, whatever policy Jupyter has set. In this thread, uvicorn installs no signal handlers.
+        with asyncio.Runner(loop_factory=_ServerLoop) as runner, self._listener:
             self._api.loop = runner.get_loop()
-            runner.run(self._answer())
+            runner.run(self._serve_until_stopped())
 
-    async def _answer(self) -> None:
-        config, certificate = self._uvicorn.config, self._certificate
+    async def _serve_until_stopped(self) -> None:
+        config = self._uvicorn.config
+        certificate = self._certificate
         config.load()
         emit = self._link._tell
         checks: list[Callable[[], None]] = []
@@ -249,22 +268,25 @@ class _ServerThread:
         await self._uvicorn.serve(sockets=[self._listener])
         checking.cancel()
         loop = asyncio.get_running_loop()
-        assert isinstance(loop, _Loop)  # noqa: S101 - see _serve
+        assert isinstance(loop, _ServerLoop)  # noqa: S101 - `_serve` has made it
         await loop.abort_connections()
 
 
 _servers: weakref.WeakSet[_ServerThread] = weakref.WeakSet()
+"""The servers of this process, so that `serve` can close an earlier one on the same port."""
 
 
 async def check_regularly(checks: list[Callable[[], None]]) -> None:
     """Check the token and certificate files again and again, because they may be renewed."""
-    while checks:
+    if not checks:
+        return
+    while True:
         await asyncio.sleep(CHECK_SECONDS)
         for check in checks:
             check()
 
 
-class _Loop(asyncio.SelectorEventLoop):
+class _ServerLoop(asyncio.SelectorEventLoop):
     """The event loop of a server. A TLS handshake has as much time as a request."""
 
     async def create_server(self, *args: Any, **kwargs: Any) -> Any:
@@ -281,21 +303,22 @@ class _Loop(asyncio.SelectorEventLoop):
 
 
 class RunLink:
-    """Passes on every attribute of a run. Keeps the run in memory until it has ended, and no longer.
+    """A proxy that passes on every attribute of a run. It keeps the run in memory until it has ended, and no longer.
 
     Raises: ReferenceError for every attribute once the run is gone.
     """
 
     def __init__(self, run: Any) -> None:
-        self._run = weakref.ref(run)
-        self._running: Any = run
-        run.on_end(self._release)
+        self._weak_run = weakref.ref(run)
+        self._strong_run: Any = run
+        """Keeps the run in memory; None once it has ended."""
+        run.on_end(self._drop_strong_reference)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._linked_run(), name)
 
     def _linked_run(self) -> Any:
-        run = self._run()
+        run = self._weak_run()
         if run is None:
             raise ReferenceError("the run has ended, and nothing refers to it any more")
         return run
@@ -305,13 +328,14 @@ class RunLink:
 
     def _tell(self, event: str, message: str, level: str = "info") -> None:
         """Add an event to the run, or do nothing if it is gone."""
-        internals_of(self._run())._tell(event, message, level)
+        internals_of(self._weak_run())._tell(event, message, level)
 
     async def _fetch_past(self) -> Past:
+        """Return the recorded history of the run."""
         return await internals_of(self._linked_run())._fetch_past()
 
-    def _release(self) -> None:
-        self._running = None
+    def _drop_strong_reference(self) -> None:
+        self._strong_run = None
 
 
 # --- Addresses ---
@@ -327,15 +351,17 @@ def _is_loopback(host: str) -> bool:
 
 
 def _listen(host: str, port: int) -> socket.socket:
+    """Return a socket that listens on the address. Raises: OSError that says what to do."""
     try:
-        found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+        addresses = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
         # "localhost" may be an IPv4 and an IPv6 address; all clients try IPv4.
-        family, _, _, _, address = min(found, key=lambda each: each[0] != socket.AF_INET)
+        ipv4_addresses = [each for each in addresses if each[0] == socket.AF_INET]
+        family, _, _, _, address = (ipv4_addresses or addresses)[0]
         return socket.create_server(address[:2], family=family, backlog=512)
     except OSError as error:
-        # Not its strerror, to which create_server adds the address.
+        # create_server adds the address to strerror, and our message has it already. So look up the plain text.
         why = error.strerror if isinstance(error, socket.gaierror) else os.strerror(error.errno or 0)
-        remedy = _REMEDIES.get(error.errno or 0, "use an address of this machine")
+        remedy = _REMEDY_BY_ERRNO.get(error.errno or 0, "use an address of this machine")
         raise OSError(error.errno, f"cannot listen on {host} port {port}: {why}; {remedy}") from error
 
 

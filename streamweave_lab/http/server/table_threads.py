@@ -1,4 +1,8 @@
-"""The threads in which a server reads tables, and what it keeps for the charts that clients follow."""
+"""The threads in which an HTTP server reads the tables of nodes, and its cache of chart data.
+
+Reading a large table takes long. So `table_endpoints.py` does it here, in a few threads, and blocks neither the run
+nor the server. A client polls its chart for changes, and the server's side of that chart is cached between requests.
+"""
 
 from __future__ import annotations
 
@@ -11,37 +15,38 @@ from streamweave_lab.threads import in_thread
 
 T = TypeVar("T")
 
-MOST_THREADS = 3
+MAX_THREADS = 3
 WAIT_SECONDS = 30.0
 """How long a request waits for a thread."""
-MOST_CHARTS = 32
+MAX_CHARTS = 32
 CHART_SECONDS = 60.0
-"""How long the points of a chart are kept after it last asked."""
+"""How long the points of a chart are kept after its last request."""
 
 
-class Reading:
-    """Use it on the server's loop. It has no thread, timer or point while nobody asks."""
+class TableThreads:
+    """The threads and the chart cache of one server. Use it on the server's loop."""
 
     def __init__(self) -> None:
         self.is_used = False
         """Whether anybody has asked for a table or a chart."""
-        self._free = asyncio.Semaphore(MOST_THREADS)
+        self._free_threads = asyncio.Semaphore(MAX_THREADS)
         self._charts: dict[object, tuple[Any, asyncio.TimerHandle]] = {}
-        """The one that asked longest ago first."""
+        """By key: a chart, and the timer that drops it. The least recently used is first."""
 
     async def in_thread(self, read: Callable[[], T]) -> T:
-        """Return what `read` returns. Neither the run's loop nor the server's waits for it."""
+        """Call `read` in a thread, and return its result. Raises: Problem 409 if no thread becomes free in time."""
         self.is_used = True
         try:
-            await asyncio.wait_for(self._free.acquire(), WAIT_SECONDS)
+            await asyncio.wait_for(self._free_threads.acquire(), WAIT_SECONDS)
         except TimeoutError:
             raise Problem(409, "silent", "the process is busy with other tables; ask again later") from None
         answer = asyncio.wrap_future(in_thread(read, "streamweave table"))
-        answer.add_done_callback(lambda _: self._free.release())
+        answer.add_done_callback(lambda _: self._free_threads.release())
+        # Shielded, because a cancelled request must not free the slot while its thread still reads.
         return await asyncio.shield(answer)
 
     def take_chart(self, key: object) -> Any:
-        """Return what was kept for a chart, or None. It is kept no longer, so only one thread can use it."""
+        """Remove a chart from the cache and return it, or None. So only one thread at a time can use it."""
         if key not in self._charts:
             return None
         chart, timer = self._charts.pop(key)
@@ -49,8 +54,9 @@ class Reading:
         return chart
 
     def keep_chart(self, key: object, chart: Any) -> None:
-        """Keep something for the next request of a chart. One that was forgotten reads its node again."""
-        self.take_chart(key)
-        if len(self._charts) >= MOST_CHARTS:
+        """Cache a chart for its next request. If it is dropped before that, the request reads the node anew."""
+        self.take_chart(key)  # drops an older entry and its timer
+        if len(self._charts) >= MAX_CHARTS:
             self.take_chart(next(iter(self._charts)))
-        self._charts[key] = chart, asyncio.get_running_loop().call_later(CHART_SECONDS, self.take_chart, key)
+        expiry = asyncio.get_running_loop().call_later(CHART_SECONDS, self.take_chart, key)
+        self._charts[key] = (chart, expiry)

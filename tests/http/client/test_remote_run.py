@@ -84,7 +84,7 @@ def test_a_node_without_a_table_is_in_the_other_process_and_it_says_what_to_do_i
 
 def test_it_is_found_by_name_until_it_is_detached(shared: Process, run: RemoteRun) -> None:
     assert attached()["ticking"] is run
-    assert attached(taken=["ticking"]) == {f"ticking@127.0.0.1:{shared.port}": run}
+    assert attached(taken_names=["ticking"]) == {f"ticking@127.0.0.1:{shared.port}": run}
     run.detach()
     assert attached() == {}
     assert run.status().reasons == (wording("no news after a detach"),)

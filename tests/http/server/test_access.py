@@ -10,8 +10,9 @@ import pytest
 from streamweave_lab import LocalRun
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.http.client.client import bearer
-from streamweave_lab.http.server.access import RateLimiter, Token, find_token
+from streamweave_lab.http.server.access import RateLimiter
 from streamweave_lab.http.server.server import Server, serve
+from streamweave_lab.http.server.tokens import Token, find_token
 from tests.http.helpers import NO_TLS, TOKEN, until
 from tests.messages import mentions, wording
 
@@ -29,7 +30,7 @@ def test_a_token_comes_from_the_argument_a_file_or_the_environment(tmp_path: Pat
 
 def test_without_any_a_new_one_is_made_each_time() -> None:
     one, other = (find_token(None, None, {}, exposed=False) for _ in range(2))
-    assert one.made
+    assert one.is_generated
     assert len(one.text) == 43
     assert one.text != other.text
 

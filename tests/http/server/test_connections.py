@@ -15,9 +15,8 @@ from pathlib import Path
 import pytest
 
 from streamweave_lab import LocalRun
-from streamweave_lab.http.server import connections
 from streamweave_lab.http.server.access import Limits
-from streamweave_lab.http.server.connections import Certificate
+from streamweave_lab.http.server.certificate import Certificate
 from streamweave_lab.http.server.server import serve
 from tests.http.helpers import TOKEN, until
 from tests.messages import mentions
@@ -60,7 +59,7 @@ def der(cert: str) -> bytes:
 def test_new_connections_meet_a_renewed_certificate_and_a_broken_one_leaves_the_one_before(
     run: LocalRun, made: Made, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(connections, "CHECK_SECONDS", 0.05)
+    monkeypatch.setattr("streamweave_lab.http.server.server.CHECK_SECONDS", 0.05)
     (cert, key), renewed = made("first"), made("second")
     with serve(run, token=TOKEN, certfile=cert, keyfile=key) as server:
         assert shown(server.port) == der(cert)

@@ -106,3 +106,4 @@ def test_a_server_shows_items_only_with_the_token_and_refuses_wrong_questions():
         assert {client.get(path).status_code for path in paths} == {401}
         client.headers["Authorization"] = f"Bearer {TOKEN}"
         assert [client.get(path).status_code for path in paths] == [200, 404, 422, 404]
+        assert client.get(f"/items?port=nix&text={'x' * 201}").status_code == 422
