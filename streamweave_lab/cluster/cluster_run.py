@@ -3,6 +3,8 @@
 The graph runs as shards, which each handle a part of the keys. This class is the user's handle: its methods tell the
 `Coordinator` (`self._cluster`) which state is wanted, and wait until the shards have reached it. Methods marked
 `@on_own_loop` can be awaited anywhere, and run on the coordinator's event loop, in a background thread.
+`orders.wanted` is what the coordinator last asked of the shards, `roster` is what it knows of them, and `log` reads
+their commits from the store. A run is `settled` when it has ended.
 
 A new run replaces an earlier run of the same name in this process, but only after it has checked that it can start.
 """
@@ -18,8 +20,7 @@ from os import PathLike
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.coordinator import final_status as account
-from streamweave_lab.cluster.coordinator import savepoints, settling, shard_verbs
+from streamweave_lab.cluster.coordinator import final_status, savepoints, settling, shard_verbs
 from streamweave_lab.cluster.coordinator.config_target import ShardsTarget
 from streamweave_lab.cluster.coordinator.coordinator import MARGIN_SECONDS, Coordinator
 from streamweave_lab.cluster.coordinator.questions import ClusterInsight
@@ -87,7 +88,7 @@ class ClusterRun(BaseRun):
     """The loop of the coordinator. Observers are called on it, in its thread."""
 
     def __init__(self, cluster: Coordinator, loop: asyncio.AbstractEventLoop, *, has_store: bool) -> None:
-        # A lambda, because the target and `changes` need each other.
+        # `changes` applies new configurations through the target. A lambda, because the two need each other.
         self._target = ShardsTarget(cluster, lambda number: changes.take_back(number))
         changes = Changes(cluster.plan.graph, cluster, self._target, SYSTEM_CLOCK)
         super().__init__(cluster.plan.graph, loop, cluster, changes, has_store=has_store)
@@ -96,6 +97,7 @@ class ClusterRun(BaseRun):
         self._earlier: BaseRun | None = None
         """The run of the same name that this one is about to replace; None if there is none, or no longer."""
         self._over: Future[None] = Future()
+        """Done when the run has ended."""
 
     def __repr__(self) -> str:
         return f"<Run of {self.name!r} on {self.spread.shards} shards: {size_text(self.graph.nodes, self.graph.edges)}>"
@@ -111,6 +113,7 @@ class ClusterRun(BaseRun):
         cluster = self._cluster
         if isinstance(node, Source | Sink) and type(node).gathered in (Node.gathered, Source.gathered):
             raise NotHereError(self.name, name)
+        # Until `is_begun`, the commits in the store are not this run's.
         states = cluster.log.states(cluster.run_number, name) if cluster.orders.is_begun else []
         parts = [copy(node) for _ in range(len(states) or 1)]  # one for each shard, or an empty one before any commit
         for part in parts:
@@ -124,18 +127,18 @@ class ClusterRun(BaseRun):
 
     async def _live(self) -> None:
         """Run the coordinator to its end. If this run could not start, the one that it was to replace continues."""
-        await self._cluster.live(self._end_earlier_runs)
+        await self._cluster.live(make_room=self._end_earlier_runs)
         earlier = next((each for each in self._earlier_runs() if not each.settled), None)
         if earlier is not None:
-            registry.put_back(self, earlier)
-            if not self._cluster.events.replaced_by:
-                why = self.status().events[0].message
+            registry.put_back(self, earlier)  # the name stands for the earlier run again
+            if not self._cluster.events.replaced_by:  # else this run did not fail, but was itself replaced
+                why = self.status().events[0].message  # of the newest event
                 message = f"a newer run of {self.name!r} could not start, and this one continues: {why}"
                 earlier._tell("run.not_replaced", message, "warning")
         else:
             self._earlier = None
-        self._write_record(lambda _: error_of(self.status()))
-        # A future keeps its callbacks, and with them consoles and servers. So keep only a new one without any.
+        self._write_record(lambda _: error_of(self.status()))  # the summary that outlives this run
+        # A future keeps its callbacks, and with them consoles and servers. So swap it for a finished one.
         over = self._over
         self._over = Future()
         self._over.set_result(None)
@@ -186,7 +189,7 @@ class ClusterRun(BaseRun):
 
     def on_end(self, callback: Callable[[], object]) -> None:
         """Call `callback` once when the run has ended, in another thread; or now if it already has."""
-        self._over.add_done_callback(lambda _: Observing(callback).call())
+        self._over.add_done_callback(lambda _: Observing(callback).call())  # catches the callback's errors
 
     def keep_history(self, path: str | PathLike[str]) -> None:
         """Write every configuration version to the journal `path` on this machine; see LocalRun."""
@@ -207,7 +210,7 @@ class ClusterRun(BaseRun):
         Raises: UnreachableError without a scheduler or workers; GraphError if a worker cannot run the graph; StateError
         if the store cannot be used; RunFailedError if a node has failed.
         """
-        with self._awaited():
+        with self._awaited():  # a failure is raised here, so the notebook need not print it
             await self._state_after_start()
             self._raise(self._cluster.error or self.failure)
 
@@ -226,7 +229,7 @@ class ClusterRun(BaseRun):
         elif not self.settled:  # it has not started in time, or is ending already: only set the time limit
             cluster.want("stop" if state is State.STARTING else cluster.orders.wanted, timeout)
         await self.over()
-        report = account.drained(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
+        report = final_status.drained(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
         return replace(report, replaced_by=cluster.events.replaced_by)
 
     @on_own_loop
@@ -249,13 +252,13 @@ class ClusterRun(BaseRun):
             self._change_state(State.SUSPENDING, "suspend", "run.suspending", f"suspending, at most {timeout:g} s")
             cluster.begin_chore("suspend", lambda: settling.suspend(cluster, timeout))
         await self.over()
-        return account.suspended(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
+        return final_status.suspended(self.status(), cluster.roster, SYSTEM_CLOCK.now() - began)
 
     @on_own_loop
     async def stop(self) -> Stopped:
         """Stop all shards now. Items in flight, also those between shards, are dropped and counted."""
         began = SYSTEM_CLOCK.now()
-        self._cluster.want("stop", 0.0)
+        self._cluster.want("stop", seconds=0.0)
         await self.over()
         return Stopped(SYSTEM_CLOCK.now() - began, self.dropped, self._cluster.events.replaced_by, self.status().losses)
 
@@ -281,6 +284,7 @@ class ClusterRun(BaseRun):
         check_name(name)
         if (state := await self._state_after_start()) not in (State.RUNNING, State.PAUSED):
             raise IllegalMoveError(self.name, "savepoint", state.value)
+        # Shielded, so that the saving goes on even if the caller is cancelled.
         return await asyncio.shield(asyncio.ensure_future(savepoints.save(self._cluster, name)))
 
     @on_own_loop
@@ -338,35 +342,40 @@ class ClusterRun(BaseRun):
         return self._earlier
 
     async def _give_way(self, verb: str | None = None, seconds: float = REPLACED_SECONDS) -> tuple[Loss, ...]:
-        # A drain would wait for the start, and then close the windows of the state that it has resumed.
+        """End this run for a newer one of its name, and return the losses."""
+        # A run that is still starting is stopped: a drain would wait for the start, and then close resumed windows.
         return await super()._give_way("stop" if self.lifecycle.state is State.STARTING else verb, seconds)
 
     def _earlier_runs(self) -> Iterator[BaseRun]:
+        """Yield the runs that this one is about to replace, the newest first."""
         earlier = self._earlier
         while earlier is not None:
             yield earlier
             earlier = earlier._waits_for  # one that never began waits for a third run
 
     async def _end_earlier_runs(self) -> None:
-        """End the runs that this one replaces, after a check that this one can start."""
+        """End the runs that this one replaces. Before that, `try_out` raises if this one could not start."""
         for earlier in self._earlier_runs():
             if not earlier.settled and earlier.loop is not None and not earlier.loop.is_closed():
                 shares_store = any(_store_identity(each) == _store_identity(self) for each in self._earlier_runs())
+                # Only a run with `cluster=` outlives this process. With `workers=`, the workers are on this machine.
                 await self._cluster.try_out(is_on_workers_machine=not self._outlives_process, shares_store=shares_store)
-                lost = losses_text(await earlier._give_way(), "0 items dropped")
+                lost = losses_text(await earlier._give_way(), nothing="0 items dropped")
                 self._cluster.events.add("run.replaced", f"replaced an earlier run of this name; {lost}")
         self._earlier = None
 
     def _insight(self) -> ClusterInsight:
+        """Return the object that puts questions about the run's nodes to the shards."""
         return ClusterInsight(self._cluster, self.loop)
 
     async def _state_after_start(self, seconds: float | None = None) -> State:
-        """Return the state of the run once it has started."""
+        """Return the state of the run once it has started; STARTING if that takes more than `seconds`."""
         lifecycle = self._cluster.lifecycle
         await self._cluster.until(lambda: lifecycle.state is not State.STARTING, seconds)
         return lifecycle.state
 
     async def _require(self, state: State, verb: str) -> None:
+        """Wait for the start, and raise IllegalMoveError for `verb` unless the run is in `state`."""
         if (actual := await self._state_after_start()) is not state:
             raise IllegalMoveError(self.name, verb, actual.value)
 

@@ -66,6 +66,7 @@ class _Listener(BaseListener):
         self._deserialize = deserialize
         self._allow_offload = allow_offload
         self._listening = ExitStack()
+        """Closing it stops the accepting, and closes the socket."""
         self._is_stopped = False
 
     async def start(self) -> None:
@@ -73,7 +74,8 @@ class _Listener(BaseListener):
         listening, self._port = _bind_socket(self._port)
         self._listening.enter_context(listening)
         serve_later = partial(IOLoop.current().add_callback, self._serve)
-        self._listening.callback(add_accept_handler(listening, serve_later))
+        stop_accepting = add_accept_handler(listening, serve_later)
+        self._listening.callback(stop_accepting)
 
     def stop(self) -> None:
         """Accept no more connections."""
@@ -91,17 +93,18 @@ class _Listener(BaseListener):
 
     @property
     def contact_address(self) -> str:
-        """The same address."""
+        """The address that others connect to, which is the one that is listened at."""
         return self.listen_address
 
     async def _serve(self, connected: socket.socket, _address: object) -> None:
+        """Give an accepted connection to Dask's handler, or close it if it is another user's."""
         if self._is_stopped or not _is_of_this_user(connected):
             connected.close()
             return
         connection = TCP(_as_stream(connected), self.listen_address, f"{_LOCAL_ADDRESS}:0", self._deserialize)
         connection.allow_offload = self._allow_offload
         try:
-            await self.on_connection(connection)
+            await self.on_connection(connection)  # Dask's handshake
         except CommClosedError:
             return
         await self._handle(connection)
@@ -140,6 +143,7 @@ def _bind_socket(wanted_port: int) -> tuple[socket.socket, int]:
 
 
 def _as_stream(connected: socket.socket) -> IOStream:
+    """Move the socket into a Tornado stream. Closing `connected` has no effect afterwards."""
     return IOStream(_UnixSocket(fileno=connected.detach()), max_buffer_size=MAX_BUFFER_SIZE)
 
 

@@ -37,7 +37,7 @@ def names_in(kind: Any) -> tuple[str, ...]:
         return tuple(field.name for field in fields(kind))
     if is_typeddict(kind):
         return tuple(annotations_of(kind))
-    for attribute in ("_fields", "__struct_fields__", "model_fields"):
+    for attribute in ("_fields", "__struct_fields__", "model_fields"):  # NamedTuple, msgspec, pydantic
         if names := getattr(kind, attribute, ()):
             return tuple(names)
     return ()

@@ -21,7 +21,7 @@ from streamweave_lab.engine.reports import Checkpointed
 
 _POLL_SECONDS = 0.5
 _MIN_CHECKPOINT_WAIT_SECONDS = 300.0
-"""A requested checkpoint waits this long in any case: a call that counts as hanging may only be slow."""
+"""A requested checkpoint gets this long before a hang is reported: a call that counts as hanging may only be slow."""
 _BACKGROUND_TASKS: set[asyncio.Future[Any]] = set()
 """Keeps tasks alive for which nobody may wait any more. The event loop holds its tasks only weakly."""
 
@@ -29,12 +29,12 @@ _BACKGROUND_TASKS: set[asyncio.Future[Any]] = set()
 async def checkpoint_unless_hanging(run: Execution, taking: Coroutine[Any, Any, Checkpointed]) -> Checkpointed:
     """Run `taking`, which takes a checkpoint. Return its report, or a failed one that names the call that hangs."""
     # A shard is a worker's part of a larger run, whose coordinator cannot wait long for an answer.
-    is_shard = run.graph._whole is not None
+    is_shard = run.graph._whole is not None  # the graph of which it is a part
     if is_shard and (hangs := run.hangs()):
-        taking.close()
+        taking.close()  # it will never be awaited
         return Checkpointed(False, problem=str(hangs[0]))
     task = _start_in_background(taking)
-    if not is_shard and run.call_watches:
+    if not is_shard and run.call_watches:  # one for each async node; only their calls can hang
         await asyncio.wait([task], timeout=_MIN_CHECKPOINT_WAIT_SECONDS)
     hang = await _first_hang(run, task)
     return task.result() if hang is None else Checkpointed(False, problem=str(hang))
@@ -63,9 +63,10 @@ async def acquire_barrier_lock(run: Execution, held: AsyncExitStack, *, insists:
 async def met_unless_hanging(
     run: Execution, held: AsyncExitStack, met: asyncio.Future[BarrierMet | None]
 ) -> Hang | None:
-    """Wait until the barrier is `met` and return None, or return the hanging call that holds it up.
+    """Wait for `met`, which is done when the barrier has passed all nodes, and return None.
 
-    In the second case a background task takes over what is in `held`, and releases it when the barrier is met.
+    If a call hangs, return that call instead. A background task then takes over what is in `held`, such as the lock,
+    and releases it when `met` is done.
     """
     if (hang := await _first_hang(run, met)) is not None:
         _start_in_background(_release_after(met, held.pop_all()))

@@ -26,7 +26,7 @@ from streamweave_lab.views.display import write_report
 class EndedRun(AnyRun):
     """A run that has ended, without its nodes and their items."""
 
-    # Attributes that views read of any run.
+    # Views read these of any run. This one has ended, keeps no configuration or store, and waits for no earlier run.
     settled = True
     config = None
     checkpoints = None
@@ -127,5 +127,8 @@ class EndedRun(AnyRun):
 
 
 def without_frames(failure: RunFailedError, shown: str) -> RunFailedError:
-    """Return a copy of `failure` with the text `shown` for its error, whose traceback would keep all frames alive."""
+    """Return a copy of `failure` without its item, and with only the text `shown` in the place of its error.
+
+    The traceback of the real error would keep all frames alive, and with them the run.
+    """
     return RunFailedError(failure.graph, failure.node, None, StreamweaveError(shown), error_shown=shown)

@@ -1,6 +1,9 @@
 """The types of the parts that an Execution (one run of a graph) holds: its resume, checkpoints, end, pause and reloads.
 
 The classes behind the protocols import the Execution, so it knows them only by these protocols.
+
+A run ends by a *drain*, which finishes all items and closes the windows, or by a *suspend*, which saves the open
+windows for a later run. A *barrier* is a mark that carries a checkpoint or a new configuration through the graph.
 """
 
 from __future__ import annotations
@@ -32,7 +35,7 @@ class Resume:
     is_final: bool = False
     """Whether the earlier run ended with this checkpoint, so that nothing happened after it."""
     is_older: bool = False
-    """Whether a later checkpoint was committed. Only looked up if a node acts at commits."""
+    """Whether a later checkpoint was committed. Always False unless a node acts when one is committed."""
     closed: str = ""
     """A sentence saying that the earlier run closed its windows; "" if it did not, or has none."""
     differs: str = ""
@@ -40,11 +43,11 @@ class Resume:
     gone: tuple[str, ...] = ()
     """The nodes that have saved state and are no longer in the graph."""
     changed: str = ""
-    """The line that says what has changed, if it was printed in the notebook already; "" otherwise."""
+    """The line that says how the graph has changed, if it was printed in the notebook already; "" otherwise."""
     way_back: WayBack | None = None
     """Set if the run goes back to a savepoint, which is a named checkpoint."""
     effects: tuple[Effect, ...] = ()
-    """The fate of the rows that workers have written after this state. Empty for a savepoint."""
+    """What becomes of output that workers have written after this state. For a savepoint, `way_back` has that."""
     damaged: tuple[str, ...] = ()
     """A sentence for each newer checkpoint that is damaged."""
 
@@ -59,6 +62,7 @@ class CheckpointResults(Protocol):
     failed: int
     """How many could not be written."""
     last_id: int | None
+    """The number of the last one that was written."""
     last_at: float | None
     """Wall time of the last one that was written."""
     problem: str | None
@@ -82,7 +86,7 @@ class Ending(Protocol):
     """Seconds after `began` at which the run is stopped by force."""
 
     def finish(self) -> None:
-        """Make the report. The execution calls this when no node gets another turn."""
+        """Make the report of the drain or suspend. The execution calls this when no node will be called again."""
 
 
 class Draining(Ending, Protocol):

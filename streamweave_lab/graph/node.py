@@ -100,10 +100,11 @@ class Node(DeclaredPorts):
         if not isinstance(name, str) or not _NAME.fullmatch(name):
             raise GraphError(f"{name!r} is not a valid node name: use only A to Z, a to z, digits, '_', '.' and '-'")
         self.name = name
+        # The base class has collected `_in_names` and `_out_names` from the annotations.
         self.inputs = {port: In(self, port) for port in self._in_names}
         self.outputs = {port: Out(self, port) for port in self._out_names}
         for port in (*self.inputs.values(), *self.outputs.values()):
-            setattr(self, attribute_of(port.name), port)
+            setattr(self, attribute_of(port.name), port)  # the port `in` is the attribute `in_`
         self._outbox: Outbox | None = None
         """The engine's side of this node. It is None except on the copy that runs."""
         self._item_time: float | None = None
@@ -187,8 +188,9 @@ class Node(DeclaredPorts):
         if time != time:  # NaN
             raise ValueError("an event time must be a number of seconds, not nan")
         kind = type(item)
-        # Could this node still keep the item? A dict that was made for this call has no further reference, so it needs
-        # no copy. Any other item needs none if the node keeps no containers. This is one expression for speed.
+        # Could this node still keep the item? Not a dict that was made for this call, which its reference count shows.
+        # Not any other item if `_container_names` is (), so that the node is known to keep no containers. This is one
+        # expression for speed.
         if kind not in IMMUTABLE_TYPES and (
             getrefcount(item) > REFERENCES_OF_NEW if kind is dict else self._container_names != ()
         ):
@@ -384,7 +386,10 @@ class Node(DeclaredPorts):
     """Whether the end of the input can cut a result short, as it does for an open window."""
 
     judges_rows: bool = False
-    """Whether this node decides by the `BehindTime` of each item if it is late, and so needs no exact watermark."""
+    """Whether this node needs no exact watermark, because it decides for each item whether that is late.
+
+    It goes by the item's `BehindTime`: an event time that also carries the watermark which the item was behind.
+    """
 
     keeps_times: bool = False
     """Whether each item leaves at once or not at all, and with exactly the event time with which it came."""
@@ -392,7 +397,7 @@ class Node(DeclaredPorts):
     # --- Internal. ---
 
     _arguments: tuple[tuple[Any, ...], dict[str, Any]] = ((), {})
-    """What the node was made with. The check of edge types learns item types from the functions among them."""
+    """The constructor's args and kwargs. The check of edge types learns item types from the functions among them."""
 
     _placement: Placement | None = None
     """Where this copy runs, if the graph is divided into shards."""
@@ -445,6 +450,7 @@ class Node(DeclaredPorts):
         for name in names:
             if attributes.get(name) is item:
                 return copy(item)
+        # A tuple such as `(key, self.seen)` may have a kept container inside.
         if names and isinstance(item, tuple) and not CONTAINER_TYPES.isdisjoint(map(type, item)):
             item = copy_containers(item, [attributes.get(name) for name in names])
         return item
@@ -486,9 +492,11 @@ class Step(Node, Inlet[I_contra], Outlet[O_co]):
     error: Out[Failure[Any]]
 
     def _head(self) -> In[Any]:
+        """Return the port to which `a >> step` connects."""
         return self.in_
 
     def _tail(self) -> Out[O_co]:
+        """Return the port from which `step >> b` connects."""
         return self.out
 
 

@@ -39,5 +39,5 @@ def upstream_of(graph: Graph, name: str) -> Upstream:
 
 
 def _lag_seconds(source: Source[Any]) -> float:
-    converted = written_options(source)  # it has "lag" only if that is written as a duration, such as "5min"
+    converted = written_options(source)  # has "lag", in seconds, only if `source.lag` is in a form such as "5min"
     return float(converted.get("lag", source.lag) or 0)

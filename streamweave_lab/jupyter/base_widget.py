@@ -18,6 +18,7 @@ import traitlets
 from streamweave_lab.jupyter.old_kernels import deliver_messages_early, let_this_thread_send
 
 _WIDGETS: WeakValueDictionary[str, BaseWidget] = WeakValueDictionary()
+"""By `model_id`, which is the `comm_id` in their messages."""
 
 
 class BaseWidget(anywidget.AnyWidget):
@@ -33,6 +34,7 @@ class BaseWidget(anywidget.AnyWidget):
         self._outputs: set[str] = set()
         """The ids of the cell outputs that show the widget, also of those that are out of sight."""
         self._was_cleared = False
+        """Whether any output was ever cleared. Before that, an empty `_outputs` only means "not drawn yet"."""
         let_this_thread_send()
         deliver_messages_early(_deliver_early)
         super().__init__(model_id=model_id, _id=model_id, **traits)
@@ -67,6 +69,7 @@ class BaseWidget(anywidget.AnyWidget):
 
 
 def _deliver_early(message: dict[str, Any]) -> None:
+    """Give a custom message from the browser to its widget now, and note it so that the duplicate is dropped."""
     content = message["content"]
     widget = _WIDGETS.get(content["comm_id"])
     if widget is not None and widget.comm is not None and content["data"]["method"] == "custom":

@@ -18,9 +18,7 @@ from streamweave_lab.engine.replacing.notebook_edits import watch_cells
 from streamweave_lab.errors import AbandonedError, IllegalMoveError
 from streamweave_lab.jupyter.lab.kernel import leave_pictures, listen
 from streamweave_lab.jupyter.magics import WeaveMagics, make_matcher
-from streamweave_lab.status.losses import (
-    losses_text,
-)
+from streamweave_lab.status.losses import losses_text
 
 _MATCHER = "_streamweave_matcher"
 """The attribute of the shell in which the tab completer is kept."""
@@ -29,14 +27,14 @@ _MATCHER = "_streamweave_matcher"
 def load_ipython_extension(shell: Any) -> None:
     """Add the magic `%weave` with its tab completion, and end runs when the kernel shuts down. Safe to call twice."""
     shell.register_magics(WeaveMagics)
-    watch_cells(shell)
+    watch_cells(shell)  # notice edited cells
     if not hasattr(shell, _MATCHER):
         matcher = make_matcher()
         setattr(shell, _MATCHER, matcher)
         shell.Completer.custom_matchers.append(matcher)
     if hasattr(shell, "kernel"):
         hook_shutdown(shell.kernel)
-        listen()
+        listen()  # answer JupyterLab's side panel
 
 
 def unload_ipython_extension(shell: Any) -> None:
@@ -80,7 +78,7 @@ def hook_shutdown(kernel: Any, budget: float = BUDGET) -> None:
 def unhook_shutdown(kernel: Any) -> None:
     """Undo `hook_shutdown`."""
     if getattr(kernel.do_shutdown, _HOOK_FLAG, False):
-        del kernel.do_shutdown
+        del kernel.do_shutdown  # the method of its class applies again
 
 
 def hook_this_kernel() -> None:
@@ -110,7 +108,7 @@ async def end_runs(budget: float = BUDGET) -> None:
     if endings:
         await asyncio.wait(endings, timeout=budget + _GRACE)
     for run, sources in interrupted:
-        dropped = losses_text(run.execution.losses, "0 items dropped", places=True)
+        dropped = losses_text(run.execution.losses, nothing="0 items dropped", places=True)
         error = AbandonedError("the kernel shut down", describe_progress(sources))
         report_abandoned(run.name, f"{error}, in the last cell; {dropped}")
 

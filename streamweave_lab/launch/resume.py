@@ -26,7 +26,8 @@ if TYPE_CHECKING:
 def find_resume(options: CheckpointOptions, graph: Graph, config: Config | None, *, has_lease: bool) -> Resume | None:
     """Return what a run of `graph` on one loop continues from; None if there is no state. Raises: StateError.
 
-    The engine may not import `cluster`, so `launch.start` hands it this function.
+    The engine may not import `cluster`, so `launch.start` hands it this function. `has_lease` says whether the run
+    already has the sole right to write the graph's state to the store.
     """
     from streamweave_lab.cluster.resuming.finding import find
     from streamweave_lab.engine.resuming.resume import resume_in_place
@@ -65,8 +66,9 @@ def rehearse(
         raise TypeError(
             f"rehearse takes a checkpoint, such as store.latest({graph.name!r}), not {show(checkpoint)}{hint}"
         )
-    state = find_existing(store, graph.name, True if checkpoint is None else checkpoint)
-    if not state.needs_move and not shards:
+    resume = True if checkpoint is None else checkpoint  # as in `resume=True`, which means the newest state
+    state = find_existing(store, graph.name, resume)
+    if not state.needs_move and not shards:  # 0 means one loop, and None as the state was saved
         return rehearse_in_place(graph, store, state, items, config, allow_changed=allow_changed)
 
     from streamweave_lab.cluster.resuming.rehearsal import rehearse_move

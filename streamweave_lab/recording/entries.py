@@ -38,12 +38,13 @@ EVENT = b"e"
 ROUTINE = b"r"
 """An event of a sort that may come every second, such as a checkpoint. Only some of these are recorded."""
 HEARTBEAT = b"p"
-"""A RunEnd, which says how the run stands or has ended. Every write ends with one, in case no other write follows."""
+"""A RunEnd, which says how the run stands or has ended. Every write ends with one, in case it is the last."""
 
 _MAGIC = b"SWR1"
 _CHECKSUM = struct.Struct("<I")
 _HEADER = struct.Struct("<cdI")  # kind, wall time, length of the content
 _MAX_CONTENT_BYTES = 200_000_000
+"""Decompression stops here, so that a bad entry cannot fill the memory."""
 _SEGMENT_NAME = re.compile(r"(.+)\.(\d{1,12})-(\d{1,12})-(\d{1,4})\.v(\d{1,4})")  # key.run-number-level.vVERSION
 
 
@@ -142,7 +143,7 @@ class Segment(NamedTuple):
 
 
 def segments_in(sizes: Mapping[str, int], graph: str | None = None) -> dict[Segment, int]:
-    """Given the sizes of files by name, return those of the segments, oldest first; with `graph`, only of its own."""
+    """Return the size of each segment (of `graph`, if given), oldest first. `sizes` has those of all files by name."""
     segments = {}
     for name, size in sizes.items():
         if match := _SEGMENT_NAME.fullmatch(name):

@@ -48,7 +48,7 @@ def given_up_by(returns: list[Return], checkpoint: Checkpoint) -> Return | None:
 
 
 def has_gone_back(store: Store, graph: str, name: str) -> bool:
-    """Return whether the last starts of the command named this savepoint, and one of them went back to it."""
+    """Return whether the command named this savepoint at its last start, and has rolled back since first naming it."""
     command = read_note(store, graph, _COMMAND)
     if command.get("name") != name:
         return False

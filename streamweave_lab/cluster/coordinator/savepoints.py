@@ -27,7 +27,8 @@ async def save(cluster: Coordinator, name: str) -> Savepoint:
     await asyncio.to_thread(check_free, log.store, cluster.name, name)
     _refuse_if_a_call_hangs(cluster, name)
     async with cluster.savepoint_lock, sources_paused(cluster):
-        # Settle twice: after the second time no row waits for a sink, which may still refuse it.
+        # `settle` returns whether it succeeded in time. After one settling, rows may still wait in a sink that can
+        # refuse them; after the second, none does.
         if await settle(cluster, _SETTLE_SECONDS):
             await settle(cluster, _SETTLE_SECONDS)
         else:
@@ -40,7 +41,7 @@ async def save(cluster: Coordinator, name: str) -> Savepoint:
 
 def save_stored(log: ShardLog, name: str) -> Savepoint:
     """Keep the last commits of a run that has ended. Raises: StateError."""
-    with held_to_save(log.store, log.graph, name):
+    with held_to_save(log.store, log.graph, name):  # takes the graph's lease, so that no run starts meanwhile
         with log.store.reading() as db:
             state = read_current(log, db)
         return _write_savepoint(log, name, state)
@@ -52,6 +53,7 @@ def _refuse_if_a_call_hangs(cluster: Coordinator, name: str) -> None:
 
 
 def _read_state(log: ShardLog, run: int, name: str) -> WholeState:
+    """Return the last commits of all shards. Raises: StateError if they no longer belong to run number `run`."""
     with log.store.reading() as db:
         if (record := log.record_in(db)) is None or record.run != run:
             raise StateError(f"savepoint {name!r} of {log.graph} was not saved: a newer run has taken over its shards")
@@ -60,5 +62,5 @@ def _read_state(log: ShardLog, run: int, name: str) -> WholeState:
 
 def _write_savepoint(log: ShardLog, name: str, state: WholeState) -> Savepoint:
     with log.store.transaction() as db:
-        head = state.head
+        head = state.head  # all of the state except `parts`, the checkpoints of the shards
         return write_of_workers(log.store, db, name, head.as_checkpoint(log.graph), state.parts, head.shards)

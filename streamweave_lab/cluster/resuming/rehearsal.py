@@ -40,12 +40,14 @@ def rehearse_move(
         shards = state.head.shards
     plan = plan_spread(graph, shards) if shards else None
     try:
+        # `upgrade.saved` is the decoded state, and `notes` are sentences on changed nodes and on damaged states.
         upgrade = prepare_upgrade(store, state, graph, plan, allow_changed=allow_changed)
     except StateError as error:
         return Rehearsal(ready=False, outcomes={}, problems=(str(error),))
 
     snapshots = [(name, snapshot) for name in graph.nodes for snapshot in upgrade.saved.snapshots_of(name).values()]
     report = rehearse_snapshots(graph, snapshots, config, notes=upgrade.notes)
+    # Effects say what becomes of output written after the state. For a savepoint, `way_back` has them.
     report = with_effects(report, upgrade.way_back.effects if upgrade.way_back else upgrade.effects)
     if not report.ready or items <= 0:
         return report
@@ -53,4 +55,5 @@ def rehearse_move(
         on_one_loop = move_state(upgrade.saved, graph, plan=None)
     except StateError as error:
         return replace(report, problems=(*report.problems, f"no shadow run, which needs one loop: {error}"))
-    return with_shadow_run(report, graph, on_one_loop.snapshots.get(0, {}), items, config)
+    snapshot_by_node = on_one_loop.snapshots.get(0, {})  # one loop counts as shard 0
+    return with_shadow_run(report, graph, snapshot_by_node, items, config)

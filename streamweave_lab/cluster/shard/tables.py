@@ -51,6 +51,7 @@ _SCHEMA = (
 
 _WHERE_SHARD = "graph = ? AND shard = ?"
 _WHERE_EPOCH = f"{_WHERE_SHARD} AND epoch = ? AND run > 0"
+"""Matches a shard only while it is in use, and nobody has taken it over since the given epoch."""
 _SHARD_COLUMNS = "shard, epoch, worker, taken_at, committed_at, checkpoint, last_status, run, starts"
 
 Wanted = Literal["run", "pause", "drain", "suspend", "stop"]
@@ -64,7 +65,7 @@ class ClusterRecord:
     """The row of a graph in `streamweave_clusters`."""
 
     run: int
-    """How often it was started."""
+    """The number of the newest run, which is how often the graph was started."""
     shards: int
     config_version: int
     config: dict[str, Any] | None
@@ -114,7 +115,7 @@ class ShardLog:
     def newest(self) -> Checkpoint | None:
         """Return the graph's newest checkpoint, of a run without workers or of any shard; None if it is unreadable."""
         with suppress(StateError), self.store.reading() as db:
-            newest = max(self.store._newest_ids_in(db, self.graph))
+            newest = max(self.store._newest_ids_in(db, self.graph))  # of two ids: without workers, and of any shard
             row = db.execute("SELECT graph FROM streamweave_checkpoints WHERE id = ?", (newest,)).fetchone()
             if row is None:
                 return None
@@ -132,7 +133,7 @@ class ShardLog:
         graph = self.graph
         end_stuck_commits(self.store, graph)
         with self.store.transaction(alone=False) as db:
-            # First, because this waits for commits that are under way.
+            # This comes first, because it locks the shards' rows, and so waits for commits that are under way.
             db.execute("UPDATE streamweave_shards SET run = 0 WHERE graph = ?", (graph,))
             before = self.record_in(db)
             run = 1 if before is None else before.run + 1
@@ -147,6 +148,7 @@ class ShardLog:
                 "INSERT INTO streamweave_clusters VALUES (?, ?, ?, ?, NULL, 'run', ?)",
                 (graph, run, plan.shards, config_version, json.dumps(layout_of(plan))),
             )
+            # A row for each shard on which any node runs (`places` has the shards of each node).
             db.executemany(
                 "INSERT INTO streamweave_shards VALUES (?, ?, 0, '', 0, NULL, NULL, NULL, ?, 0) "
                 "ON CONFLICT (graph, shard) DO UPDATE SET run = excluded.run, epoch = streamweave_shards.epoch + 1, "
@@ -237,13 +239,16 @@ class ShardLog:
         return next(iter(self._select_shards(_WHERE_SHARD, number)), None)
 
     def last_commit(self, shard: ShardRecord) -> Checkpoint | None:
-        """Return the checkpoint of a shard's last commit. An older one would not fit the blocks. Raises: StateError."""
+        """Return the checkpoint of a shard's last commit; None before the first.
+
+        Raises: StateError if it is damaged. An older one is no substitute: the blocks read since then are deleted.
+        """
         if shard.checkpoint is None:
             return None
         with self.store.reading() as db:
             try:
                 return self.store.read_in(db, shard_name(self.graph, shard.shard), shard.checkpoint)
-            except StateError as error:  # an error of the database itself is no StateError yet
+            except StateError as error:  # damage; errors of the database become StateErrors only outside `reading`
                 remedy = "start the run again and resume, which takes all shards back to their newest intact state"
                 raise StateError(f"{error}; {remedy}") from error
 
@@ -283,6 +288,7 @@ class ShardLog:
         return ClusterRecord(run, shards, version, config and json.loads(config), wanted, json.loads(layout))
 
     def _select_shards(self, where: str, *values: object) -> tuple[ShardRecord, ...]:
+        """Return the shards that match `where`. Its first `?` is the graph, and `values` fill the others."""
         with self.store.reading() as db:
             rows = db.execute(f"SELECT {_SHARD_COLUMNS} FROM streamweave_shards WHERE {where}", (self.graph, *values))
             return tuple(ShardRecord(*row) for row in rows.fetchall())

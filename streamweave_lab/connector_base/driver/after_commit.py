@@ -11,6 +11,7 @@ The driver asks the run for a checkpoint when enough rows are new, or when they 
 
 From the base class `Driver` come `_waiting`, the buffer of numbered rows; `_size`, which adapts the rows per write;
 `_write`; and `_link`, the connection to the run. A snapshot is a `Pending`: the buffered rows, with their numbers.
+`_update_holds` tells the sink how many rows a crash would lose, and `_wake` has the run wake the sink.
 """
 
 from __future__ import annotations
@@ -42,21 +43,22 @@ class AfterCommit(Driver):
     def __init__(self, sink: DestinationSink, destination: Destination) -> None:
         # At most half of the buffer goes into a write, so that the other half can fill meanwhile.
         size = WriteSize(first_rows=1_000, max_rows=common.MAX_WAITING_ROWS // 2, target_seconds=1.0, max_growth=50)
-        super().__init__(sink, destination, size, is_quick=False)
-        self._waiting.writer = new_writer(sink)
+        super().__init__(sink, destination, size, is_quick=False)  # so it is not called on the event loop
+        self._waiting.writer = new_writer(sink)  # the name under which the destination counts these rows
         self._snapshot_end = 0
         """The rows before this number are in a snapshot."""
         self._request_checkpoint_at = inf
         """When the oldest new row has waited long enough; infinity if there is none."""
         self._has_requested_checkpoint = False
         self._has_finished = False
+        """Whether the sink's input has ended."""
 
     def _restore(self, state: dict[str, Any]) -> None:
         super()._restore(state)
         self._snapshot_end = self._waiting.end
 
     def write_anew(self) -> None:
-        """Number the rows from 0 under a new name, so that none is skipped after a return to an old checkpoint."""
+        """Number the rows from 0 as a new writer, so that none is skipped after a return to an old checkpoint."""
         if self._sink._can_write_anew():  # not if the destination places rows by their numbers
             self._waiting.writer = uuid4().hex
             self._waiting.first = 0
@@ -86,13 +88,14 @@ class AfterCommit(Driver):
             raise StateError(f"{self._sink!r}: its snapshot() must contain what super().snapshot() returns")
         self._secured_end = max(self._secured_end, pending.end)
         self._update_holds()
-        # A write without rows is still needed to prepare a new destination, and for one that defines `end`.
+        # Skip a write without rows, unless it must prepare the destination (`begun` says that an earlier write has
+        # done so), or the destination defines `end`.
         if pending.begun and not pending.rows and optional_method(self._destination, "end") is None:
             if self._is_closed:  # wait for the sink's thread: the run must not end before the destination is closed
                 self._call_and_wait(lambda: None)
             return
-        refused = self._call_and_wait(partial(self._write, pending)).refused
-        if self._has_finished and self._is_closed:
+        refused = self._call_and_wait(partial(self._write, pending)).refused  # errors by row number
+        if self._has_finished and self._is_closed:  # refused rows can no longer leave by the port `error`
             unreported = [number for number in refused if self._waiting.has(number)]
             if unreported:
                 error = refused[unreported[0]]
@@ -126,7 +129,7 @@ class AfterCommit(Driver):
     @property
     def is_busy(self) -> bool:
         """Whether rows are being written, or the sink is full."""
-        is_writing = self._write_began_at < inf
+        is_writing = self._write_began_at < inf  # it is infinity between writes
         return is_writing or not self.has_room
 
     @property
@@ -136,7 +139,7 @@ class AfterCommit(Driver):
 
     @property
     def _write_size(self) -> int:
-        """How many rows to gather for a write. In virtual time that must not depend on the real speed."""
+        """How many rows to gather for a write. It is fixed in virtual time, which has no writing thread."""
         return self._size.rows if self.writes_in_thread else common.MAX_WAITING_ROWS // 2
 
     def _request_checkpoint_if_due(self) -> None:

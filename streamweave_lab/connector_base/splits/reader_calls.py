@@ -52,7 +52,7 @@ class ReaderCalls:
         self._positions: dict[str, Any] = {}
         """Where each split continues after the chunks that were returned."""
         self._items_returned = Counter[str]()
-        """By the name of the split."""
+        """How many items `read` has returned, by the name of the split."""
         self._was_last_read_large = False
 
     def names(self) -> Future[list[str]]:
@@ -61,7 +61,7 @@ class ReaderCalls:
 
     def read(self, positions: Mapping[str, Any], wanted: list[str], limit: int, timeout: float) -> Future[list[Chunk]]:
         """Read up to `limit` items of each `wanted` split. `positions` has all unfinished splits, wanted or not."""
-        # A direct call blocks the event loop. That is only right if a real server needs the time to answer.
+        # A direct call blocks the event loop. So it may wait only if the source reads from a real server.
         may_wait = self._thread is not None or self._source._lives_in_real_time
         return self._call(partial(self._read, positions, wanted, limit, timeout if may_wait else 0.0))
 
@@ -100,10 +100,11 @@ class ReaderCalls:
         return self._thread.submit(guarded)
 
     def _list_names(self) -> list[str]:
+        """Return the answer of the source's `splits`, checked. `kind` in the errors is the name of its class."""
         answer, kind = self._source.splits(), self._source.kind
         if isinstance(answer, str) or not isinstance(answer, Iterable):
             raise TypeError(f"{kind}.splits must return a list of names, not {show(answer)}")
-        names: dict[str, None] = {}
+        names: dict[str, None] = {}  # an ordered set
         for name in answer:
             if not isinstance(name, str):
                 raise TypeError(f"{kind}.splits must return texts, not {show(name)}; use str(…) of it")
@@ -143,7 +144,7 @@ class ReaderCalls:
         return {name: self._items_returned[name] + backlog for name, backlog in backlogs.items()}
 
     def _read(self, positions: Mapping[str, Any], wanted: list[str], limit: int, timeout: float) -> list[Chunk]:
-        for name in self._positions.keys() - positions.keys():
+        for name in self._positions.keys() - positions.keys():  # the splits that have finished
             del self._items_returned[name]
         self._positions = dict(positions)
         reader = self._reader_with_splits()
@@ -158,6 +159,7 @@ class ReaderCalls:
         return chunks
 
     def _checked_chunks(self, answer: Iterable[Chunk], kind: str) -> list[Chunk]:
+        """Return the answer of the reader's `read` as a list. `kind` is the name of the reader's class."""
         if isinstance(answer, Chunk) or not isinstance(answer, Iterable):
             raise TypeError(f"{kind}.read must yield chunks or return a list, not {show(answer)}")
         return [self._checked_chunk(chunk, kind) for chunk in answer]

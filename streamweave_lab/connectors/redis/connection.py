@@ -27,11 +27,13 @@ _TEMPORARY_CODES = (
 )
 """The codes with which Redis turns down a command for now."""
 _DISCARDED = "Transaction discarded because of: "
+"""The beginning of an error of EXEC. The real error follows it, with its code."""
 _REMEDIES = {
     "NOPERM": "give the user this right",
     "MOVED": "Redis Cluster is not supported, so give the address of the node that has the stream",
 }
 _BAD_CERTIFICATES = ("CERTIFICATE_REQUIRED", "UNKNOWN_CA", "BAD_CERTIFICATE", "CERTIFICATE_EXPIRED")
+"""The TLS alerts with which a server refuses the client's certificate."""
 
 Command = Sequence[str | bytes | int]
 
@@ -90,7 +92,7 @@ class Connection:
 
     def translate_error(self, error: Exception) -> Exception:
         """Return the exception to raise for an error of the client."""
-        code = getattr(error, "status_code", None) or ""
+        code = getattr(error, "status_code", None) or ""  # the first word of Redis's answer, such as OOM
         cause = error.__cause__ or error.__context__
         reason = str(error).partition(" script: ")[0].rstrip(".")  # without the hash and line of a script
         if reason.startswith(_DISCARDED):  # the state of the server has changed between MULTI and EXEC
@@ -111,7 +113,7 @@ class Connection:
         return ServerError(f"{self.server} answers: {reason}{remedy}")
 
     def not_a_stream_error(self, key: str, kind: bytes) -> ServerError:
-        """Return the error for a key of another type."""
+        """Return the error for a key that is not a stream. `kind` is its type, as Redis names it."""
         return ServerError(f"the key {key!r} on {self.server} is a {kind.decode()}, not a stream; name another key")
 
     def close(self) -> None:

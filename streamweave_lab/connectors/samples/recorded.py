@@ -98,6 +98,7 @@ class Recorded(Source[O_co]):
 
     def on_epoch(self, shard: int, epoch: int) -> Recorded[O_co]:
         """Return this source as it runs on a worker, where the table may be installed in another folder."""
+        # The engine calls this for each start of a shard, a worker's part of the graph. `epoch` rises with each start.
         own = copy(self)
         own._path = self._find()
         return own
@@ -120,7 +121,7 @@ class Recorded(Source[O_co]):
         self.position = position
         self._skip = position
         """How many more rows must be read and dropped."""
-        self._pace = Pace(self._pace.speed)
+        self._pace = Pace(self._pace.speed)  # the replay's time begins anew with the next row
         self._table: Iterator[Timed[O_co]] | None = self._in_order()
         """The parts of the table that were not read yet; None at its end."""
         # The buffer of rows that were read. `_next` is the index of the first that was not sent.
@@ -146,8 +147,9 @@ class Recorded(Source[O_co]):
         """How many rows are due and not sent yet, as far as this source has read ahead."""
         if not hasattr(self, "_rows"):  # not opened yet
             return 0
-        due = bisect_right(self._times, self._pace.due(self.clock.now()), lo=self._next) - self._next
-        return due if self.limit is None else min(due, self.limit - self.position)
+        due_until = self._pace.due(self.clock.now())  # the time that the replay has reached
+        due_rows = bisect_right(self._times, due_until, lo=self._next) - self._next
+        return due_rows if self.limit is None else min(due_rows, self.limit - self.position)
 
     def closed(self) -> None:
         """Close the table."""
@@ -173,11 +175,11 @@ class Recorded(Source[O_co]):
 
     def _read_ahead(self, wanted: int) -> None:
         """Read until there are `wanted` rows, or one that is not due yet, up to a limit on the work."""
-        due = self._pace.due(self.clock.now())
+        due_until = self._pace.due(self.clock.now())  # the time that the replay has reached
         for _ in range(_MAX_READS_PER_POLL):
             if self._table is None or len(self._rows) - self._next >= wanted:
                 return
-            if self._next < len(self._times) and self._times[-1] > due:
+            if self._next < len(self._times) and self._times[-1] > due_until:
                 return
             more = next(self._table, None)
             if more is None:
@@ -186,7 +188,7 @@ class Recorded(Source[O_co]):
                 self._add_to_buffer(*more)
 
     def _add_to_buffer(self, times: list[float], rows: list[O_co]) -> None:
-        """Add rows to those that were read, except those before the position. Drop those that were sent."""
+        """Append rows to the buffer, except those that `seek` skips. Remove the sent rows from the buffer."""
         if self._skip >= len(rows):
             self._skip -= len(rows)
             return

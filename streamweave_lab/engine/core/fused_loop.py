@@ -1,7 +1,7 @@
 """Generate the Python loop that takes each item through several fused nodes, the members of a chain.
 
 An exit is a port by which items leave the chain. The text of the loop contains nothing of the user's, because functions
-and lists are its arguments. For a Map (member 0) that is followed by a Filter (member 1), it is:
+and lists are its arguments; `f1_0` is function 0 of member 1. For a Map (member 0) before a Filter (member 1), it is:
 
     def chain(items, f0_0, f1_0, out0):
         for item in items:
@@ -38,8 +38,9 @@ class Link:
 class Program:
     """The compiled loop: `run(items, *functions, *outs)`, or `run(items, *functions, *outs, times, *out_times)`.
 
-    `outs` and `out_times` are a list for each exit. If a function raises, the loop ends: everything from earlier items
-    is then in the lists, and no later item was taken from the iterator `items`.
+    The second form is for a `timed` loop, whose items have event times. `outs` and `out_times` are a list for each
+    exit. If a function raises, the loop ends: everything from earlier items is then in the lists, and no later item was
+    taken from the iterator `items`.
     """
 
     def __init__(self, first: Link, exits: int, *, timed: bool) -> None:
@@ -57,7 +58,7 @@ class Program:
             f"def chain(items, {', '.join(arguments)}):",
             "    for item, time in zip(items, times):" if timed else "    for item in items:",
         ]
-        self._write(first, "item", 2)
+        self._write(first, "item", depth=2)
         self.run: Callable[..., None] = generated_function("chain", "\n".join(self._lines), {})
 
     def member(self, line: int) -> int | None:
@@ -66,7 +67,8 @@ class Program:
 
     def failed(self, error: BaseException) -> tuple[int, Any, BaseException] | None:
         """Return the member whose function raised `error`, its item, and the error; None if none raised it."""
-        traceback = error.__traceback__ and error.__traceback__.tb_next  # the frame behind that of the loop's caller
+        # The traceback begins in the caller of `run`, which has caught the error. The next frame is the loop's.
+        traceback = error.__traceback__ and error.__traceback__.tb_next
         if traceback is None or (member := self.member(traceback.tb_lineno)) is None:
             return None
         return member, traceback.tb_frame.f_locals[self._input_variables[member]], error
@@ -105,6 +107,7 @@ class Program:
             self._write(follow, item, depth + 1)
 
     def _line(self, depth: int, text: str, member: int | None = None) -> None:
+        """Add a line to the loop. `member` is the one whose function it calls, if it calls one."""
         self._lines.append("    " * depth + text)
         if member is not None:
             self._member_by_line[len(self._lines)] = member

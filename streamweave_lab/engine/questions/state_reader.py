@@ -43,7 +43,7 @@ class LookupRefusedError(Exception):
 class StateReader:
     """Reads one node for one question. It measures or searches the keys for at most `max_seconds`.
 
-    The `summary` of its answers is empty, unless the node has nothing to show. `StateQuestion` then writes it.
+    It leaves the `summary` of its answers for `StateQuestion` to write, unless the node has nothing to show.
     """
 
     def __init__(self, run: Execution, name: str, max_seconds: float) -> None:
@@ -55,7 +55,7 @@ class StateReader:
         self._redaction = Shown(name, run.graph.redact)
         """Passes keys and values through the graph's `redact`. It returns the same object if that may be shown."""
         self._attributes = own_attributes(runner.node, run.graph[name])
-        """Those that the user's own class has set."""
+        """The attributes that the user's own class has set on the running node, by name."""
         self._keyed_node = runner.node if isinstance(runner.node, WithStateViews) else None
         own_dicts = {
             attribute: value
@@ -66,6 +66,7 @@ class StateReader:
         self._state_views = [NamedView(own_dicts)] if self._keyed_node is None else [*state_views_of(self._keyed_node)]
         # A node that works in the order of event time keeps items that belong to no key's value yet.
         waiting = self._keyed_node._waits_without_key() if self._keyed_node and run.started_at is not None else 0
+        # The event time before which the node expects no more items.
         frontier = runner.frontier if isfinite(runner.frontier) else None
         self._empty_answer = NodeContents(name, summary="", waiting=waiting, frontier=frontier)
 
@@ -92,7 +93,7 @@ class StateReader:
             key_count=census.keys,
             is_count_exact=census.has_counted_all,
             bytes=census.bytes,
-            measured=census.share,
+            measured=census.share,  # the fraction of the state that was read
             attributes=attributes,
         )
 
@@ -112,7 +113,7 @@ class StateReader:
                 f"let redact return item.reveal() for the port {name + '.key'!r}"
             )
         keys = yield from self._read_keys(allowed_keys)
-        is_complete = True
+        is_complete = True  # becomes None if the search runs out of time
         if not keys:  # the node's keys may be objects, such as dataclasses, which can only be found by their text
             object_keys: list[Any] = []  # `search` adds what it finds
             is_complete = yield from self._within_time_limit(search(typed_key, self._state_views, object_keys))
@@ -153,7 +154,7 @@ class StateReader:
         for held in sorted(found.values, key=lambda held: held.window or (-inf, -inf)):  # first those without a window
             values.append(self._key_value(key, held))
             yield
-        timers = sorted(found.timers, key=lambda timer: (timer.by, timer.time))
+        timers = sorted(found.timers, key=lambda timer: (timer.by, timer.time))  # `by` names its clock
         shown_key = self._secrets.hide(key_text(self._redaction.key(key)))
         return KeyContents(shown_key, tuple(values), tuple(map(_timer_text, timers)), found.has_more)
 
@@ -176,7 +177,7 @@ class StateReader:
             value=text if len(text) <= _MAX_VALUE_LENGTH else f"{text[: _MAX_VALUE_LENGTH - 1]}…",
             window=_window_text(*held.window) if held.window else "",
             items=held.items,
-            basis=self._secrets.hide(held.basis) if is_unredacted else "",
+            basis=self._secrets.hide(held.basis) if is_unredacted else "",  # the calculation, such as "15 / 3"
         )
 
     def _attribute_text(self, name: str, value: Any) -> str:
@@ -186,7 +187,10 @@ class StateReader:
         return self._cautious_text(name, value)
 
     def _cautious_text(self, name: str, value: Any) -> str:
-        """Write a value of the user's class as cautiously as an argument: it may be a connection or a password."""
+        """Write a value of the user's class, which may be a connection or a password.
+
+        Of an unknown object only the class is shown. A `name` such as "password" masks the value.
+        """
         redacted = self._redaction.value(value)
         if redacted is value:
             return setting_text(name, value, self._secrets, depth=3)

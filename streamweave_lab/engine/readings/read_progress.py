@@ -30,6 +30,8 @@ _POSTPONING_NODES = (Merge, Zip, WaitingStep)
 
 
 class _Edge(NamedTuple):
+    """An edge into a node, with the counters of the items sent on it and of those that have arrived."""
+
     sender: str
     sent_by_port: dict[str, int]
     """The live counters of the sender."""
@@ -85,13 +87,13 @@ class ProgressReader:
         if source.name in self.exhausted or not runner._is_needed:  # it has no more, or no node after it wants more
             return max(read_count(source, "position") or 0, runner.items_out["out"])
         total = read_count(source, "total")
-        # Our sources of files have this private estimate, which they can make once they are open.
+        # Sources of files can estimate their total once they are open. `read_count` reads an attribute, or gives None.
         if total is None and self._began_at is not None and hasattr(type(source), "_engine_expected"):
             return read_count(source, "_engine_expected")
         return total
 
     def unfinished(self, runner: NodeRunner) -> int:
-        """Return how many items a node has received and not finished with; after the end, those dropped then."""
+        """Return how many items a node has received and not finished with; after the run's end, how many it dropped."""
         if self._core.halted:
             return runner.dropped_by.get("end", 0)
         if isinstance(runner, AsyncRunner):
@@ -109,13 +111,13 @@ class ProgressReader:
         now = core.clock.now()
         is_flowing = not core.paused and not core.halted
         for runner, edges, may_hold_unfinished, caught_up_stage in self._receivers:
-            # A shortcut for most nodes of a large graph, because the console reads this often.
+            # Most nodes have caught up, and reuse one Stage. That saves time, because the console reads this often.
             if caught_up_stage and not (may_hold_unfinished or runner.taken or core.halted):
                 _, sent_by_port, port, channel = edges[0]
                 if sent_by_port[port] == channel.received:
                     yield caught_up_stage
                     continue
-            occupied_seconds = runner.seconds[BUSY] + runner.seconds[BLOCKED]
+            occupied_seconds = runner.seconds[BUSY] + runner.seconds[BLOCKED]  # working, or held up by a full output
             if is_flowing and runner.activity is not IDLE:
                 occupied_seconds += now - runner.since  # its present activity, which is not counted yet
             counts = [(sender, sent_by_port[port], channel.received) for sender, sent_by_port, port, channel in edges]
@@ -137,7 +139,7 @@ class ProgressReader:
                 continue
             may_hold_unfinished = isinstance(runner, AsyncRunner) or isinstance(runner.node, _POSTPONING_NODES)
             caught_up_stage = None
-            if len(edges) == 1:  # for the meter it only matters that as many items have arrived as were sent
+            if len(edges) == 1:  # 0 sent and 0 arrived: for the meter it only matters that the two are equal
                 caught_up_stage = Stage(runner.node.name, [(edges[0].sender, 0, 0)], unfinished=0, occupied=0.0)
             receivers.append(_Receiver(runner, edges, may_hold_unfinished, caught_up_stage))
         return receivers

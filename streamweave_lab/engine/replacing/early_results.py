@@ -54,12 +54,12 @@ class EarlyResults:
             node = runner.node
             if isinstance(node, Sink):
                 with suppress(Exception):
-                    _nearest_harmless_hook(node, "opened")(node)
+                    _nearest_harmless_hook(node, "opened")(node)  # perhaps only that of a base class
                     if _is_harmless(node, "opened"):
                         self._opened.append(runner)
 
     def show(self, kept: Mapping[str, NodeSnapshot]) -> None:
-        """Show the results of a checkpoint. The earlier run may write a newer one when it ends."""
+        """Restore the snapshots in `kept`, by node name. This is only for show: the earlier run may save newer ones."""
         for runner in self._runners:
             node, saved = runner.node, kept.get(runner.node.name)
             if not saved or saved.state is None:
@@ -73,7 +73,7 @@ class EarlyResults:
                 self._restored.append((runner, {name: before.get(name, _UNKNOWN) for name in changed}))
 
     def prepare_for_begin(self) -> None:
-        """Prepare the nodes for the beginning of the run. Only those that show a checkpoint are opened again."""
+        """Undo `show`, so that those nodes are opened again when the run begins. The other opened sinks stay open."""
         for runner in self._opened:
             # Only now, because a node that counts as open is closed at a failure, and may then write its results.
             runner.open = True
@@ -83,7 +83,7 @@ class EarlyResults:
                     delattr(runner.node, name)
                 else:
                     setattr(runner.node, name, value)
-            runner.open = False
+            runner.open = False  # so the run calls `opened`
 
 
 def _is_harmless(node: Node, hook: str) -> bool:
@@ -117,10 +117,10 @@ def _only_assigns(node: Node, method: object, hook: str) -> bool:
     value: object = _UNKNOWN  # what the name in the latest instruction stands for
     for instruction in dis.get_instructions(code):
         if instruction.opcode not in dis.hasname or instruction.argval == hook:
-            value = _UNKNOWN
+            value = _UNKNOWN  # the instruction has no name, or it is the hook's, as in `super().opened()`
             continue
         if instruction.opname == "STORE_ATTR":
-            value = getattr(type(node), instruction.argval, None)  # a property would run code
+            value = getattr(type(node), instruction.argval, None)  # refused below if it is a property, which runs code
         elif instruction.opname == "LOAD_GLOBAL":
             value = method.__globals__.get(instruction.argval, vars(builtins).get(instruction.argval, _UNKNOWN))
         elif instruction.opname in ("LOAD_ATTR", "LOAD_METHOD"):

@@ -71,7 +71,7 @@ def rehearse_in_place(
 def _rehearse_nodes(
     graph: Graph, state: WholeState, items: int, config: Config | None, *, allow_changed: bool
 ) -> Rehearsal:
-    changes = [f"nodes {change}" for change in changed_nodes(state.first, graph)]
+    changes = [f"nodes {change}" for change in changed_nodes(state.first, graph)]  # `first` is its only checkpoint
     try:
         # Changes are allowed here even if they would stop a start, so that the report has the outcome of each node.
         snapshots = fitting_snapshots(state, graph, allow_changed=True)
@@ -102,7 +102,7 @@ def rehearse_snapshots(
         problems += [str(change) for change in made_with.changes(graph, {name: snapshot})]
         if problem:
             prefix = f"{name}: "
-            problems.append(prefix + problem.removeprefix(prefix))
+            problems.append(prefix + problem.removeprefix(prefix))  # it may begin with the name already
     is_ready = all(outcome not in ("failed", "differs") for outcome in outcomes.values())
     return Rehearsal(is_ready, outcomes, tuple(dict.fromkeys(problems)))
 
@@ -110,7 +110,7 @@ def rehearse_snapshots(
 def with_shadow_run(
     report: Rehearsal, graph: Graph, snapshots: Mapping[str, NodeSnapshot], items: int, config: Config | None
 ) -> Rehearsal:
-    """Do a shadow run, and return a report that was ready so far with its result."""
+    """Do a shadow run with `items` items of each source, and return `report` with its result added."""
     shadow = run_shadow(graph, snapshots, items, config)
     if not shadow.failed:
         return replace(report, shadow=shadow)
@@ -138,11 +138,12 @@ def _try_round_trip(node: Node, snapshot: NodeSnapshot, config: Config | None) -
         if _touches_outside(node):
             return "readable", ""
         restored = _state_after_restore(node, saved, config, SYSTEM_CLOCK.wall())
-        # Built-in nodes refuse what does not fit, and may rightly add or drop a part, as for a new PerKey.
+        # Built-in hooks need no comparison: they raise for a state that does not fit, and may rightly add or drop a
+        # part of it, such as a new PerKey attribute.
         is_built_in = users_hook(node, ("snapshot", "restore")) is None
         if is_built_in or encode(restored) == encode(saved):
             return "restored", ""
-        restored_in_1970 = _state_after_restore(node, saved, config, 0.0)
+        restored_in_1970 = _state_after_restore(node, saved, config, clock_time=0.0)
         where = difference(saved, _without_clock_readings(restored, restored_in_1970, saved))
     except StateError as error:
         return "failed", str(error)
@@ -154,12 +155,13 @@ def _try_round_trip(node: Node, snapshot: NodeSnapshot, config: Config | None) -
 
 
 def _touches_outside(node: Node) -> bool:
-    if isinstance(node, Source) or node.awaits:
+    if isinstance(node, Source) or node.awaits:  # awaited work is taken to call a service
         return True
     return isinstance(node, Sink) and type(node) not in IN_MEMORY_SINKS
 
 
 def _state_after_restore(node: Node, state: Any, config: Config | None, clock_time: float) -> Any:
+    """Restore `state` into a copy of the node whose clock stands at `clock_time`, and return the copy's snapshot."""
     with opened_copy(node, clock_time) as trial:
         trial.restore(copy.deepcopy(state))  # a node may change the state that it was given
         if config is not None:

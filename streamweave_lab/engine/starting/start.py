@@ -8,6 +8,10 @@ A start has three steps:
 3. `begin_on` gives the run to the loop's scheduler, reads the state to resume from, and opens the nodes.
 
 `open_shard` is the short form for a *shard*, the copy of a graph that one worker runs.
+
+The `LocalRun` is the user's handle. Its `execution` has the life of the run, and its `core` drives the nodes.
+`checkpoints` writes to the store, and `checkpointer` decides when. A *lease* is the right to write a graph's state
+there, which one run has at a time. A `Host` is the scheduler that gives the run its turns on the loop.
 """
 
 from __future__ import annotations
@@ -68,15 +72,16 @@ def start(
         raise ValueError(f'host must be "loop" or "thread", not {host!r}')
     if replace not in (None, "suspend", "drain", "stop"):
         raise ValueError(f'replace must be "suspend", "drain" or "stop", not {replace!r}')
+    # With `may_hand_over`, `resume=True` needs no store: the earlier run can pass its state on in memory.
     checkpointing = CheckpointOptions(**checkpoint_arguments, may_hand_over=True)
-    options = StartOptions(graph, config, replace, host, checkpointing, replaces=True)
+    options = StartOptions(graph, config, replace, where=host, checkpointing=checkpointing, replaces=True)
     if in_kernel():
-        hook_this_kernel()
+        hook_this_kernel()  # so that Jupyter shows the runs, and ends them at its shutdown
     if host == "loop":
         _require_running_loop(graph.name)
     replacing = _choose_replacing(options)
     replacing.check()
-    with interruptible() if in_kernel() else nullcontext():  # a node may block while it is opened
+    with interruptible() if in_kernel() else nullcontext():  # Ctrl-C must work if a node blocks in `opened`
         run = _start_in_thread(options, replacing) if host == "thread" else _start_here(options, replacing)
     replacing.after_start(run)
     return show_failure_if_unseen(run)
@@ -117,7 +122,7 @@ def open_shard(
     if observer is not None:
         run.observe(observer)
     run.lifecycle.move(State.STARTING, "start")
-    with suppress(StreamweaveError):
+    with suppress(StreamweaveError):  # the run has the failure
         copy_context().run(_begin_monitored, run, loop, resumed)
     return run
 
@@ -150,15 +155,18 @@ class StartOptions:
         """Return a run that gets its turns from `host`, not started yet."""
         execution = Execution(self.graph, self.config, clock, host, where=self.where, loop=loop, batch_size=batch_size)
         run = LocalRun(execution, self.checkpointing.checkpoints(in_real_time=clock is SYSTEM_CLOCK))
+        # A queue is a source into which the user's code puts items. It outlives the run.
         for queue in join_queues(run.core.sources, run.name, loop, replaces=self.replaces):
             execution.before_halt(partial(_leave_queue, execution, queue))
+        # These two show important events as warnings, for users who look at no console or log.
         run.observe(partial(warn_if_unwatched, run.name))
         run.observe(partial(warn_under_the_cell, run.name, is_live=self.replaces))
+        # Without a store, a newer run may ask for the state of the nodes.
         run.core.may_hand_over = self.replaces and self.checkpointing.store is None
-        run.core.keeps_open = self.checkpointing.at_end == "suspend"
+        run.core.keeps_open = self.checkpointing.at_end == "suspend"  # windows stay open when the sources end
         self._add_recording(run)
         if run.checkpointer is not None:
-            run.on_end(run.checkpointer.leave)  # last, because the recording needs the store's lease
+            run.on_end(run.checkpointer.leave)  # releases the lease; last, because the recording needs it
         return run
 
     def find_resume(self, run: LocalRun) -> Resume | None:
@@ -193,6 +201,7 @@ def _clock_of(loop: asyncio.AbstractEventLoop) -> Clock:
 
 
 def _leave_queue(execution: Execution, queue: QueueRunner) -> None:
+    """Disconnect an ending run from a queue. If the run could not start, the items stay for another run."""
     queue.leave(could_not_start=execution.failure is not None and not execution.core.sources_open)
 
 
@@ -208,6 +217,7 @@ def _is_alive(weak_run: ref[LocalRun]) -> bool:
 
 
 def _choose_replacing(options: StartOptions) -> Replacing:
+    """Return a HandOver if the state comes from the earlier run in memory, and else a plain Replacing."""
     if options.checkpointing.hands_over:
         from streamweave_lab.engine.replacing.hand_over import HandOver
 
@@ -224,7 +234,7 @@ def _start_here(options: StartOptions, replacing: Replacing) -> LocalRun:
         _take_over(run, options, replacing)
         return run
     context = copy_context()
-    context.run(replacing.open_early, run)
+    context.run(replacing.open_early, run)  # opens what can be opened while the earlier run is active
     run.replacing = asyncio.create_task(_take_over_later(run, options, replacing), context=context)
     return run
 
@@ -289,14 +299,15 @@ def begin_on(run: LocalRun, loop: asyncio.AbstractEventLoop, resumed: FindResume
     scheduler = scheduler_of(loop)
     scheduler.add(run.execution)
     run.on_end(partial(scheduler.remove, run.execution))
-    if run.core.clock is not SYSTEM_CLOCK:
+    if run.core.clock is not SYSTEM_CLOCK:  # virtual time
         run.execution.begin(resumed)
         return
-    with without_waiting():
+    with without_waiting():  # the store raises instead of blocking the loop
         outcome = outcome_of(resumed)
     error = outcome.exception()
     if error is not None and is_locked_or_away(error) and run.checkpointer is not None:
-        run.execution.waits_to_begin = run.checkpointer.commits.shown(error)
+        run.execution.waits_to_begin = run.checkpointer.commits.shown(error)  # the reason, for the Status
+        # `replacing` holds any task that begins the run later, even if nothing is replaced.
         run.replacing = loop.create_task(_begin_when_store_answers(run, resumed))
     else:
         run.execution.begin(outcome.result)  # any other error fails the run there
@@ -308,7 +319,7 @@ async def _begin_when_store_answers(run: LocalRun, resumed: FindResume) -> None:
     outcome: Future[Resume | None] = Future()
     commits = run.checkpointer.commits
     try:
-        with impatiently():
+        with impatiently():  # each attempt waits only a second for a lock, and `insist` repeats it
             outcome.set_result(await commits.insist(STORE, partial(commits.in_store, resumed), is_locked_or_away))
     except Exception as error:
         outcome.set_exception(error)

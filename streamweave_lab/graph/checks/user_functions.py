@@ -1,7 +1,7 @@
 """Check the functions that users give to nodes: each must return a value, not a coroutine or a generator.
 
 Calling an `async def` or a function with `yield` runs none of its code, so such a mistake would go unnoticed. Nodes
-check their arguments when they are made. Mistakes that only a call can show get the errors that are built here too.
+check their arguments when they are made. The errors for mistakes that only a call can show are built here too.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ def kind_of(f: Any) -> Kind | None:
     if isinstance(f, type):  # calling a class makes an instance
         return None
     f = getattr(f, "__func__", f) if inspect.ismethod(f) else f
-    called = f if inspect.isroutine(f) else getattr(type(f), "__call__", None)  # noqa: B004 - it is no test
+    called = f if inspect.isroutine(f) else getattr(type(f), "__call__", None)  # noqa: B004 - we want the method
     return _declared_kind(f) or _declared_kind(called) or _wrapped_kind(f, called)
 
 

@@ -37,7 +37,7 @@ def _values_visible_to(function: FunctionType) -> Iterator[Any]:
     for cell in function.__closure__ or ():
         with suppress(ValueError):  # nothing was assigned yet
             yield cell.cell_contents
-    for code in with_inner(function.__code__):
+    for code in with_inner(function.__code__):  # also that of nested functions
         yield from code.co_consts
         yield from map(function.__globals__.get, code.co_names)
 

@@ -41,7 +41,7 @@ class _Entry:
     key: str = field(default_factory=lambda: token_hex(8))
     """Differs for each run, so that a button never reaches a newer run of the same name."""
     note: str = ""
-    """What has become of the last button."""
+    """The outcome of the last press of a button, as the row shows it."""
     dismissed: bool = False
 
 
@@ -54,7 +54,8 @@ def rows() -> list[dict[str, Any]]:
     by_start = sorted(known, key=lambda each: each[2].started_at or 0.0)
     newest = {_series(run): run for run, _entry, _status in by_start}
     for run, entry, status in known:
-        # An attached process can be started again after its end, so a dismissed row may come back.
+        # An ended run is hidden once the user has dismissed it, or its series has a newer one. An attached process can
+        # be started again after its end, and then its row comes back.
         entry.dismissed = status.state in ENDED and (entry.dismissed or newest[_series(run)] is not run)
     return [_row(run, entry, status) for run, entry, status in known if not entry.dismissed]
 
@@ -81,14 +82,14 @@ def press(key: str, verb: Verb, timeout: float | None = None) -> None:
         error = None if request.cancelled() else request.exception()
         entry.note = "" if error is None else f"Could not {verb}: {show_text(error) or show_error(error)}"
 
-    with acting("button"):
+    with acting("button"):  # the run's events name this as the author
         request = run.ask(verb) if timeout is None else run.ask(verb, timeout=timeout)
     entry.note = f"Asked to {verb}."
     request.add_done_callback(note)
 
 
 def dismiss(key: str) -> None:
-    """Remove the row of an ended run; the run stays as it is. Raises: StreamweaveError if it works or is gone."""
+    """Remove the row of an ended run; the run stays as it is. Raises: StreamweaveError if it is active or gone."""
     run = find(key)
     if (state := run.status().state) not in ENDED:
         raise StreamweaveError(f"Run {run.name!r} is {state}. It can be dismissed when it has ended.")
@@ -101,13 +102,14 @@ def _entries() -> dict[Run, _Entry]:
 
 
 def _entry(run: Run) -> _Entry:
-    """Return the entry of a run. It is kept under the run's `record`, which outlives a run that was freed."""
+    """Return the entry of a run. Its key is the run's `record`, the summary that stands in for a freed run."""
     return _ENTRIES.setdefault(run.record if isinstance(run, BaseRun) else run, _Entry())
 
 
 def _series(run: Run) -> str:
     """Return what a run shares with those that replace it: its name, or the address of an attached process."""
     url: str = getattr(run, "url", "")
+    # A run on workers has a "cluster:" address, but belongs to this kernel.
     return url if url and not url.startswith("cluster:") else run.name
 
 
@@ -133,7 +135,7 @@ def _row(run: Run, entry: _Entry, status: Status) -> dict[str, Any]:
 def _drain_timeout_warning(status: Status) -> dict[str, Any] | None:
     """Return the warning for a drain that would drop items, and a time limit that is long enough."""
     warning = drain_warning(status, USUAL_TIMEOUT)
-    if warning is None or status.to_drain is None:
+    if warning is None or status.to_drain is None:  # the work that a drain would wait for
         return None
     return {"text": _sentence(warning), "enough": enough_seconds(status.to_drain)}
 
@@ -147,7 +149,7 @@ def _state(status: Status) -> tuple[str, str, str]:
     if end := ending(status):
         # An end is "short" if something was left undone or dropped.
         return end.word, {"failed": "failed", "short": "trouble"}.get(end.tone, "ended"), end.sentence
-    if status.stale_seconds is not None:
+    if status.stale_seconds is not None:  # the time since a silent process last answered
         return "No answer", "trouble", "; ".join(status.reasons)
     waiting = waiting_in(status)  # a checkpoint, reload or drain that waits for the items in flight
     waits = "" if waiting is None else _sentence(waiting.sentence)

@@ -32,15 +32,16 @@ _NO_RATES = "There are no rates over time: they are recorded only once a console
 
 def charts(status: Status, frames: Sequence[bytes], earlier: Sequence[KeptRun] = ()) -> tuple[list[Html], list[str]]:
     """Return the HTML with an empty element for each chart, and the scripts that draw into these, BokehJS first."""
+    # `last` is the final Status of an earlier run, and `history` has its frames.
     series = joined([*(series_of(run.last, tuple(run.history)) for run in earlier), series_of(status, frames)])
     over_time = list(_over_time(status, series)) if len(series.times) > 1 else []
-    placeholders, items = [], []
+    placeholders, bokeh_items = [], []
     for i, (title, chart) in enumerate([*over_time, *_totals(status)]):
         wide = "wide" if i < len(over_time) else ""
         placeholders.append(tag("figure", tag("figcaption", title), tag("div", id=f"chart-{i}"), class_=wide))
-        items.append({**json_item(chart), "target_id": f"chart-{i}"})
+        bokeh_items.append({**json_item(chart), "target_id": f"chart-{i}"})
     library = files("bokeh").joinpath("server", "static", "js", "bokeh.min.js").read_text(encoding="utf-8")
-    data = json.dumps(items).replace("<", "\\u003c")  # a name must not end the script
+    data = json.dumps(bokeh_items).replace("<", "\\u003c")  # "</script>" in a name must not end the script
     gaps = "A gap in the lines is a restart. " if earlier else ""
     hint = f"{gaps}An upright line marks a change of the settings. Click a name to hide its line."
     parts = [
@@ -60,7 +61,9 @@ def _over_time(status: Status, series: Series) -> Iterator[tuple[str, Any]]:
         "Queued items": series.queued,
     }
     for title, lines in values_by_title.items():
-        sums = {name: sum(value for value in line if value > 0) for name, line in lines.items()}  # without NaN
+        sums = {
+            name: sum(value for value in line if value > 0) for name, line in lines.items()
+        }  # leaves out NaN, a gap
         totals = {name: total for name, total in sums.items() if total or lines is series.rates}
         if totals:
             names, title_suffix = _largest(totals, len(_COLOURS))
@@ -86,7 +89,7 @@ def _totals(status: Status) -> Iterator[tuple[str, Any]]:
 
 
 def _largest(values: Mapping[str, float], max_names: int) -> tuple[list[str], str]:
-    """Return the names with the largest values in the order of the graph, and words for a title if some are missing."""
+    """Return the names with the largest values, in their given order, and a title suffix if some are left out."""
     chosen = set(sorted(values, key=lambda name: -values[name])[:max_names])
     title_suffix = f": the {max_names} highest of {len(values):,}" if len(values) > max_names else ""
     return [name for name in values if name in chosen], title_suffix
@@ -108,8 +111,8 @@ def _lines(times: list[float], lines: Mapping[str, list[float]], changes: list[f
     tips = [("name", "$name"), ("time", "@x{%T}"), ("value", "@y{0,0.[0]}")]
     chart.add_tools(HoverTool(tooltips=tips, formatters={"@x": "datetime"}, renderers=[*chart.renderers]))
     chart.vspan(x=[1000 * at for at in changes if at >= times[0]], line_color="#59636e")
-    clock: dict[str, Any] = dict.fromkeys(("seconds", "minsec", "minutes", "hourmin", "hours"), "%T")
-    chart.xaxis.formatter = DatetimeTickFormatter(milliseconds="%T.%1N", **clock)
+    time_formats: dict[str, Any] = dict.fromkeys(("seconds", "minsec", "minutes", "hourmin", "hours"), "%T")
+    chart.xaxis.formatter = DatetimeTickFormatter(milliseconds="%T.%1N", **time_formats)
     chart.yaxis.formatter = NumeralTickFormatter(format="0,0.[00]")
     chart.y_range.start = 0
     legend = chart.legend[0]

@@ -118,14 +118,15 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
                 raise GraphError(
                     f"{self!r}: within= needs event times, and as_of=False ignores them; leave one of the two out"
                 )
-        self._advance_every(every, hold)
+        self._advance_every(every, hold)  # sets `_every`, and `_hold`, the most that may wait; `holds` counts them
         if not as_of:
             self.window_granularity = None  # it needs no watermarks at exact times
+            # Warn of each of the two options that differs from its default.
             warn_of_no_effect(
                 self, "let items wait with as_of=True", every=self._every.seconds != 1, hold=hold != HoldingNode._hold
             )
         arguments = {"in": KeyArgument("key", self._key), "table": KeyArgument("table_key", self._table_key)}
-        self._set_inputs(arguments, {"in": "", "table": "_right"}, flat=flat)
+        self._set_inputs(arguments, suffixes={"in": "", "table": "_right"}, flat=flat)
         self._how = how
         self._otherwise = otherwise
         self._as_of = as_of
@@ -136,7 +137,10 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         """Start without rows."""
         super().opened()
         self._current: dict[Any, tuple[float, Any]] = self._keep_by_key({})
-        """For each key: the event time of its current row (minus infinity with `as_of=False`), and the row."""
+        """For each key: the event time of its current row (minus infinity with `as_of=False`), and the row.
+
+        Changes go through `_key_table`, which wraps this dict and notes them for checkpoints.
+        """
         self._items: list[Entry] = []
         """A heap of the items that wait for the frontier."""
         self._rows: list[Entry] = []
@@ -144,17 +148,18 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         self._number = 0
         """The number for the next Entry."""
         self._answered = Answered()
-        """The keys that were looked up, to notice rows that come too late.
+        """The latest event time for which each key was looked up, to notice rows that come too late.
 
-        With `as_of=False`, only those without a row.
+        `until(key)` reads it: minus infinity if never. With `as_of=False`, only keys without a row are noted.
         """
         self._has_warned_of_table = False
         self._combine: Any = self._flat_rows.row if self._flat_rows else self._how
+        """Makes the result of an item and its row. `_flat_rows` is None unless `flat=True`."""
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Keep rows and items until the frontier has passed them, or with `as_of=False` use them at once."""
         if self._flat_rows:
-            batch = self._flat_rows.with_fields(port, batch)
+            batch = self._flat_rows.with_fields(port, batch)  # rejects the items that have no fields
         if self._as_of:
             if port == "table":
                 self._hold_back(port, self._rows, self._use_late_rows(batch))
@@ -170,9 +175,9 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
     def _hold_back(self, port: str, waiting: list[Entry], batch: Batch) -> None:
         """Push the items or rows of a batch onto the heap `waiting`. Late ones leave by `late`."""
         key_of = self._key_arguments[port].read
-        plain_key_types = self._join_keys.plain[port]
+        plain_key_types = self._join_keys.plain[port]  # keys of these types need no conversion
         number = self._number
-        full_at_number = number + self._hold - self.holds
+        full_at_number = number + self._hold - self.holds  # an entry with this number would exceed `hold`
         for item, time in self._on_time(batch):
             try:
                 key = key_of(item)
@@ -243,17 +248,17 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
                 timed_row = find_row(key)
                 lookup_times[key] = time
                 try:
-                    is_recent = timed_row is not None and timed_row[0] >= plus(time, -self._within)
+                    is_recent = timed_row is not None and timed_row[0] >= plus(time, -self._within)  # exact sum
                     out.append(self._combined(item, timed_row if is_recent else None))
                     times.append(time)
                 except user_failure() as error:
                     self.reject(item, error, time)
             self.holds -= waiting_before - len(items) - len(self._rows)
-            self._answered.trim()
+            self._answered.trim()  # limits its memory
             self.send("out", out, times)
             yield
         waiting_before = len(self._rows)
-        self._use_rows_until(math.nextafter(reached, -math.inf))
+        self._use_rows_until(math.nextafter(reached, -math.inf))  # strictly before `reached`
         self.holds -= waiting_before - len(self._rows)
 
     def _use_rows_until(self, time: float) -> None:
@@ -279,6 +284,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
     # By arrival (`as_of=False`)
 
     def _use_rows(self, batch: Batch) -> None:
+        """Make each row the current one of its key. Warn if the table has no times and comes after the items."""
         for row, time in with_times(batch):
             try:
                 key = self._join_keys.of("table", row)
@@ -317,10 +323,12 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         self.send("out", out, [batch.times[index] for index in sent_indexes] if batch.times else None)
 
     def _describe_stored(self, stored: Any) -> Held:
+        """Describe the row of a key, for users who inspect the state."""
         _, row = stored
         return Held(Item("table", row))
 
     def _waits_without_key(self) -> int:
+        """Return how many items and rows wait in the heaps, for users who inspect the state."""
         return self.holds
 
     def _keep_row(self, key: Any, timed_row: tuple[float, Any]) -> None:
@@ -331,7 +339,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
     def _row_finder(self) -> Callable[[Any], tuple[float, Any] | None]:
         """Return the function that looks up the row of a key. A row that is found counts as used."""
         current, expiry = self._current, self._key_expiry
-        if expiry is None and self._key_table.touched is None:
+        if expiry is None and self._key_table.touched is None:  # neither expiry nor checkpoints track the used keys
             return current.get
 
         def find(key: Any) -> tuple[float, Any] | None:
@@ -352,7 +360,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         else:
             result = self._unmatched(item)
         if type(result) is CoroutineType:
-            check_value(self, "otherwise" if timed_row is None else "how", result)
+            check_value(self, "otherwise" if timed_row is None else "how", result)  # raises NotAwaitedError
         return result
 
     def _unmatched(self, item: Any) -> Any:
@@ -360,7 +368,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         if self._flat_rows:
             return self._flat_rows.row(item, None)
         hint = "" if self._as_of else f"its row may still come; {_USE_LOOKUP}"
-        raise UnmatchedError(self.name, self._key(item), self._join_keys.mismatch or hint)
+        raise UnmatchedError(self.name, self._key(item), self._join_keys.mismatch or hint)  # why keys cannot match
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""
@@ -376,7 +384,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         waiting = {"items": self._items, "rows": self._rows, "number": self._number}
         return {
             "reached": self._reached,
-            "current": self._table_with_ages(),
+            "current": self._table_with_ages(),  # with `expire_after`, also how long each key was unused
             **waiting,
             **saved_fields(self._flat_rows),
         }
@@ -393,7 +401,7 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
                 "current": current[shard],
                 "items": items[shard],
                 "rows": rows[shard],
-                "number": max(len(items[shard]), len(rows[shard])) + 1,
+                "number": max(len(items[shard]), len(rows[shard])) + 1,  # `heaps` has renumbered them from 1
             }
             for shard in deal.shards
         }

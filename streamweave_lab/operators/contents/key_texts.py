@@ -39,7 +39,7 @@ _TOKENS = re.compile(r"""(?<!\w)b?'(?:\\.|[^'\\])*'|(?<!\w)b?"(?:\\.|[^"\\])*"|.
 
 
 def key_text(key: Any, limit: int = LONGEST_KEY, depth: int = _MAX_DEPTH) -> str:
-    """Return a key as text that `meanings_of` understands, if `can_be_typed`."""
+    """Return a key as text, each part cut to `limit` characters. `meanings_of` understands it if `can_be_typed`."""
     if isinstance(key, Remark):  # a note in the place of a redacted key
         return str(key)
     if isinstance(key, Enum):
@@ -63,6 +63,7 @@ def can_be_typed(key: Any, depth: int = _MAX_DEPTH) -> bool:
         if not depth or len(key) > _MAX_PARTS:
             return False
         return all(can_be_typed(part, depth - 1) for part in key)
+    # A pandas time may have nanoseconds, which a parsed datetime cannot have.
     return isinstance(key, _TYPABLE) and not isinstance(key, Enum) and not nanoseconds_of(key)
 
 
@@ -80,7 +81,7 @@ def _meanings(typed: str, depth: int) -> Iterator[Any]:
         return
     yield from _times(text)
     yield from _parsed_or_nothing(UUID, text)
-    yield typed
+    yield typed  # as a string, with its outer spaces
     if text != typed:
         yield text
     if re.fullmatch(r"-?(\d+\.\d+|\d+(\.\d+)?E[-+]\d{1,3})", text):  # such as 1.50 or 1E+3
@@ -116,7 +117,7 @@ def _times(text: str) -> Iterator[Any]:
 
 def _tuple_parts(text: str) -> list[str]:
     """Split a typed tuple at its commas. Parentheses are optional. Any other text has no parts."""
-    candidates = [text]
+    candidates = [text]  # the whole text first: in "(a), (b)" the outer brackets are no pair
     if text[:1] + text[-1:] in ("()", "[]"):
         candidates.append(text[1:-1])
     for candidate in candidates:

@@ -31,8 +31,8 @@ class PerKey(Generic[V]):
     The attribute is that of the key whose item or timer is being processed. A key without a value has `initial`. Each
     key gets its own copy of it, so a list or a dataclass may be changed in place. `emit` sends a copy too: after
     `self.emit(self.out, self.clicks)` you may call `self.clicks.clear()`. Objects of ordinary classes are not
-    copied. Above about 1,000 entries, only the outermost list, dict, set, deque or array is; the event
-    `node.value_shared` warns of the usual cases in which that is not enough.
+    copied. Of a value with more than about 1,000 entries, only the outermost list, dict, set, deque or array is copied;
+    the event `node.value_shared` warns of the usual cases in which that is not enough.
 
     Change a key's value only while that key is being processed, and let no two keys share a value that changes.
     Otherwise a checkpoint may miss the change.
@@ -79,7 +79,7 @@ class PerKey(Generic[V]):
             raise NotRunningError(node.name, self._name)
         try:
             values: dict[Any, V] = (node._values or {})[self._name]
-        except AttributeError:
+        except AttributeError:  # the node has no `_values`
             raise TypeError(
                 f"{self._name} is a PerKey value, so {type(node).__name__} must be a sw.KeyedStep"
             ) from None
@@ -103,5 +103,6 @@ def per_key_names(cls: type) -> list[str]:
     """Return the names of the PerKey values of a class, those of its bases first."""
     names: list[str] = []
     for base in reversed(cls.__mro__):
+        # `as_defined` is `vars(base)` as the class body wrote it.
         names += [name for name, value in as_defined(base).items() if isinstance(value, PerKey)]
     return list(dict.fromkeys(names))

@@ -47,9 +47,9 @@ def exact(seconds: float) -> Fraction:
 
 
 def exact_instant(instant: float) -> Fraction:
-    """Return the decimal with at most six places next to `instant`, or if there is none, the decimal as written.
+    """Return the decimal with at most six places that is within rounding of `instant`; else `instant` as written.
 
-    So 0.1 + 0.2 is 3/10, and the last instant before 15 is 15. The order of instants stays the same.
+    So 0.1 + 0.2 is 3/10, and the last float before 15 is 15. The order of instants stays the same.
     """
     if -_MAX_EXACT_SECONDS < instant < _MAX_EXACT_SECONDS:
         microseconds = round(instant * _MICROSECONDS_PER_SECOND)
@@ -59,7 +59,7 @@ def exact_instant(instant: float) -> Fraction:
 
 
 def plus(instant: float, seconds: float) -> float:
-    """Return the instant that is `seconds` after another, exactly if it is a decimal with at most six places.
+    """Return `instant + seconds`, without a rounding error if the sum is a decimal with at most six places.
 
     So 0.2 plus 0.1 is 0.3, and not the float to which the sum of the two floats is rounded.
     """
@@ -95,11 +95,11 @@ def granularity(*seconds: float) -> float | None:
         return None
     daily = [each for each in seconds if isinstance(each, DailyMarks)]
     others = [each for each in seconds if not isinstance(each, DailyMarks)]
-    step_in_day = common(DAY, *others)
+    step_in_day = common(DAY, *others)  # its multiples include those of the others, and are the same each day
     if not daily or step_in_day is None or step_in_day % _FINEST_DAILY != 0:
         return float(length)
     times = {time for each in daily for time in each.times}
-    if any(others):
+    if any(others):  # zeros are ignored
         times.update(range(0, DAY, int(step_in_day)))
     return DailyMarks(length, times)
 
@@ -107,8 +107,9 @@ def granularity(*seconds: float) -> float | None:
 class DailyMarks(float):
     """A granularity that needs watermarks only at some `times` of each day, given in seconds after midnight UTC.
 
-    A local day ends at only one or two such times (winter and summer), but as a plain number its granularity is 15
-    minutes. Cutting batches so often would be slow. It is a float, so code that does not know it uses that number.
+    A local day ends at only one or two such times (winter and summer). As a plain number its granularity would be 15
+    minutes, the step of time zones, and cutting batches so often is slow. A DailyMarks is also a float with that plain
+    number, which code that does not know this class uses.
     """
 
     times: tuple[int, ...]
@@ -145,7 +146,7 @@ class Grid:
 
     def passed(self, instant: float) -> int:
         """Return the number of the last multiple that is not after `instant`."""
-        n = int(instant // self._length)
+        n = int(instant // self._length)  # rounding may put this off by one
         if self.at(n + 1) <= instant:
             return n + 1
         return n if self.at(n) <= instant else n - 1
@@ -161,7 +162,7 @@ class _DailyGrid(Grid):
     __slots__ = ("_times",)
 
     def __init__(self, times: tuple[int, ...]) -> None:
-        super().__init__(Fraction(DAY, len(times)))
+        super().__init__(Fraction(DAY, len(times)))  # their average distance
         self._times = times
 
     def at(self, n: int) -> float:

@@ -53,7 +53,7 @@ class _WithUnits:
                 raise TypeError(f'{cls.__name__} takes keywords: {cls.__name__}({suggestion}), or text such as "5min"')
             size = super().__new__(cls)
             if "offset" in named:
-                object.__setattr__(size, "has_chosen_offset", True)
+                object.__setattr__(size, "has_chosen_offset", True)  # the dataclass is frozen
             return size
 
     def _convert_to_seconds(self, argument: str) -> None:
@@ -121,7 +121,7 @@ class Tumbling(_WithUnits):
             return _grain(self.seconds, self.offset)
         if self.seconds % DAY or self.offset % DAY:
             return _grain(self.seconds, self.offset, ZONE_GRAIN)
-        # Whole local days. This float also lists the few times of a UTC day at which such a window can begin.
+        # Whole local days. A DailyMarks is a float that also lists the few times of a UTC day at which they can begin.
         return DailyMarks(ZONE_GRAIN, self._local.midnights(ZONE_GRAIN))
 
     def bounds(self, instant: float) -> tuple[float, float]:
@@ -138,7 +138,7 @@ class Tumbling(_WithUnits):
         return grid.at(n), grid.at(n + 1)
 
     def ends_around(self, instant: float) -> tuple[float, float]:
-        """Return the last end of a window that is not after `instant`, and the first that is."""
+        """Return the last end of a window that is not after `instant`, and the first end after it."""
         return self.bounds(instant)
 
     @cached_property
@@ -247,12 +247,12 @@ class Sliding(_WithUnits):
         return at(start), at(start + length)
 
     def ends_around(self, instant: float) -> tuple[float, float]:
-        """Return the last end of a window that is not after `instant`, and the first that is."""
+        """Return the last end of a window that is not after `instant`, and the first end after it."""
         cell = self._cell_number(instant)
         length, step = self._in_cells
         at = self._grid.at
-        before = (cell - length) // step * step + length
-        return at(before), at(before + step)
+        last_end = (cell - length) // step * step + length  # in cells; window n ends at n * step + length
+        return at(last_end), at(last_end + step)
 
     @cached_property
     def _cell_length(self) -> Fraction:

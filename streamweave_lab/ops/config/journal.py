@@ -43,7 +43,7 @@ FORMAT = 1
 _CHECKSUM_LENGTH = 64
 _VERSION_FIELDS = {each.name for each in fields(Version)}
 _LOOKS_LIKE_JOURNAL = re.compile(rb"^[0-9a-f]{64} \{|\A[0-9a-f]{0,64}\0*\Z", re.MULTILINE)
-"""Matches only a journal: one of its lines, or what a power failure has left of the first one."""
+"""Matches only a journal: one of its lines, or what a power failure has left of the first (hex digits, zero bytes)."""
 
 
 class DamagedError(StateError):
@@ -105,7 +105,7 @@ class Journal:
 
     def check(self) -> None:
         """Check that the journal can be continued, if necessary after `mend`. Changes nothing. Raises: as `mend`."""
-        self._find_damage(self._read_all())
+        self._find_damage(self._read_all())  # damage that it returns can be mended, and so is no error here
 
     def mend(self) -> str:
         """Repair the journal, so that it can be continued. Return what was wrong and what was done; "" if nothing.
@@ -156,7 +156,7 @@ class Journal:
             )
 
     def _read_new_lines(self, file: FileIO) -> _Position:
-        """Check the lines that this process has not read yet, and return how far it is now. Raises: StateError."""
+        """Check the lines that this object has not read yet, and return the last one's position. Raises: StateError."""
         known = self._position
         if known is None or not known.is_in(file):
             known = _Position(os.fstat(file.fileno()).st_ino)
@@ -259,7 +259,7 @@ def keep_history(run: BaseRun, path: str | os.PathLike[str], reloads: Reloads, e
     if run.config is None:
         raise ConfigError(f"run {run.name!r}", ("it was started without a configuration; pass config= to start",))
     history = run.history
-    if len(history) != 1 or history.keeper is not None:
+    if len(history) != 1 or history.keeper is not None:  # it has had a change, or has a journal
         raise StateError(f"run {run.name!r} has a history already; call keep_history before any change, and only once")
     journal = Journal(path, run.name)
     try:
@@ -286,7 +286,7 @@ def _number_after(earlier: tuple[Version, ...], first: Version) -> tuple[Version
     The `id` counts all entries of the history, but the version number counts only changes that took effect. So a
     restart with an unchanged configuration gets a new id, and keeps the number.
     """
-    in_force = next((version for version in earlier if version.was_in_force), None)
+    in_force = next((version for version in earlier if version.was_in_force), None)  # the last that took effect
     if in_force is not None and in_force.version is not None and in_force.fingerprint == first.fingerprint:
         number = in_force.version
         restores = in_force.restores  # the version to which it was a rollback, if it was one

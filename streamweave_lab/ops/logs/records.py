@@ -68,7 +68,7 @@ class Record:
 def fields(record: Record, *, items: bool) -> Fields:
     """Return the fields that have a value, in their documented order.
 
-    Only with `items` they include the item, and texts that may quote it.
+    The item, and texts that may quote it, are included only with `items`.
     """
     event = record.event
     trace_id, span_id = record.trace or (None, None)
@@ -101,12 +101,13 @@ def fields(record: Record, *, items: bool) -> Fields:
 
 
 def message(event: EventStatus, *, items: bool) -> str:
-    """Return the event's message. Without `items` it only names an error, whose text may quote the item."""
+    """Return the event's message. Without `items`, an error in it is cut to its type: its text may quote an item."""
     if event.event == "run.previous" and not items:  # it may repeat the error that ended the run before
         return _message_with_error_type(event)
-    may_quote = event.event.startswith("node.") and event.event != "node.hanging"
+    may_quote = event.event.startswith("node.") and event.event != "node.hanging"  # a hang has no error
     if items or not may_quote or _quotes_no_item(event.traceback):
         return event.message
+    # The pattern turns ": ValueError(…" and all after it into ": ValueError".
     redacted = _ERROR_REPR.sub(r": \1", _message_with_error_type(event))
     # After a failed node the log may be all that is left of a service, so the message says how to see more.
     return f"{redacted}; {WITH_ITEMS}" if event.event == "node.failed" else redacted

@@ -18,7 +18,7 @@ _MIXER = np.uint64(0x9E3779B97F4A7C15)
 _HALF = np.uint64(32)
 """Half the bits of a hash."""
 _SLOTS = 1 << 16
-"""The size of the hash tables in `_lacking`. A chart has far fewer marks."""
+"""The size of the hash tables in `_indexes_of_missing`. A chart has far fewer marks."""
 _FEW = 200
 """For so few ids, filling a hash table does not pay."""
 _NO_CHANGE = np.empty(0), np.empty((0, 5))
@@ -39,7 +39,7 @@ class SentMarks:
         bits = marks.view(np.uint64)  # compared as bits, NaN equals NaN
         common = min(marks.shape[1], self._marks.shape[1])
         differs = (bits[:, :common] != self._marks.view(np.uint64)[:, :common]).any(axis=0)
-        first_change = int(np.append(differs, True).argmax())
+        first_change = int(np.append(differs, True).argmax())  # `common` if none differs
         ids = np.concatenate([self._ids[:first_change], _hashes(bits[:, first_change:])])
         old_tail = self._ids[first_change:]
         removed_ids = old_tail[_indexes_of_missing(old_tail, ids)]
@@ -49,7 +49,7 @@ class SentMarks:
 
 
 def _hashes(bits: Ids) -> Ids:
-    """Return a hash of each column, which a float holds exactly."""
+    """Return a hash of each column. It is short enough for a float to hold it exactly."""
     ids = np.zeros(bits.shape[1], dtype=np.uint64)
     for row in bits:
         ids ^= row
@@ -65,14 +65,14 @@ def _indexes_of_missing(ids: Ids, others: Ids) -> NDArray[np.intp]:
     The low bits of an id are its slot in a hash table, which finds most ids at once. Only the rest are looked up in a
     set, and that set has only the others that share a slot with one of them.
     """
-    unsure = np.arange(len(ids))
+    unsure = np.arange(len(ids))  # the indexes of the ids that were not found yet
     if not len(ids) or not len(others):
         return unsure
     slots, other_slots = ids.view(np.int64) & (_SLOTS - 1), others.view(np.int64) & (_SLOTS - 1)
     if len(ids) > _FEW:
         table = np.zeros(_SLOTS, dtype=np.uint16)
-        table[other_slots] = np.arange(len(others))
-        unsure = np.flatnonzero(others[table[slots]] != ids)  # it is lacking, or another id has taken its slot
+        table[other_slots] = np.arange(len(others))  # for each slot, the index of one of the others in it
+        unsure = np.flatnonzero(others[table[slots]] != ids)  # the id is missing, or another id has taken its slot
     contested = np.zeros(_SLOTS, dtype=bool)
     contested[slots[unsure]] = True
     rivals = set(others[contested[other_slots]].tolist())

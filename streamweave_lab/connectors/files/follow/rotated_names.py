@@ -10,6 +10,7 @@ import re
 
 _COMPRESSED = re.compile(r"\.(?:gz|bz2|xz|zst|zip)$")
 _DATE = r"[-_.](?:19|20)\d\d-?[01]\d-?[0-3]\d(?:[-_.T:]?\d){0,16}"
+"""A separator and a date such as 2025-01-31 or 20250131, perhaps followed by the digits of a time."""
 _AT_END = re.compile(rf"(?<=[^/])(?:{_DATE}|-\d{{10}}|\.\d+|\.old)$")
 """As in app.log-20250131, app.log-1738281600, app.log.1 and app.log.old."""
 _BEFORE_EXTENSION = re.compile(rf"(?<=[^/])(?:{_DATE}|\.\d+)(?=\.[A-Za-z]\w*$)")
@@ -37,5 +38,5 @@ def name_before_rotation(name: str) -> str:
 def age_order(name: str) -> list[int]:
     """Return a sort key that puts the older files of a log first. An earlier date is older; so is a higher number."""
     numbers = [int(digits) for digits in re.findall(r"\d+", uncompressed_name(name))]
-    is_dated = re.search(rf"{_DATE}|\d{{10}}", name.rpartition("/")[2])
+    is_dated = re.search(rf"{_DATE}|\d{{10}}", name.rpartition("/")[2])  # ten digits are seconds since 1970
     return numbers if is_dated else [-number for number in numbers]

@@ -34,7 +34,8 @@ def apply_declared_charset(
     charset = match[1]
     declared = _python_codec(charset)
 
-    # Leading ASCII tells nothing and needs no conversion, except in encodings where it means other characters.
+    # Leading ASCII tells nothing and needs no conversion. But in UTF-16 and UTF-32 (the wide encodings) and in
+    # ISO 2022, such bytes may mean other characters.
     sample = next(blocks, b"")
     is_wide = detect_encoding(sample).startswith(_WIDE_CODECS)
     if not is_wide and not declared.startswith((*_WIDE_CODECS, "iso2022")):
@@ -46,7 +47,7 @@ def apply_declared_charset(
     sample = _extend_sample(sample, blocks)
     remaining = chain([sample], blocks)
 
-    detected = detect_encoding(sample) if is_wide else _detect_utf8(sample)
+    detected = detect_encoding(sample) if is_wide else _detect_utf8(sample)  # "" unless it is Unicode
     needs_conversion = declared not in ("", "ascii", "utf-8", *_WESTERN_CODECS)
     if needs_conversion and not detected:
         yield from _as_utf8(remaining, declared, f"{name} is not {charset}, as its server says; give encoding=")
@@ -80,7 +81,7 @@ def _agree(declared: str, detected: str) -> bool:
 def _python_codec(charset: str) -> str:
     """Return Python's name for a charset; "" if it has none."""
     try:
-        "a".encode(charset)
+        "a".encode(charset)  # unlike `lookup`, this refuses codecs that are not for text, such as base64
     except (LookupError, UnicodeError):
         return ""
     return codecs.lookup(charset).name.removesuffix("-sig")

@@ -3,6 +3,8 @@
 This class checks the arguments, and keeps what must outlast a connection or go into a checkpoint. The messages are
 fetched by a `KafkaReader` in a thread. Each partition is one "split": a part of the source with its own position. On
 workers, the splits are divided among the "shards", the copies of the graph that run side by side.
+
+With `group=`, the reader also commits its offsets to that consumer group, and marks them with metadata as its own.
 """
 
 from __future__ import annotations
@@ -82,7 +84,7 @@ class Kafka(MessageSource[T, KafkaServer]):
         ahead: Duration | None = None,
     ) -> None:
         with needing("Kafka", "kafka"):
-            import confluent_kafka  # noqa: F401 - fail where the graph is drawn
+            import confluent_kafka  # noqa: F401 - a missing library shall fail here, not when the run starts
         super().__init__(
             name,
             server,
@@ -126,7 +128,7 @@ class Kafka(MessageSource[T, KafkaServer]):
     def opened(self) -> None:
         """Begin without a connection. The reader makes one in its thread."""
         self._first_partitions: dict[str, int] = {}
-        """How many partitions each topic had when a run first saw it."""
+        """How many partitions each topic had when a run first saw it. `start` applies only to those."""
         self._commit_refusal: str | None = None
         """Why the last commit to `group` failed; None if it did not."""
         self._trusts_unmarked = False
@@ -145,15 +147,16 @@ class Kafka(MessageSource[T, KafkaServer]):
         self._trusts_unmarked = self.group is not None and _saved_trusts_unmarked(state)
 
     def _follow_earlier_runs(self, states: Iterator[Any]) -> None:
-        """Learn whose offsets the group has from the snapshots of earlier runs, which this run does not resume."""
+        """Take `_trusts_unmarked` from the snapshots of earlier runs, which this run does not resume."""
         if self.group is None:
             return
+        # Only snapshots of a Kafka source have "first_partitions". "splits" has the offset of each partition.
         states_with_offsets = (state for state in states if "first_partitions" in state and state["splits"])
         state = next(states_with_offsets, None)
         self._trusts_unmarked = state is not None and _saved_trusts_unmarked(state)
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        """Divide the snapshots of the old shards among new ones. Each gets all that is not about a single partition."""
+        """Divide the snapshots of the old shards among new ones. What is not about one partition goes to all."""
         first_partitions = {topic: count for state in states for topic, count in state["first_partitions"].items()}
         kafka_state = {
             "first_partitions": first_partitions,

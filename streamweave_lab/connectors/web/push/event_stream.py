@@ -48,7 +48,7 @@ class EventStream:
         """Whether the next new id is the first of its connection. Only there can a jump mean a gap."""
 
     def listen(self) -> None:
-        """Receive until the server answers 204. An answer that simply ends is no outage: we ask for the next.
+        """Receive until the server answers 204. An answer that simply ends is no outage: we connect again.
 
         Raises: AwayError; ServerError.
         """
@@ -64,6 +64,7 @@ class EventStream:
                 if source._retry_seconds is None:  # the server has never named a pause
                     raise
                 raise AwayError(str(error), retry_after=max(source._retry_seconds, error.retry_after)) from None
+            # The server's pause counts from now. The default one counts from the beginning of the last connection.
             pause = source._retry_seconds or began + _DEFAULT_RETRY_SECONDS - SYSTEM_CLOCK.now()
             if inbox.wait_for(lambda: inbox.is_closed, pause):
                 return
@@ -89,8 +90,8 @@ class EventStream:
                 f"{answer.server_name} has sent no id to continue from, so events between two connections may be "
                 f"missing"
             )
-        self._inbox.on_close(answer.interrupt)
-        self._inbox.put([Arrival(self._position(), gap=gap)])
+        self._inbox.on_close(answer.interrupt)  # ends a read that waits for the server
+        self._inbox.put([Arrival(self._position(), gap=gap)])  # no event, but the position now says "has connected"
         self._has_connected = True
         self._is_first_id = True
         parser = EventParser(source.max_bytes, self._last_id)
@@ -99,7 +100,7 @@ class EventStream:
             if parser.retry is not None:
                 source._retry_seconds = min(max(parser.retry, _MIN_RETRY_SECONDS), MAX_RETRY_AFTER_SECONDS)
             if events:
-                source._set_guarantee_by_id(events[-1].id)
+                source._set_guarantee_by_id(events[-1].id)  # "at least once" with an id, else "at most once"
                 self._inbox.put(self._to_arrivals(events))
             if self._inbox.is_closed:
                 return
@@ -135,7 +136,7 @@ class EventStream:
         step = int(new_id) - int(old_id) if _is_number(old_id) and _is_number(new_id) else None
         if step == 1:
             self._streak = min(self._streak + 1, _TRUSTED_STREAK)
-        elif step is None or not is_first_of_connection:
+        elif step is None or not is_first_of_connection:  # no number, or a jump where no event can have been lost
             self._streak = _NOT_NUMBERED
         elif self._streak == _TRUSTED_STREAK:
             jump = f"{self._source.server} was asked for the events after id {old_id} and went on with {new_id}"

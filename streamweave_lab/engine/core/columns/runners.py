@@ -34,14 +34,15 @@ _LONGER_TURNS = 1.5
 def put_on_columns(runners: Sequence[NodeRunner], names: Collection[str]) -> None:
     """Prepare the nodes with these names for columns and larger batches. Call this after all are wired."""
     _keep_freed_memory()
-    # In a deterministic run, the size of batches decides the order in which two inputs of a node mix.
+    # A deterministic run has a fixed `core.batch_size`. It is raised only if no node has two inputs, because it decides
+    # the order in which those mix.
     may_enlarge_fixed = all(len(runner.ins) < 2 for runner in runners)
     for runner in runners:
         if runner.node.name not in names:
             continue
         _enlarge_outputs(runner)
         if runner.core.batch_size and may_enlarge_fixed:
-            runner.limit = LARGEST_OF_COLUMNS
+            runner.limit = LARGEST_OF_COLUMNS  # the most items in one turn
         if isinstance(runner, SourceRunner):
             runner.watermarker = ColumnWatermarker(runner.source, runner.core, runner.reject)
             runner.cost = runner.poller = _ColumnsPoller(runner.source, runner.core.clock)
@@ -64,6 +65,7 @@ def _enlarge_outputs(runner: NodeRunner) -> None:
 
     Edges keep their capacity if the user has set it, or if whole batches become rows on them.
     """
+    # Such a node, as a Window, takes columns but sends only its results, which are rows from the start.
     sends_results = isinstance(runner.node, TakesColumns) and not runner.node._sends_columns
     for port, channels in runner.outs.items():
         for channel in channels:
@@ -75,7 +77,8 @@ def _enlarge_outputs(runner: NodeRunner) -> None:
 class _ColumnsCost(TurnCost):
     """Sizes the batches of a node on columns.
 
-    Its own `fixed` cost stays 0. Otherwise the scheduler would let input pile up, in vain: columns are never joined.
+    The estimate is made by an inner TurnCost, so that this one's `fixed` (the seconds that even a tiny turn costs)
+    stays 0. Otherwise the scheduler would let input pile up for larger turns, in vain: columns are never joined.
     """
 
     __slots__ = ("_measured",)
@@ -85,7 +88,10 @@ class _ColumnsCost(TurnCost):
         self._measured = TurnCost(LARGEST_OF_COLUMNS)
 
     def next_limit(self, limit: int, taken: int, seconds: float) -> int:
-        """Return a power of two, which divides a block without a small remainder that would cost a turn of its own."""
+        """Return how many items to take next, after a turn that took `taken` items and `seconds`.
+
+        It is a power of two, which divides a block without a small remainder that would cost a turn of its own.
+        """
         fitting = self._measured.next_limit(limit, taken, seconds / _LONGER_TURNS)
         return 1 << round(log2(fitting))
 
@@ -113,9 +119,9 @@ class _ColumnsPoller(_ColumnsCost):
         answer = self._source.poll(limit)
         if isinstance(answer, Columns):
             answer.block.known_labels = self._labels
-            for name in self._source._columns_wanted.fields:
-                with suppress(NeedsRows):  # the node that needs it finds out
-                    answer.block.vector(name)
+            for name in self._source._columns_wanted.fields:  # those that later nodes read
+                with suppress(NeedsRows):  # the node that needs the column gets this error again
+                    answer.block.vector(name)  # converts the column, and caches it
         self._poll_seconds = self._clock.now() - began
         return answer
 
@@ -132,7 +138,7 @@ def _process(node: Any, port: str, batch: Batch) -> None:
     try:
         node._take_columns(items, batch.times)
     except NeedsRows as reason:
-        node._columns_problem = str(reason)
+        node._columns_problem = str(reason)  # for the Status
     else:
         return
     for part in split_for_retry(batch):  # outside `except`, or the errors of items would show NeedsRows as their cause

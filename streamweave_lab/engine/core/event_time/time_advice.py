@@ -27,7 +27,7 @@ def check_number_dates(source: Source[Any], items: list[Any]) -> tuple[bool, str
     Returns: whether any of these items had a value in that field, and the advice if the values look like dates.
     """
     named = named_time_of(source.time)
-    if named is None or named.expression.symbol != "field":
+    if named is None or named.expression.symbol != "field":  # a function or a calculation, not a plain field
         return False, None
     has_values = False
     numbers: list[float] = []
@@ -39,10 +39,12 @@ def check_number_dates(source: Source[Any], items: list[Any]) -> tuple[bool, str
         except user_failure():  # such an item is refused when it gets its event time
             continue
         has_values |= value is not None
-    field = named.expression.operands[0]
+    field = named.expression.operands[0]  # its name
     # A zone means nothing for seconds, so a user who gave one expects dates.
     if numbers and (guess := likely_format(numbers, field, expects_dates=named.zone is not None)):
-        return has_values, date_advice(*guess, field, takes_format=getattr(source, "_takes_date_format", False))
+        date_format, example = guess
+        takes_format = getattr(source, "_takes_date_format", False)  # whether it has the option `date_format=`
+        return has_values, date_advice(date_format, example, field, takes_format=takes_format)
     return has_values, None
 
 
@@ -57,6 +59,7 @@ def repeated_hour_advice(time: float, zone: tzinfo) -> str:
 
 def unit_advice(time: float) -> str:
     """Return the warning for a time that seems to be in milliseconds or less. Windows are then far too short."""
+    # The coarsest unit in which the time is before the year 10000.
     unit = next((unit for unit, per_second in UNITS.items() if time / per_second < DATES_END), None)
     remedy = f"; if these are {unit}, divide them by {UNITS[unit]:,}" if unit else ""
     return f"event times must be seconds, and {time:.4g} s is after the year 10000{remedy}"

@@ -47,13 +47,13 @@ class WaitingRunner(SelectiveRunner):
 
     def meet(self, barrier: Barrier) -> None:
         """Pass a barrier on; the end of the input only after the waiting items."""
-        is_end = barrier.last and not barrier.suspend
+        is_end = barrier.last and not barrier.suspend  # a suspend saves the waiting items instead
         if is_end and not self.node.cut_short_at_end and self._has_items():
             self._pending_end = barrier
         else:
             super().meet(barrier)
 
-    # What admission asks, to decide how many items the sources may bring in
+    # The engine asks these to decide how many items the sources may bring in. Some arguments go unused here.
 
     def latency(self, each: float | None) -> float | None:
         """Return how long an item stays in the node: the longest wait of a Delay, and otherwise 0."""
@@ -64,13 +64,13 @@ class WaitingRunner(SelectiveRunner):
         return self.node.holds if isinstance(self.node, Delay) else 0
 
     def needs_for(self, port: str, items: float, gain: float) -> float:
-        """Return how many items the node must take to send `items`.
+        """Return how many items the node must take to send `items`. `gain` is the items sent for each one taken.
 
         Batches needs whole lists. If the source had to wait in the middle of one, the clock would cut that list short.
         """
         node = self.node
         if isinstance(node, Batches) and port == "out" and 0 < items < inf:
-            size = node._list_size
+            size = node._list_size  # None if the size varies
             if size:
                 return ceil(items) * size - node.holds
         return items / gain
@@ -82,7 +82,7 @@ class WaitingRunner(SelectiveRunner):
 
     def _release_marks(self) -> None:
         """Pass on the watermark and the last barrier, as far as no waiting item holds them back."""
-        if self.finished or self.long_work:
+        if self.finished or self.long_work:  # `long_work`: the node is in the middle of work that takes several turns
             return
         self.promise(self.idle)
         if self._pending_end is not None and not self._has_items():
@@ -91,25 +91,30 @@ class WaitingRunner(SelectiveRunner):
             self.meet(last)
 
     def has_input(self) -> bool:
-        """Return whether there is an entry to accept, or an end that waited for items which supervision dropped."""
+        """Return whether an input has something to accept, or the last barrier can go on."""
+        # The waiting items can vanish outside a turn: supervision drops them when the node has failed.
         if self._pending_end is not None and not self._has_items():
             self.wakeup_due = True  # gives the node a turn although no input has anything
         return super().has_input()
 
     def _must_take(self) -> bool:
         """Return whether the node must accept items although it is full: it was stopped, or a barrier is on its way."""
-        return self.discard or self._met_epoch < self.core.epoch  # barriers are numbered
+        # `discard`: supervision has stopped the node. Epochs number the barriers: the last met here, and the last sent.
+        return self.discard or self._met_epoch < self.core.epoch
 
 
 class AsyncRetryRunner(AsyncRunner, WaitingRunner):
-    """Runs a Retry whose function is awaited. Between its attempts an item is in the node, and takes up no worker."""
+    """Runs a Retry whose function is awaited. Between its attempts an item is in the node, and takes up no worker.
+
+    A worker is one of the tasks that await the function. A slot is the runner's record of one call.
+    """
 
     node: Retry[Any, Any]
 
     def begin_attempt(self, item: Any, time: float | None) -> object:
         """Give an item to the workers again, and return an object that stands for this attempt."""
         self.hand_out("in", Batch([item], None if time is None else [time]))
-        return self.slots[-1]
+        return self.slots[-1]  # `hand_out` has added this record of the call
 
     def _has_items(self) -> bool:
         # `_in_flight` of the Retry has the items whose repeated attempts are under way.

@@ -22,8 +22,10 @@ from streamweave_lab.errors import GraphError
 _FENCED = re.compile(r"^ *(?:```+|~~~+) *\{?mermaid\b.*\n(?P<inside>(?s:.*?))(?:^ *(?:```|~~~)|\Z)", re.MULTILINE)
 # Settings between two lines of ---, before the flowchart.
 _FRONT_MATTER = re.compile(r"\s*+---[ \t]*\n(?:.*\n)*?[ \t]*---[ \t]*(?=\n)")
+# The line `title: orders` in those settings.
 _TITLE = re.compile(r"""^[ \t]*title:[ \t]*["']?([A-Za-z0-9_.-]+)["']?[ \t]*$""", re.MULTILINE)
-# Before Python 3.11.5, a possessive repeat loses its place if a lookahead in it fails. An atomic group does not.
+# One statement or comment. Repeats with a lookahead are atomic groups here: before Python 3.11.5, a possessive repeat
+# loses its place if a lookahead in it fails.
 _STATEMENT = re.compile(
     r"""
     (?P<ignored> %%\{ (?>(?:[^%]|%(?!%))*) (?<=\})%% | accDescr\s*\{[^{}]*+\} | acc(?:Title|Descr)[ \t]*:.* )
@@ -46,7 +48,7 @@ _STATEMENT = re.compile(
 
 
 def flowchart_in(text: str) -> tuple[str, str | None]:
-    """Return the flowchart of a text or of a Markdown page, in the same lines, and its title if that is a name."""
+    """Return the flowchart of a text or Markdown page, at its own line numbers, and its title if that is one word."""
     text = re.sub(r"\r\n?", "\n", text.removeprefix("\ufeff"))
     if fenced := _FENCED.search(text):
         if second := _FENCED.search(text, fenced.end()):
@@ -82,11 +84,13 @@ _BOX = re.compile(r"""\s*(?:[\[({]++[/\\]?|>)\s*+(?:"(?P<quoted>[^"]*)"\s*|(?P<b
 _CLASS = re.compile(r":::[\w-]+")
 # @{ shape: cyl, label: "text" }
 _PROPERTIES = re.compile(r"""@\{(?:"[^"]*+"|[^"}])*+\}""")
+# the label: "text" in such properties
 _LABEL_PROPERTY = re.compile(r"""\blabel:\s*(?:"(?P<quoted>[^"]*)"|(?P<bare>[^,}\n]*))""")
 # the e1@ in: a e1@--> b
 _LINK_ID = re.compile(r"\s+(\w+)@")
 # ~~~
 _INVISIBLE = re.compile(r"\s*~{3,}(?:\s*\|[^|]*\|)?")
+# the & in: a & b --> c
 _AND = re.compile(r"\s*&")
 # -->, ==> and -.->; also ---, <--> and --x, which are refused later
 _LINK = re.compile(r"""\s*(?P<back><|[ox](?=-))?(?:-{2,}|={2,}|-\.+-)(?P<head>[>ox]?)""")
@@ -101,7 +105,7 @@ _LINK_WITH_TEXT = re.compile(
 
 @dataclass(frozen=True)
 class Named:
-    """A node in a line, with the label of its box if it has one there."""
+    """A mention of a node in a statement, with the label of its box if it has one there."""
 
     id: str
     label: str | None

@@ -10,6 +10,9 @@ place. Its source is generated, because a loop over the parts is twice as slow. 
         check1(v1 := [value1(item)])    # a part that changes in place is first only asked
         a1 = take1(a1, v1)              # and changed at the end
         return a0, a1,
+
+A fold's `at_once` is a faster way for many items: `value(item)` reads what the fold needs, and `take(accumulator,
+values)` adds a list of such values. Its `check(values)` raises if `take` would, but changes nothing.
 """
 
 from __future__ import annotations
@@ -54,7 +57,7 @@ def combined(owner: object, aggregates: Aggregates) -> Fold[Any, dict[str, Any]]
         return {name: each if part.result is None else part.result(each) for (name, part), each in pairs}
 
     return Fold(
-        tuple(deepcopy(part.initial) for part in folds),  # one by one, because two parts may have the same
+        tuple(deepcopy(part.initial) for part in folds),  # one by one, because two parts may share one object
         _step(folds),
         result,
         merge=_merge(folds),
@@ -101,7 +104,7 @@ def _step(folds: list[Fold[Any, Any]]) -> Callable[[Any, Any], Any]:
     names: dict[str, Any] = {"spare": _spare_copy}
     safe_lines: list[str] = []  # lines that change nothing in place
     last_lines: list[str] = []  # lines that do, but cannot fail any more
-    unchecked: list[int] = []  # the numbers of the parts that may do both
+    unchecked: list[int] = []  # the numbers of the parts that may change in place, and may also fail
     for n, part in enumerate(folds):
         names[f"step{n}"] = part.step
         if part.plain:
@@ -112,7 +115,7 @@ def _step(folds: list[Fold[Any, Any]]) -> Callable[[Any, Any], Any]:
             last_lines.append(f"a{n} = take{n}(a{n}, v{n})")
         else:
             unchecked.append(n)
-    # A user's function may change its value and cannot be asked first, so all but the last of them work on a copy.
+    # The unchecked parts work on a copy, because a later one may still fail. Nothing can fail after the last of them.
     risky_lines: list[str] = []
     for n in unchecked:
         argument = f"a{n}" if n == unchecked[-1] else f"spare(a{n})"
@@ -145,7 +148,7 @@ def _at_once(folds: list[Fold[Any, Any]]) -> AtOnce | None:
     for n, part in enumerate(folds):
         if part.at_once is None or not (part.plain or part.check):
             return None
-        if part.name == "count" and part.of is None:
+        if part.name == "count" and part.of is None:  # `sw.count()` without a field or function
             safe_lines.append(f"a{n} += len(values)")
             continue
         column = columns.setdefault(_identity(part.at_once.value), len(columns))

@@ -37,7 +37,7 @@ class Column(NamedTuple):
 
 
 class ColumnarRows:
-    """The rows of an open file."""
+    """The rows of an open file. `content` has the file's name, and the limit on records per step."""
 
     _in_large_batches = False
     """Whether to decode large batches, which pays only for a subclass that keeps the columns."""
@@ -57,19 +57,19 @@ class ColumnarRows:
         """How many rows to convert next."""
 
     def keys(self) -> str:
-        """Return all names, also the nested ones, each in double quotes."""
+        """Return all field names, also nested ones, as one text that can be searched for `"name"` as JSON can."""
         nested = (each.name for field in self._fields.values() for each in fields_in(field))
         return "".join(f'"{name}"' for name in (*self.names, *nested))
 
     def read(self, names: Sequence[str], constants: Mapping[str, Any], start: int) -> Generator[Records, None, None]:
         """Yield the rows after the first `start`, with the columns `names`. `constants` has the constant ones."""
         converters = {name: values_for(self._fields[name]) for name in names if name in self._fields}
-        has_repeats = len(set(self._file.schema.names)) < len(self._fields)
+        has_repeats = len(set(self._file.schema.names)) < len(self._fields)  # then names cannot select columns
         reads_all = has_repeats or len(converters) == len(self._fields)
-        wanted = None if reads_all else list(converters)
+        wanted = None if reads_all else list(converters)  # None for all columns
         with closing(self._file.batches(wanted, start, self._in_large_batches)) as batches:
             for batch in batches:
-                offset = max(0, start - batch.first)
+                offset = max(0, start - batch.first)  # `first` is the number of rows before the batch
                 if offset < batch.rows.num_rows:
                     yield from self._records(batch, list(self._columns(batch, names, converters, constants)), offset)
                     start = batch.first + batch.rows.num_rows  # the next batch may overlap this one
@@ -77,19 +77,18 @@ class ColumnarRows:
     def _records(self, batch: Batch, columns: list[Column], offset: int) -> Iterator[Records]:
         """Yield the rows of a batch from the index `offset` on."""
         while count := min(self._rows_per_step, batch.rows.num_rows - offset):
-            yield Records(
-                batch.first + offset, self._rows(columns, batch.first, offset, count), [batch.checksum] * count, {}
-            )
+            rows = self._rows(columns, batch.first, offset, count)
+            yield Records(first=batch.first + offset, items=rows, checksums=[batch.checksum] * count, detected={})
             offset += count
-            self._rows_per_step = max(
-                _FEWEST_ROWS, min(_CELLS_PER_STEP // max(4, len(columns)), self._content.max_records_at_once)
-            )
+            rows_that_fit = _CELLS_PER_STEP // max(4, len(columns))  # a narrow row counts as 4 cells
+            self._rows_per_step = max(_FEWEST_ROWS, min(rows_that_fit, self._content.max_records_at_once))
 
     def _columns(
         self, batch: Batch, names: Sequence[str], converters: Mapping[str, Values], constants: Mapping[str, Any]
     ) -> Iterator[Column]:
         """Yield a Column for each of `names`. `converters` has the function that converts each stored column."""
         arrays = _by_name(batch.rows)
+        # Parquet's old INT96 times are read twice: `arrays` has them in microseconds, and this in nanoseconds.
         in_nanoseconds = {} if batch.in_nanoseconds is None else _by_name(batch.in_nanoseconds)
         count = batch.rows.num_rows
         for name in names:
@@ -97,7 +96,7 @@ class ColumnarRows:
                 yield Column(name, list, [[constants[name]] * count])
             elif name in self._range_indexes:
                 numbers = self._range_indexes[name][batch.first : batch.first + count]
-                if len(numbers) == count:
+                if len(numbers) == count:  # else the index is too short for the file, and is left out
                     yield Column(name, list, [numbers])
             elif name in in_nanoseconds:
                 yield Column(name, partial(int96_values, converters[name]), [arrays[name], in_nanoseconds[name]])

@@ -57,7 +57,7 @@ class RecordSource(FileSourceBase[Any]):
             partitions=partitions,
             storage_options=storage_options,
         )
-        if follow and not self._has_several:
+        if follow and not self._has_several:  # `path` names a single file
             raise GraphError(
                 f"{self!r}: follow= waits for new files, and {self.path} is one; give a folder or a pattern"
             )
@@ -67,6 +67,7 @@ class RecordSource(FileSourceBase[Any]):
         return {name: file.place for name, file in self._files.find().files.items()}
 
     def _new_reader(self, files: FileSet, splits: Splits) -> Reader:
+        """Return a reader of these files. It notes what it detects, such as an encoding, in `_findings`."""
         return RecordReader(files, splits, self._findings, self._records)
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
@@ -74,7 +75,7 @@ class RecordSource(FileSourceBase[Any]):
 
         `name` is the file's path inside the folder, or "" for a single file. The first `start` records were sent
         before, and may be skipped. `stop` is set when the source closes. The caller empties the list of items of each
-        batch.
+        batch, so do not use that list again.
 
         Raises: CutOffError if the file ends too early.
         """
