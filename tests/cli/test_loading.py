@@ -51,8 +51,9 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.setattr(sys, "path", [*sys.path])
     before = dict(sys.modules)
     yield tmp_path
-    for name in [name for name in sys.modules if name not in before]:
-        del sys.modules[name]
+    for name in sys.modules.keys() - before.keys():
+        if not name.startswith("streamweave_lab."):  # a second import would define its classes twice
+            del sys.modules[name]
     sys.modules["__main__"] = before["__main__"]
 
 
