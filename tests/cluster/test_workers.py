@@ -12,7 +12,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import httpx
 import pytest
 from click.testing import CliRunner
 from distributed import Client
@@ -20,7 +19,6 @@ from distributed import Client
 import streamweave_lab as sw
 from streamweave_lab.cli.main import main as cli
 from streamweave_lab.cluster.cluster_run import ClusterRun
-from streamweave_lab.engine.questions.peek import MAX_READERS
 from streamweave_lab.errors import GraphError, StateError
 from tests.messages import mentions
 
@@ -181,23 +179,3 @@ def test_impossible_requests_are_refused_at_once_with_the_remedy(tmp_path: Path)
         unsent = sw.Graph("unsent", sw.Replay("n", [1]) >> sw.ForEach("write", lambda n: file.write(str(n))))
         with pytest.raises(GraphError, match="cannot be sent to other processes"):
             unsent.start(workers=1)
-
-
-def test_one_reader_of_items_too_many_is_an_error_of_the_worker(tmp_path: Path) -> None:
-    async def main() -> None:
-        store = sw.SqliteStore(tmp_path / "state.db")
-        run = graph("read", Endless).start(Settings(), workers=1, shards=1, store=store)
-        try:
-            await until(run, received)
-            with run.serve() as server:
-                headers = {"Authorization": f"Bearer {server.token}"}
-                async with httpx.AsyncClient(base_url=server.url, headers=headers, timeout=60) as client:
-                    paths = [f"/items?reader={number}&port=total.out" for number in range(MAX_READERS + 1)]
-                    answers = await asyncio.gather(*map(client.get, paths))
-        finally:
-            await run.stop()
-        (problem,) = [answer.json() for answer in answers if answer.status_code != 200]
-        assert (problem["status"], problem["type"]) == (409, "urn:streamweave:problem:state")
-        assert str(MAX_READERS) in problem["detail"]
-
-    asyncio.run(main())

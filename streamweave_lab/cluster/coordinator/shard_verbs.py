@@ -125,7 +125,7 @@ async def tap(cluster: Coordinator, pattern: str, n: int, seconds: float | None,
 
 
 async def ask(cluster: Coordinator, question: Question[T]) -> T:
-    """Ask the shards a question, and join their answers. A refusal is a ValueError; of a peek, a RemoteError."""
+    """Ask the shards a question, and join their answers. Raises: ValueError if it is refused."""
     if isinstance(question, NodeQuestion):
         answer: T = await _ask_all_shards_of_node(cluster, question)
         return answer
@@ -205,10 +205,8 @@ async def _tap(run: LocalRun, ports: list[str], n: int, seconds: float, every: i
 async def _answer(run: LocalRun, question: Question[T]) -> T | ValueError:
     try:
         return await question.answer(run.execution)
-    except ValueError as refusal:
-        if not isinstance(question, NodeQuestion):
-            raise  # a refused peek reaches the caller as a RemoteError
-        return refusal  # not raised, because Dask would log it as an error of the worker
+    except ValueError as refusal:  # Dask would log it as an error of the worker
+        return refusal
 
 
 async def pass_on(run: LocalRun, timeout: float) -> bool:
