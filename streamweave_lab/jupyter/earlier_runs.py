@@ -40,7 +40,7 @@ class ShownEnd:
     """Such as "Failed", "Killed" or "Drained"."""
     tone: str
     """Chooses the colour: "ok", "ended", "paused", "short" (something was left undone or dropped), "failed", "lost"."""
-    told: str
+    outcome: str
     """How it ended, in words that continue a sentence which begins with "the run"."""
     is_bad: bool
     number: int | None
@@ -114,7 +114,7 @@ class KeptRun:
         return ShownEnd(
             word=word,
             tone=tone,
-            told=sentence,
+            outcome=sentence,
             is_bad=tone in ("failed", "short", "lost") and not is_still_running,
             number=None if end is None else end.number,
             started_at=last.started_at,

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 import streamweave_lab as sw
 from streamweave_lab.errors import StateError
 from streamweave_lab.showing import printable
-from streamweave_lab.status.ending import how_told
+from streamweave_lab.status.ending import end_of_event
 from streamweave_lab.status.run_end import RunEnd
 
 if TYPE_CHECKING:
@@ -190,7 +190,7 @@ def _with_event(end: RunEnd, line: _Line) -> RunEnd:
     end = replace(end, heard_at=line.at, state=_STATE_AFTER_EVENT.get(line.event, end.state))
     if line.event == "node.failed":
         return replace(end, node=line.node or "a node", error=line.message)
-    how = "refused" if line.event == "run.refused" else how_told(line.event, line.cause)
+    how = "refused" if line.event == "run.refused" else end_of_event(line.event, line.cause)
     if how is None:
         return end
     if how in ("failed", "refused"):

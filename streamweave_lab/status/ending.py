@@ -66,7 +66,7 @@ def how_ended(status: Status) -> End | None:
     return "stopped"
 
 
-def how_told(event: str, cause: str | None) -> End | None:
+def end_of_event(event: str, cause: str | None) -> End | None:
     """Return the way of ending that an event reports, given its name and `cause`; None if it reports no end."""
     if event == "run.stopped":
         return _END_BY_STOP_CAUSE.get(cause or "", "stopped")

@@ -13,7 +13,7 @@ from streamweave_lab.showing import duration
 from streamweave_lab.status.document import NodeStatus
 from streamweave_lab.status.outside import SplitLag
 
-MOST_LAGS = 1000
+MAX_SPLIT_LAGS = 1000
 """How many splits of one source have a lag of their own in a Status and in the metrics."""
 OTHERS = "(others)"
 """The name of the one entry that stands for all entries beyond a limit."""
@@ -25,15 +25,15 @@ _NOTABLE_ITEMS = 1000
 
 
 def limited(lags: Iterable[SplitLag]) -> tuple[SplitLag, ...]:
-    """Return the lags sorted by name, with those beyond `MOST_LAGS` summed up as `OTHERS`.
+    """Return the lags sorted by name, with those beyond `MAX_SPLIT_LAGS` summed up as `OTHERS`.
 
     Sorting by name instead of size keeps the same splits in the metrics from one scrape to the next.
     """
     ordered = sorted(lags, key=lambda each: (each.name == OTHERS, each.name))
-    if not (overflow := ordered[MOST_LAGS:]):
+    if not (overflow := ordered[MAX_SPLIT_LAGS:]):
         return tuple(ordered)
     items = [each.items for each in overflow if each.items is not None]
-    return (*ordered[:MOST_LAGS], SplitLag(OTHERS, sum(items) if items else None, longest_wait(overflow)))
+    return (*ordered[:MAX_SPLIT_LAGS], SplitLag(OTHERS, sum(items) if items else None, longest_wait(overflow)))
 
 
 def longest_wait(lags: Iterable[SplitLag]) -> float | None:

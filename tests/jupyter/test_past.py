@@ -143,7 +143,7 @@ def test_a_live_console_says_how_the_run_before_ended(sent: Sent, tmp_path: Path
         await run.stop()
 
     asyncio.run(main())
-    assert presents(sent)[0]["earlier"][0]["told"].startswith("failed at ")
+    assert presents(sent)[0]["earlier"][0]["outcome"].startswith("failed at ")
 
 
 @pytest.mark.parametrize("word", ["Lost", "Stopped"])

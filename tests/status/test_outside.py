@@ -22,7 +22,7 @@ from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.status.delivery import weakest
 from streamweave_lab.status.explain import explain
 from streamweave_lab.status.health import public_reasons
-from streamweave_lab.status.lag import MOST_LAGS, limited, longest_wait
+from streamweave_lab.status.lag import MAX_SPLIT_LAGS, limited, longest_wait
 from streamweave_lab.status.outside import SplitLag
 from streamweave_lab.testing.loop import run_virtual
 from tests.cli.commands.test_diagnosis_shown import drawn
@@ -124,7 +124,7 @@ def test_each_of_many_partitions_has_its_lag_and_the_worst_are_listed(shards: in
 def test_lags_beyond_the_limit_are_combined_alike_on_one_loop_and_on_shards() -> None:
     lags = [SplitLag(f"p{number:04}", 2, float(number)) for number in range(2500)]
     whole = limited(reversed(lags))
-    assert whole == (*lags[:MOST_LAGS], SplitLag("(others)", 3000, 2499.0))
+    assert whole == (*lags[:MAX_SPLIT_LAGS], SplitLag("(others)", 3000, 2499.0))
     assert limited([*limited(lags[::2]), *limited(lags[1::2])]) == whole
 
 

@@ -52,7 +52,7 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
     const shown = store.over
       ? (ending?.sentence ?? "")
       : store.end
-        ? `the run ${store.end.told}`
+        ? `the run ${store.end.outcome}`
         : reasonsOf(store).join(" · ");
     setText(reasons, sentence(shown, store.topology.nodes));
     setAttribute(

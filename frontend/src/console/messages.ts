@@ -133,7 +133,7 @@ export interface ShownEnd {
   word: string;
   tone: string;
   /** Words that follow "the run". */
-  told: string;
+  outcome: string;
   is_bad: boolean;
   number: number | null;
   started_at: number | null;

@@ -27,10 +27,10 @@ export function runsNotice(store: Store): Part {
   const element = h("div", { class: "sw-runs", hidden: true }, shown, traceback, earlier);
   const update = () => {
     const { run, end, earlierRun } = store;
-    const told = earlierRun ?? store.recorded;
-    setVisible(element, told !== null || store.earlier.length > 0);
-    setText(shown, told ? runText(store, told) : "");
-    setVisible(shown, told !== null);
+    const shownEnd = earlierRun ?? store.recorded;
+    setVisible(element, shownEnd !== null || store.earlier.length > 0);
+    setText(shown, shownEnd ? runText(store, shownEnd) : "");
+    setVisible(shown, shownEnd !== null);
     setText(trace, end?.traceback ?? "");
     setVisible(traceback, Boolean(end?.traceback));
     const bad = store.earlier.findLastIndex((each, i) => i < run && isBad(each));
@@ -46,22 +46,22 @@ export function runsNotice(store: Store): Part {
   return { element, update };
 }
 
-function runText(store: Store, told: ShownEnd): string {
+function runText(store: Store, end: ShownEnd): string {
   const { added = [], removed = [] } = store.earlierRun ?? {};
   const name = store.earlierRun ? "An earlier run" : "A record. This run";
-  const started = told.started_at === null ? "" : ` started ${dated(told.started_at)} and`;
-  const whole = told.number === null ? "" : `; sw.open_record(store, run=${told.number}) shows that graph`;
+  const started = end.started_at === null ? "" : ` started ${dated(end.started_at)} and`;
+  const whole = end.number === null ? "" : `; sw.open_record(store, run=${end.number}) shows that graph`;
   const differences = [removed.length && `with ${removed.join(", ")}`, added.length && `without ${added.join(", ")}`];
   const other = differences.some(Boolean)
     ? ` Its graph was one ${differences.filter(Boolean).join(" and ")}${whole}.`
     : "";
-  return `${name}${store.earlierRun ? ", which" : ""}${started} ${whenText(told)}.${other}`;
+  return `${name}${store.earlierRun ? ", which" : ""}${started} ${whenText(end)}.${other}`;
 }
 
 function beforeText(ends: ShownEnd[], index: number, shown: number): string {
   const others = ends.slice(0, index).filter(isBad).length;
   const more = others ? ` ${counted(others, "run")} before it also ended badly; see the tab Runs.` : "";
-  return `${index === shown - 1 ? "The run before" : "An earlier run"} ${ends[index].told}.${more}`;
+  return `${index === shown - 1 ? "The run before" : "An earlier run"} ${ends[index].outcome}.${more}`;
 }
 
 export function runsPanel(store: Store): Part {
@@ -84,7 +84,7 @@ export function runsPanel(store: Store): Part {
       },
       { title: "Ran", width: 96, numeric: true, value: ({ uptime }) => uptime, text: ({ uptime }) => duration(uptime) },
       { title: "How", width: 130, value: ({ word }) => word },
-      { title: "The run …", value: ({ told }) => told },
+      { title: "The run …", value: ({ outcome }) => outcome },
     ],
   });
   const update = () => {

@@ -30,7 +30,7 @@ from streamweave_lab.showing import show_text
 from streamweave_lab.state.find_store import as_store
 from streamweave_lab.state.record_storage import record_storage_of
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.status.ending import how_told
+from streamweave_lab.status.ending import end_of_event
 
 _MAX_REASON_LENGTH = 1000
 
@@ -72,7 +72,7 @@ class StartNotes:
     def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
         self._stop_observing()
         if self._end_event is not None:
-            how = how_told(self._end_event.event, self._end_event.cause)  # a word such as "failed" or "stopped"
+            how = end_of_event(self._end_event.event, self._end_event.cause)  # a word such as "failed" or "stopped"
             if how == "failed" and not self._has_started:
                 self._log("run.refused", "error", as_cli_options(self._end_event.message))
             self._conclude("refused" if how == "failed" else how, self._failure or self._end_event.message)
@@ -95,7 +95,7 @@ class StartNotes:
             if event.item is not None:  # on workers, a failing item may be reported before "run.started"
                 self._has_started = True
             self._failure = event.message
-        if self._end_event is None and how_told(event.event, event.cause):  # None for events that do not end a run
+        if self._end_event is None and end_of_event(event.event, event.cause):  # None for events that do not end a run
             self._end_event = event
 
     def _conclude(self, how: str | None, why: str) -> None:

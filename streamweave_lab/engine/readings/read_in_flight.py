@@ -82,16 +82,16 @@ def _measured_seconds_each(runner: NodeRunner, recent: Reading, now: float) -> f
 def _seconds_each_in_full_batches(runner: NodeRunner) -> float:
     """Return at most what an item costs a node whose calls have a fixed cost, as a commit; infinity for other nodes.
 
-    Such a node seems slow while it gets few items, but catches up with larger batches. `most_each(n)` estimates from
-    its past calls the seconds for each item in a batch of n.
+    Such a node seems slow while it gets few items, but catches up with larger batches. `max_seconds_per_item(n)`
+    estimates from its past calls the seconds for each item in a batch of n.
     """
     if isinstance(runner, DestinationRunner) and runner.driver is not None and runner.driver.writes_in_thread:
         write_size = runner.driver._size  # of a sink that writes in a thread: its rows for each write, and past writes
-        seconds_in_thread = write_size.calls.most_each(write_size.rows)
+        seconds_in_thread = write_size.calls.max_seconds_per_item(write_size.rows)
         seconds_on_loop = runner.run_seconds / max(1, runner.done)
         return seconds_in_thread + seconds_on_loop
     if runner.cost.fixed > TURN_SECONDS and not runner.slot_count:  # each call alone takes longer than a turn should
-        return runner.cost.calls.most_each(runner.limit)  # `limit` is the size of its full batch
+        return runner.cost.calls.max_seconds_per_item(runner.limit)  # `limit` is the size of its full batch
     return inf
 
 

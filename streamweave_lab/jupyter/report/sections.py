@@ -71,7 +71,7 @@ def _last_bad_end(ends: Sequence[ShownEnd]) -> Iterator[Html]:
     if bad_ends:
         end = bad_ends[-1]
         which_run = "The run before" if end is ends[-1] else "An earlier run"
-        yield tag("p", f"{which_run} {end.told}", class_="bad")
+        yield tag("p", f"{which_run} {end.outcome}", class_="bad")
 
 
 def earlier_runs(runs: Sequence[KeptRun], left_out: int) -> Iterator[Html]:
@@ -88,7 +88,7 @@ def earlier_runs(runs: Sequence[KeptRun], left_out: int) -> Iterator[Html]:
                 _time_cell(end.at),
                 duration(end.uptime),
                 tag("span", end.word, class_="bad" if end.is_bad else ""),
-                end.told,  # such as "was killed", which continues the heading
+                end.outcome,  # such as "was killed", which continues the heading
             )
             for _, end in ends
         ),

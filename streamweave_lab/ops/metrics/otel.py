@@ -25,7 +25,7 @@ from streamweave_lab.ops.identity import instance_id
 from streamweave_lab.ops.metrics.series_limit import FOLDED, Series, measured, port_limit, report_folded
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
-from streamweave_lab.status.lag import MOST_LAGS
+from streamweave_lab.status.lag import MAX_SPLIT_LAGS
 from streamweave_lab.status.metrics import FAMILIES, Family
 
 with needing("run.export()", "otel"):
@@ -159,9 +159,9 @@ class Export:
     def _start(self, collector: Collector, every: float | None, limit: int) -> MeterProvider:
         """Push every `every` seconds, from a thread of the library."""
         # The library has a limit of its own, and drops series silently. A node has up to four series in one metric,
-        # and a source one for each of its partitions, of which about MOST_LAGS are listed.
+        # and a source one for each of its partitions, of which about MAX_SPLIT_LAGS are listed.
         sources = sum(node.role == "source" for node in self.run.status().nodes)
-        max_series = max(2000, 4 * limit, (MOST_LAGS + 2) * sources)
+        max_series = max(2000, 4 * limit, (MAX_SPLIT_LAGS + 2) * sources)
         reader = PeriodicExportingMetricReader(
             collector,
             None if every is None else every * 1000,

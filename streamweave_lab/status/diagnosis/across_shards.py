@@ -65,7 +65,9 @@ def diagnosis_of(
     # A bottleneck without an edge before it is a source.
     slow_sources = {each.bottleneck_node for each in shards if each.bottleneck_edge is None}
     node_uses = [
-        NodeUse(node.name, node.slots, node.load or 0.0, node.occupied or 0.0, is_late_source=node.name in slow_sources)
+        NodeUse(
+            node.name, node.slots, node.load or 0.0, node.occupied or 0.0, is_starved_source=node.name in slow_sources
+        )
         for node in nodes
     ]
     edge_uses = [

@@ -35,7 +35,7 @@ class NodeUse(NamedTuple):
     """The share of the loop's time, or of its slots, that it has used."""
     occupied: float
     """The share of the time in which it was not idle."""
-    is_late_source: bool = False
+    is_starved_source: bool = False
     """Whether it is an async source that knows of more items, and is still waiting for them."""
 
 
@@ -109,7 +109,7 @@ def _find_by_load(nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load:
         loop_always_has_work and loop_load >= _SOMETIMES
     ):  # the nodes get little of the loop, because other code uses it too
         return _describe(_busiest(on_loop), edges)
-    if slow_sources := [node for node in nodes if node.is_late_source and node.occupied <= _SOMETIMES]:
+    if slow_sources := [node for node in nodes if node.is_starved_source and node.occupied <= _SOMETIMES]:
         return Bottleneck(
             slow_sources[0].name, None, f"{slow_sources[0].name} is the bottleneck: it brings its items in too slowly"
         )

@@ -33,7 +33,7 @@ class CallTimes:
         else:
             self._calls = (*calls[1 - _MAX_CALLS :], (items, seconds))  # the last `_MAX_CALLS` calls
 
-    def most_each(self, batch: int) -> float:
+    def max_seconds_per_item(self, batch: int) -> float:
         """Return an upper bound for the seconds per item in a batch of this size; infinity if unknown.
 
         The model is: duration = fixed cost + items * cost per item. Any thread may call this.

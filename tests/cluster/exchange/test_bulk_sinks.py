@@ -50,28 +50,28 @@ def test_a_bulk_sink_has_at_least_half_the_rate_that_it_has_on_one_shard(before:
     assert rate_of(graph, shards, after=12, seconds=4) >= 0.5 * rate_of(graph, 1, after=1, seconds=1)
 
 
-def most_each(*calls: tuple[int, float]) -> float:
+def max_seconds_per_item(*calls: tuple[int, float]) -> float:
     times = CallTimes()
     for call in calls:
         times.note(*call)
-    return times.most_each(1000)
+    return times.max_seconds_per_item(1000)
 
 
 def test_calls_of_different_sizes_and_the_same_time_show_that_items_are_cheap() -> None:
-    assert most_each((1, 0.05), (4, 0.05), (11, 0.05), *[(11, 0.05)] * 20) < 0.0002
+    assert max_seconds_per_item((1, 0.05), (4, 0.05), (11, 0.05), *[(11, 0.05)] * 20) < 0.0002
 
 
 def test_calls_whose_time_grows_with_their_size_promise_no_more_than_they_showed() -> None:
-    assert most_each((1, 0.05), (2, 0.1), (4, 0.2)) >= 0.05
-    assert most_each((1, 0.05), (4, 0.05), (11, 0.05), (11, 0.55)) >= 0.05
+    assert max_seconds_per_item((1, 0.05), (2, 0.1), (4, 0.2)) >= 0.05
+    assert max_seconds_per_item((1, 0.05), (4, 0.05), (11, 0.05), (11, 0.55)) >= 0.05
 
 
 def test_two_calls_or_calls_of_one_size_tell_nothing() -> None:
-    assert most_each((1, 0.05), (2, 0.05)) == most_each(*[(3, 0.05)] * 5) == inf
+    assert max_seconds_per_item((1, 0.05), (2, 0.05)) == max_seconds_per_item(*[(3, 0.05)] * 5) == inf
 
 
 def test_the_writes_of_a_destination_are_judged_in_the_same_way() -> None:
     size = WriteSize(first_rows=1000, max_rows=50_000, target_seconds=1.0, max_growth=50)
     for rows in (8, 12, 30):
         size.note(rows, 1.0)
-    assert size.calls.most_each(size.rows) < 0.002
+    assert size.calls.max_seconds_per_item(size.rows) < 0.002
