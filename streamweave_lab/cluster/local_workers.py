@@ -21,7 +21,7 @@ from streamweave_lab.installation import PACKAGE_FOLDER
 from streamweave_lab.operators.map_process import own_modules_first
 
 _PACKAGE_PARENT = str(PACKAGE_FOLDER.parent)
-"""The folder that has this package."""
+"""The folder that has this package. It leads the child's PYTHONPATH, so that the child imports the same code."""
 _SETTINGS = {
     # Otherwise a worker that is still down 15 s after its death is never replaced.
     "distributed.deploy.lost-worker-timeout": "36500d",
@@ -46,12 +46,12 @@ class LocalWorkers:
                 "-m",
                 __name__,
                 str(number),
-                json.dumps([path or str(Path.cwd()) for path in sys.path]),
+                json.dumps([path or str(Path.cwd()) for path in sys.path]),  # "" is the working directory
             ],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
-            # Ctrl-C in the terminal must not reach the workers, which the drain needs.
+            # Ctrl-C in the terminal must not reach the workers, which are needed to finish the items in flight.
             start_new_session=True,
             creationflags=getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0),
             env=os.environ
@@ -70,7 +70,7 @@ class LocalWorkers:
         return self._address
 
     def kill(self, process: int) -> bool:
-        """Kill one of these workers. Return False if the process is not one of them."""
+        """Kill the worker with the id `process`. Return False if that process is not one of these workers."""
         import psutil  # comes with Dask
 
         with suppress(psutil.NoSuchProcess):
@@ -116,7 +116,7 @@ def main() -> None:
         protocol=owner_only.SCHEME if owner_only.IS_AVAILABLE else None,
         dashboard_address="127.0.0.1:0",
         scheduler_kwargs={"dashboard": False},
-        memory_limit=0,
+        memory_limit=0,  # no limit
         silence_logs=logging.CRITICAL,
         preload=["streamweave_lab.cluster.worker", owner_only.__name__],
     ) as cluster:

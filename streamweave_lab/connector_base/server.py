@@ -112,7 +112,10 @@ class Served(Generic[S]):
     """Arguments of the constructor that contain secrets. The run hides them, like the secrets in its configuration."""
 
     def _set_server(self, server: ServerArgument, config: type[Config] | None) -> None:
-        """Check and keep the arguments. Raises: GraphError."""
+        """Check and keep the arguments. Raises: GraphError.
+
+        `_server` becomes the user's function, or else the fixed address as text, without its login.
+        """
         if config is not None and not isinstance(config, type):
             raise GraphError(f"{self!r}: config= needs the class of your configuration, not a {type(config).__name__}")
         if callable(server) and config is None:
@@ -142,7 +145,7 @@ class Served(Generic[S]):
 
     def configure(self, config: Config) -> None:
         """Pick the server for the next connection from a new configuration. Raises: ConfigError."""
-        if self.config_type is None or isinstance(self._server, str):
+        if self.config_type is None or isinstance(self._server, str):  # the server is fixed
             return
         if not isinstance(config, self.config_type):
             wanted, given = self.config_type.__name__, type(config).__name__

@@ -64,7 +64,10 @@ class Scheduler:
         self.is_guarded = False
         """Whether this is the loop of a kernel, where an interrupt ends a turn that blocks it."""
         self.occupied = 0
-        """The bits above. While any is set, new work waits for a later slice, so that it cannot starve the loop."""
+        """The bits SCHEDULED, RUNNING and HURRIED.
+
+        While any is set, new work waits for a later slice, so that it cannot starve the loop.
+        """
         self._gc_thresholds: Thresholds | None = None
         """While there is work, the garbage collector runs less often. These are its earlier settings; None if idle."""
         # asyncio keeps the callbacks that are due in a private deque. On a loop without one, a fixed number of
@@ -100,7 +103,7 @@ class Scheduler:
         return self.loop.call_at(when, callback)
 
     def current(self) -> str | None:
-        """Return the node whose turn it is, to report what blocks the loop."""
+        """Return the name of the node whose turn it is, to report what blocks the loop."""
         for core in tuple(self.runs):
             if (node := node_at_work(core)) is not None:
                 return node
@@ -113,7 +116,8 @@ class Scheduler:
         """Take one slice, and schedule the next one if work is left."""
         self.occupied = (self.occupied & ~SCHEDULED) | RUNNING
         if ACTING.get() is not NOBODY:
-            # Events name who has caused them. This callback has inherited that from whoever woke the scheduler.
+            # ACTING is who gets named as the cause of events. This callback has inherited it from whoever woke the
+            # scheduler, who is not the cause of the nodes' work.
             ACTING.set(NOBODY)
         now = self.clock.now()
         if self._gc_thresholds is None:
@@ -145,7 +149,8 @@ class Scheduler:
             self.runs[core].act(facts)
 
     def _take_turns_and_act(self, core: Core, now: float, until: float) -> None:
-        # No variable here may hold the run: the traceback of a refused item keeps this frame and those that call it.
+        # No variable here may hold the run. The traceback of an item's error keeps this frame and those that call it,
+        # and would then keep the run alive.
         if facts := core.take_turns(now, until):
             self.runs[core].act(facts)
 

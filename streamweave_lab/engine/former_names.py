@@ -2,6 +2,9 @@
 
 `LocalRun.__getattr__` asks here for every name that it lacks. Most of them are now attributes of the run's Execution.
 The three tables are closed: a new attribute of Execution does not become one of the run.
+
+A *barrier* is a marker that passes through all nodes, for a checkpoint, a new configuration or the end. Its *epoch* is
+its number.
 """
 
 from __future__ import annotations
@@ -61,11 +64,14 @@ _MOVED = {
 
 
 def _ending(run: Execution) -> tuple[Purpose, float] | None:
+    """Return the purpose of the barrier that the run waits for, and since when it waits; None if there is none."""
     barrier = run.pending_barrier
     return None if barrier is None else (barrier.purpose, barrier.since)
 
 
 def _force_end(run: Execution) -> Callable[[], dict[str, int]]:
+    """Return the former method that stops the run at once, and returns the counts of dropped items."""
+
     def force_end() -> dict[str, int]:
         run.end(State.STOPPED, lambda: None)
         return run.dropped
@@ -74,6 +80,11 @@ def _force_end(run: Execution) -> Callable[[], dict[str, int]]:
 
 
 def _let_pass(run: Execution) -> Callable[[Callable[[int], Barrier]], Any]:
+    """Return the former method that sends a barrier, and returns its epoch once it has passed all nodes, or None.
+
+    That method's argument is a function that makes the barrier for an epoch.
+    """
+
     async def let_pass(barrier: Callable[[int], Barrier]) -> int | None:
         wanted = barrier(run.core.epoch + 1)
         met = await run.send_barrier(config=wanted.config, snapshot=wanted.snapshot)
@@ -83,6 +94,7 @@ def _let_pass(run: Execution) -> Callable[[Callable[[int], Barrier]], Any]:
 
 
 def _refused(run: Execution, *, dropped: bool) -> Callable[[Failure[Any]], None]:
+    """Return the former method that reports an item on which a node has failed."""
     return lambda failure: run.events.refused(ItemsRefused(failure, dropped))
 
 

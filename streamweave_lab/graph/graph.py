@@ -66,7 +66,7 @@ class Graph(OwnNames):
     """
 
     continues_counts: bool = False
-    """Whether a run that resumes continues to count where the run before it was. The shards of a cluster do."""
+    """Whether a resumed run's counters go on from those of the run before it. They do on the shards of a cluster."""
 
     cluster_run: int | None = None
     """Of a shard: the number of the cluster's run. Nodes that ended in that run stay ended when the shard resumes."""
@@ -123,7 +123,7 @@ class Graph(OwnNames):
     def __str__(self) -> str:
         return plain_text(shape_of(self))
 
-    if not TYPE_CHECKING:  # a type checker would take every attribute for one that exists
+    if not TYPE_CHECKING:  # with `__getattr__`, a type checker would accept any misspelt attribute
 
         def __getattr__(self, name: str) -> Any:
             hint = "; start() runs it live, and run_to_end() to its end" if name == "run" else ""
@@ -332,7 +332,7 @@ class Graph(OwnNames):
     # --- Show it ---
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, str]:
-        """Return what Jupyter shows: the HTML image, because it removes inline SVG from notebooks it does not trust."""
+        """Return what Jupyter shows. The HTML has an image, because untrusted notebooks lose their inline SVG."""
         from streamweave_lab.graph.drawing import svg
 
         return {

@@ -51,7 +51,7 @@ class GivesColumns(OnColumns):
     """The engine sets this before `opened`."""
 
     def _is_table(self) -> bool:
-        """Return whether it reads a table at all."""
+        """Return whether the input of this source is a table. If not, it has no columns to give."""
         return True
 
     def _why_rows(self, wanted: Wanted) -> str | None:
@@ -102,4 +102,4 @@ def as_rows(batch: Batch) -> Batch:
 
 
 class NeedsRows(Exception):  # noqa: N818 - it is not an error
-    """A batch cannot be handled as columns with exactly the result of rows. The text says why. Nothing has changed."""
+    """Columns would not give exactly the result of rows for this batch. The text says why. The node is unchanged."""

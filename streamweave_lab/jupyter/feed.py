@@ -9,6 +9,9 @@ There are three kinds of message:
   as after a restart of the run's process. Each such change begins a new *edition*.
 
 Nothing is sent while no page watches, but a frame a second is still kept in the history.
+
+A *whole* `Status` describes the run and each of its nodes. A `Summary` is cheaper to read; its `status` lacks the
+details of the nodes. The *record* is the history that runs keep in their store, and a `Past` is a part of it.
 """
 
 from __future__ import annotations
@@ -120,14 +123,15 @@ class Feed:
         self.earlier: tuple[KeptRun, ...] = ()
         """The runs before this one, oldest first."""
         self.left_out = 0
-        """How many more there were."""
+        """How many further earlier runs there were, which are not kept."""
         self.recorded: ShownEnd | None = None
-        """How the run ended, if it is one in a record."""
+        """How the run ended, if the feed shows a record and no live run."""
         self._edition = 0
         self._sent_edition = 0
         self._last_reported: Status | None = None
         """The last whole Status that was not stale. A Status is stale if its process does not answer."""
         self._meter = ProgressMeter()
+        """Works out the progress of a run whose Status does not have it."""
         self._started_at: float | None = None
         """When the run started. If that changes, its process was restarted."""
         self._is_over = False
@@ -179,14 +183,14 @@ class Feed:
         return self._frame_or_beat(summary, numbers, now)
 
     def _frame_or_beat(self, summary: Summary, numbers: Numbers, now: float) -> Message | None:
-        """Add this moment to the history. Return a frame, a sign of life if nothing changes, or None."""
+        """Add this moment to the history. Return a frame, a beat if nothing changes, or None."""
         status = summary.status
         ended = status.state in ENDED
         packed = frame(status, numbers)
         self._chosen = self.viewers.chosen(now)
         rows = self._shard_rows(status)
-        is_due = now - self._kept_at > _KEEP_SECONDS and status.stale_seconds is None
-        if is_due or (ended and not self._is_over):
+        is_history_due = now - self._kept_at > _KEEP_SECONDS and status.stale_seconds is None
+        if is_history_due or (ended and not self._is_over):
             self._kept_at = now
             self.history.add(
                 now, packed, self._summary_message(summary), reversed(self._events_for_history.find_in(status.events))
@@ -198,7 +202,7 @@ class Feed:
             self._is_over = True
         elif not self.viewers.watching(now):
             return None
-        elif now - self._changed_at > (CLUSTER_SETTLE_SECONDS if rows else SETTLE_SECONDS):
+        elif now - self._changed_at > (CLUSTER_SETTLE_SECONDS if rows else SETTLE_SECONDS):  # only a cluster has rows
             if now - self._sent_at < BEAT_SECONDS:
                 return None
             self._sent_at = now
@@ -221,7 +225,7 @@ class Feed:
         frames_before = len(self.history)
         for run in past.runs:
             if (started := run.last.started_at) == status.started_at:
-                add_past(self.history, run, zero=now - status.uptime)
+                add_past(self.history, run, zero=now - status.uptime)  # `zero` is when the run started
             elif (seen := known.get(started)) is None:
                 known[started] = KeptRun.from_record(run)
             else:  # this feed has watched that run, so it keeps its own frames, and takes the later Status
@@ -263,7 +267,7 @@ class Feed:
             "shards": self._shard_rows(status),
             "past": past,
         }
-        if self._edition:
+        if self._edition:  # in edition 0 there are no earlier runs
             present |= {
                 "edition": self._edition,
                 "shape": {name: value for name, value in topology(status).items() if name != "url"},
@@ -343,9 +347,9 @@ class Feed:
         """Return everything besides numbers that has changed since the last frame."""
         content: dict[str, Any] = {"frame": True}
         status = summary.status
-        now = self._summary_message(summary)
-        if now != self._sent_summary:
-            self._sent_summary = content["summary"] = now
+        new_summary = self._summary_message(summary)
+        if new_summary != self._sent_summary:
+            self._sent_summary = content["summary"] = new_summary
         if new := self._events_for_pages.find_in(status.events):
             content["events"] = new
         if (config := _config_identity(status)) != self._sent_config:
@@ -355,6 +359,6 @@ class Feed:
 
 
 def _config_identity(status: Status) -> Any:
-    """Return what differs between two configurations, or after a reload, without reading all values."""
+    """Return a small value that changes with the configuration, and with each reload; None without one."""
     config = status.config
     return config and (config.version, config.sha256, config.reloads)

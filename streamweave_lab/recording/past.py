@@ -21,7 +21,9 @@ _LIVE_MOMENTS = 400
 _USUAL_NODES = 10
 """A graph with more nodes has larger moments, so it gets proportionally fewer."""
 _MIN_MOMENTS = 60
+"""Even the largest graph gets this many."""
 
+# The coarseness is the gap between two chosen moments, as a share of their distance from the run's end or start.
 _FIRST_COARSENESS = 1 / 600
 _MAX_COARSENESS = 20
 _COARSENESS_GROWTH = 1.3
@@ -50,7 +52,7 @@ class Past:
 
     runs: tuple[PastRun, ...] = ()
     left_out: int = 0
-    """How many more runs the record has before the newest."""
+    """How many runs of the record are not among these."""
 
 
 def past_in(runs: Sequence[RecordedRun], moments: int) -> Past:

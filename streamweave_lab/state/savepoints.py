@@ -33,7 +33,7 @@ from streamweave_lab.state.stores.piece_logs.in_tables import LARGE_BYTES
 RESTORED = cast("Reason", "savepoint")
 """The reason of a checkpoint that is a copy of a savepoint."""
 _OF_WORKERS = cast("Reason", "workers")
-"""The reason of the head of a savepoint of workers. Its epoch is the number of shards."""
+"""The reason of the head of a savepoint of workers. Its field `epoch` is reused for the number of shards."""
 _DELETED = cast("Reason", "deleted")
 """The reason of an empty checkpoint that replaces a savepoint, because a Store cannot delete its newest one."""
 
@@ -139,13 +139,17 @@ def as_head_of_workers(head: Checkpoint, shards: int) -> Checkpoint:
 
 
 def _copy(checkpoint: Checkpoint, stored_as: str) -> Checkpoint:
+    """Return a checkpoint to be written under another graph name. The store will give it a new id."""
     return replace(checkpoint, graph=stored_as, id=0, passed_over=())
 
 
 def _in_oldest_encoding(state: EncodedState) -> EncodedState:
-    """Encode a state that is a series of changes anew as a whole, which every release can read; unless it is huge."""
+    """Return a state in the encoding that every release can read: whole, not as a series of changes.
+
+    A huge state stays as it is.
+    """
     if state.encoding == deltas.ENCODING and len(state.data) <= LARGE_BYTES:
-        with suppress(StateError):  # the command may lack the classes in the state, and a copy needs none
+        with suppress(StateError):  # this process may lack the classes in the state; then copy it as it is
             return EncodedState.of(state.value(), state.version)
     return state
 
@@ -218,7 +222,7 @@ def _head_info(store: Store, graph: str, name: str) -> Info | None:
     stored_as = stored_name(graph, name)
     if isinstance(store, FolderStore) and stored_as not in store._stored_names():
         return None  # its `list` would add all checkpoints that are too damaged to say their graph
-    infos = store.list(stored_as)
+    infos = store.list(stored_as)  # the newest first
     if not infos:
         return None
     intact = [info for info in infos if not info.problems]
@@ -270,7 +274,7 @@ def write_note(store: Store, graph: str, topic: str, content: Mapping[str, Any])
     """Replace a note with `content`, which is ready for JSON. Raises: StateError."""
     stored_as = stored_name(graph, f"/{topic}")
     store.write(Checkpoint(stored_as, 0, SYSTEM_CLOCK.wall(), config=content))
-    store.prune(stored_as, 2)
+    store.prune(stored_as, 2)  # keeps the newest two
 
 
 # --- Which names are in use ---
@@ -280,8 +284,8 @@ def _stored_names(store: Store, graph: str) -> Sequence[str]:
     """Return graph names in the store, among which are the made-up names of all savepoints of `graph`."""
     if isinstance(store, TransactionalStore | FolderStore):
         return store._stored_names()
-    known = store.latest(stored_name(graph, ""))
-    return () if known is None else tuple(known.positions)
+    index = store.latest(stored_name(graph, ""))
+    return () if index is None else tuple(index.positions)
 
 
 def _add_to_name_index(store: Store, graph: str, name: str) -> None:

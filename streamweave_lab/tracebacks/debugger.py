@@ -29,7 +29,7 @@ def debug(run: str, failure: RunFailedError | None) -> None:
             f"run {run!r} has not failed, so there is nothing to debug; "
             f"for an item that left by an error port, use pdb.post_mortem(failure.error.__traceback__)"
         )
-    user_frames = failing_call(failure.error)
+    user_frames = failing_call(failure.error)  # the traceback from the user's function on; None if it has none
     if user_frames is None or failed_in_other_process(failure):
         raise StreamweaveError(f"run {run!r} cannot be debugged: {_why_no_debugger(failure)}")
     shell = running_shell()
@@ -51,7 +51,7 @@ def can_debug(failure: RunFailedError) -> bool:
 def failed_in_other_process(failure: RunFailedError) -> bool:
     """Return whether a function has failed in another process, so that only the text of its traceback is here."""
     error = failure.error
-    if error.__traceback__ is not None:
+    if error.__traceback__ is not None:  # it was raised in this process
         return False
     # An error that a worker process has sent carries the text of its traceback as a note.
     return isinstance(error, RemoteError) or hasattr(error, "__notes__")

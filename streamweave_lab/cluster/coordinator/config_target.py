@@ -3,6 +3,7 @@
 `run.configure` is carried out by the engine's `Changes`, which validates, numbers and watches each version. It reaches
 the nodes through a `ConfigTarget`, and `ShardsTarget` is the one for workers. The *orders* are the message that the
 coordinator repeats to all workers; each shard's answer says which version it has acknowledged, and why it refused it.
+A shard is a copy of the graph for some of the keys. It switches versions at a *barrier*, a marker among its items.
 """
 
 from __future__ import annotations
@@ -21,11 +22,11 @@ from streamweave_lab.status.ending import failure_of
 from streamweave_lab.status.health import hanging_calls, without_item
 
 _ACKNOWLEDGE_SECONDS = HANGS_SECONDS + 2
-"""After this time a change is reported without the shards that have not met its barrier. A hang is known by then."""
+"""After this time a change is reported without the shards that have not switched yet. A hang is known by then."""
 
 
 class ShardsTarget:
-    """The ConfigTarget of a run on workers. Each shard switches to a new version at a barrier of its own.
+    """The ConfigTarget of a run on workers. Each shard switches to a new version by itself.
 
     `take_back` is called with the number of a version that a shard has refused, however late.
     """
@@ -37,7 +38,8 @@ class ShardsTarget:
     async def apply(self, proposal: Proposal) -> Applied | Refused:
         """Order a version, and wait until all shards that run have taken it or one has refused it.
 
-        A proposal that `undoes_harm` undoes a refused version, so it goes ahead despite a hanging call or the store.
+        A proposal that `undoes_harm` undoes a refused version, so it goes ahead even if a call hangs or the store
+        cannot be written. For `proposal.verify` seconds, a shard that fails goes back to the old version.
         """
         cluster = self._cluster
         number = proposal.version
@@ -62,17 +64,17 @@ class ShardsTarget:
         if lagging_shards and not self.refusals():
             notes.append(f"these shards take it as soon as they can: {', '.join(lagging_shards)}")
             notes += hanging_calls(cluster.status)
-        if not proposal.undoes_harm:
+        if not proposal.undoes_harm:  # a shard may still refuse it, so keep watching in a background task
             cluster.begin_chore(f"version {number}", partial(self._take_back_if_refused, number))
         return Applied(notes=tuple(notes))
 
     def send_present(self) -> None:
-        """Put the present configuration and its number into the orders."""
+        """Put the present configuration and its number into the orders, without a time of verification."""
         cluster = self._cluster
         cluster.order(config_version=cluster.reloads.version, config=pack(cluster.config), verify=0.0)
 
     def health(self) -> Health:
-        """Return the sums over all shards, as of their last answers."""
+        """Return each node's counters, summed over all shards, and the reasons why the run is not ready."""
         status = self._cluster.status
         nodes = {}
         for node in status.nodes:
@@ -84,7 +86,7 @@ class ShardsTarget:
         return Health(nodes, tuple(map(without_item, status.reasons)))
 
     def refusals(self) -> tuple[str, ...]:
-        """Return why the first shard that has refused the version in the orders did so."""
+        """Return the reasons of the first shard that has refused the ordered version; () if none has."""
         for shard in self._cluster.roster.working():
             if shard.answer.acknowledged == self._cluster.orders.config_version and shard.answer.refusal:
                 return tuple(f"shard {shard.number}: {reason}" for reason in shard.answer.refusal)
@@ -109,7 +111,10 @@ class ShardsTarget:
         return answered or is_hopeless or cluster.lifecycle.state is not State.RUNNING
 
     async def _take_back_if_refused(self, number: int) -> None:
-        """Wait for a shard that was away or paused, or that fails with the version, until there is a newer one."""
+        """Take version `number` back if a shard refuses it before a newer version is ordered.
+
+        A refusal may come late: the shard was away or paused, or has failed only after it took the version.
+        """
         cluster = self._cluster
 
         def is_refused() -> bool:

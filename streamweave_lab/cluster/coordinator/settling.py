@@ -2,6 +2,9 @@
 
 A suspend and a savepoint do this first. Items pass from shard to shard only with a commit, so the paused shards are
 asked to process and commit again and again. Windows stay open, and nodes keep what they hold back.
+
+A shard is a copy of the graph for some of the keys. `cluster.want(…)` orders all shards to run, pause or end, and
+`cluster.orders.wanted` is the latest such order. Another command, such as a stop, may change it during any await.
 """
 
 from __future__ import annotations
@@ -61,13 +64,13 @@ async def settle(cluster: Coordinator, seconds: float) -> bool:
 
 
 async def _commit_all_once(cluster: Coordinator, seconds: float) -> bool:
-    """Have every shard commit once. Return whether all did, and no items wait in the store afterwards."""
-    shards = cluster.roster.working()
+    """Have every shard process its input and commit (`pass_on`). Return whether all did, and no items are left."""
+    shards = cluster.roster.working()  # those that have not ended
     with suppress(RemoteError, StateError):
         # Each worker gets a second more than its shard, so that the shard's own timeout comes first.
         committed = await asyncio.gather(*(cluster.ask(each, pass_on, seconds, seconds=seconds + 1) for each in shards))
         if all(committed):
-            waiting_by_shard = await asyncio.to_thread(cluster.log.waiting)
+            waiting_by_shard = await asyncio.to_thread(cluster.log.waiting)  # the unread items in the store
             return not any(waiting_by_shard.values())
     await asyncio.sleep(_RETRY_SECONDS)
     return False

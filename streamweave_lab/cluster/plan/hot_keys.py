@@ -5,6 +5,8 @@
 1. `SampledKeys` routes the items of an edge between shards, and keeps a random sample of their keys.
 2. `summaries_of` turns the samples of one sending shard into shares, which its worker sends to the coordinator.
 3. `hot_shards` adds up the summaries of all senders, and judges them.
+
+A shard is a copy of the graph for some of the keys. Keys are hashed into `KEY_GROUPS` groups, which the shards share.
 """
 
 from __future__ import annotations
@@ -48,7 +50,7 @@ class _Key(NamedTuple):
     shown: str | None
     """The key as text; None if the graph redacts its items, or if `undivided` is set."""
     undivided: str | None
-    """The name of its type, if all keys of that type meet on one shard."""
+    """The name of its type, if keys of that type cannot be told apart, and so all go to one shard."""
 
 
 class Summary(NamedTuple):
@@ -57,14 +59,18 @@ class Summary(NamedTuple):
     node: str
     """The receiving node."""
     shards: dict[int, float]
+    """The share of the items that each receiving shard got."""
     keys: dict[_Key, float]
-    """Only those with a share that matters."""
+    """The share of each key that has at least `_LISTED_SHARE`."""
     distinct: int
     """How many different keys the sample has."""
 
 
 class SampledKeys:
-    """Gives the shard of each item, and keeps the keys of a few."""
+    """Gives the shard of each item that goes to `node`, and keeps the keys of a few.
+
+    `key` returns an item's key, `shards` is the number of shards, and `sender` the number of the sending shard.
+    """
 
     def __init__(self, node: str, key: Callable[[Any], Any], shards: int, sender: int) -> None:
         self._node = node
@@ -79,7 +85,7 @@ class SampledKeys:
         self._estimated_items = 0
         self._samples_taken = 0
         self._summary: tuple[int, Summary] | None = None
-        """The last summary, after the number of samples that had been taken when it was made."""
+        """A cache: `_samples_taken` at the time of the last summary, and that summary."""
 
     def __call__(self, items: list[Any]) -> list[int]:
         """Return the shard of each item."""
@@ -98,7 +104,7 @@ class SampledKeys:
         return shards
 
     def summary(self, texts: ItemTexts, *, is_last: bool) -> Summary:
-        """Return where the recent items went; up to date if it `is_last`. Any thread may call this."""
+        """Return where the recent items went. The answer may be a little old, unless `is_last`. From any thread."""
         if self._summary is not None:
             taken_then, summary = self._summary
             tolerated = 0 if is_last else _NEW_SHARE * len(self._samples)
@@ -125,7 +131,8 @@ class SampledKeys:
 
 
 def _describe_key(shard: int, text: str, key: Any, texts: ItemTexts) -> _Key:
-    # A user's `redact` is written for items, so nothing says which keys may be shown. `show_item` is the default.
+    """Return a key in the form that may leave the worker. `text` is its `text_of`; `texts` masks secrets."""
+    # Keys are shown only with the default `redact`, `show_item`. A user's own is written for items, not for keys.
     shown = texts.item("", key, _KEY_CHARACTERS) if texts.redact is show_item else None
     parts = key if isinstance(key, tuple) else (key,)
     # `text_of` returns "?" for every key of a type that it cannot tell apart.
@@ -139,6 +146,7 @@ def summaries_of(run: LocalRun | None) -> dict[str, Summary]:
     """Return the summaries of one shard, by the name of the node that sends. From any thread."""
     if run is None:
         return {}
+    # A Send node passes items to other shards, and routes them with `_shards_of`. A `settled` run has ended.
     return {
         node.name: node._shards_of.summary(run.execution.events.texts, is_last=run.settled)
         for node in run.graph
@@ -172,7 +180,8 @@ def _hot(node: str, senders: list[tuple[int, Summary]], shards: int) -> Iterator
             keys[key] += share * items / total
     shard = max(shares, key=shares.__getitem__)
     fair_share = ceil(KEY_GROUPS / shards) / KEY_GROUPS  # shards get whole groups of keys
-    if shares[shard] < min(3 * fair_share, fair_share + 0.3):  # with few shards, three times is out of reach
+    # A shard is hot with three times its fair share. With few shards that is out of reach, so 0.3 more is enough.
+    if shares[shard] < min(3 * fair_share, fair_share + 0.3):
         return
     top_keys = sorted((key for key in keys if key.shard == shard), key=lambda key: -keys[key])[:_NAMED_KEYS]
     distinct = max(len(keys), *(summary.distinct for _, summary in senders))

@@ -3,6 +3,9 @@
 A shard is a copy of the graph that handles some of the keys, and commits its own checkpoints. `ShardLog` gives access
 to the tables that list the last commit of each shard. `finding.find` calls the two `read_` functions; the others serve
 a start on workers. Nothing here changes the store.
+
+A `WholeState` is a `Head` (the number of shards, the shards of each node, and the id of each shard's checkpoint) with
+those checkpoints. The argument `resume` is True for the newest state, and a text for a savepoint.
 """
 
 from __future__ import annotations
@@ -75,12 +78,14 @@ def find_head(store: Store, graph: str, resume: ResumeChoice) -> Head | None:
     log = current_shard_log(store, graph) if resume is True else None
     if log is not None:
         with log.store.reading() as db:
-            record = log.record_in(db)
+            record = log.record_in(db)  # describes the last run on workers
             commits = log.commits_in(db)
         return Head(record.shards, record.layout, commits) if record and commits else None
     if isinstance(resume, str):
         savepoint = read_savepoint(store, graph, resume)
-        return Head.of(savepoint) if shards_of(savepoint) else WholeState.of_one_loop(savepoint).head
+        if shards_of(savepoint):  # workers have saved it, and what was read is only its head
+            return Head.of(savepoint)
+        return WholeState.of_one_loop(savepoint).head  # a run without workers has saved it
     state = find(store, graph, resume)
     if state is None:
         return None
@@ -103,12 +108,12 @@ def is_damaged(log: ShardLog, shards: Collection[int]) -> bool:
 def newest_state_of_nodes(store: Store | None, graph: str, nodes: Collection[str]) -> WholeState | None:
     """Return the newest state of some nodes, as far as it is intact; None if none is known.
 
-    Of shards, only these nodes are read, so damage in the state of other nodes does not matter.
+    If shards have saved it, only these nodes are read, so damage in the state of other nodes does not matter.
     """
     log = current_shard_log(store, graph)
     if log is None:
         try:
-            return find(store, graph, True)
+            return find(store, graph, resume=True)
         except StateError:
             return None
     parts = {}

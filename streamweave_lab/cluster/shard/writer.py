@@ -1,6 +1,7 @@
 """Commit the checkpoints of a shard together with its blocks, the items that it has sent to other shards.
 
-The engine hands each checkpoint (a `Cut`: the snapshots of all nodes) to `ShardWriter.write`, on a worker in a thread.
+A shard is a copy of the graph for some of the keys. The engine hands each of its checkpoints (a `Cut`: the snapshots of
+all nodes) to `ShardWriter.write`. On a worker, that call is made in a thread.
 The snapshots of the shard's `Send` and `Receive` nodes say which blocks it had sent and read at that point. The writer
 passes all this to a `CommitLog` as one `Commit`: to `ShardLog` on workers, or to `MemoryLog` in virtual time.
 """
@@ -70,7 +71,9 @@ class ShardWriter(CheckpointWriter):
         self.epoch = epoch
         """Rises with each takeover of the shard. The log refuses a commit with an older one."""
         self._outgoing = outgoing
+        """Keeps the blocks that the shard has sent, numbered for each edge, until they are committed."""
         self._edge_by_send = {node.name: node.edge for node in graph if isinstance(node, Send)}
+        # A Receive node is named "<edge>.receive".
         self._edge_by_receive = {node.name: node.name.rpartition(".")[0] for node in graph if isinstance(node, Receive)}
         self._loop = asyncio.get_running_loop()
         self.error: Exception | None = None
@@ -99,6 +102,7 @@ class ShardWriter(CheckpointWriter):
         """Commit the snapshots, and the blocks that belong to them. Raises: StaleShardError, StateError."""
         outgoing = self._outgoing
         began = SYSTEM_CLOCK.used_by_thread()
+        # The state of a Send node is the number of its last block.
         last_block_by_edge = {edge: cut.snapshots[name].state for name, edge in self._edge_by_send.items()}
         blocks = [
             (edge, receiver, block)
@@ -113,6 +117,7 @@ class ShardWriter(CheckpointWriter):
                 read.append((edge, sender, last_block_read))
             if state["stopped"]:
                 stopped.append(edge)
+        # `later_edges` are the edges between shards that lie further downstream.
         commit = Commit(cut, blocks, read, stopped, watched=outgoing.later_edges, hold_event_loop=self._hold_event_loop)
         commit_began = SYSTEM_CLOCK.now()
         try:

@@ -11,6 +11,8 @@ work that a quick destination hands over. A checkpoint waits until no job is lef
 
 From the base class `Driver` come `_waiting`, the buffer of numbered rows; `_size`, which adapts the rows per write;
 `_write`; and `_outage`, which chooses the pauses between failed attempts, and shows the user why the sink waits.
+`_is_virtual` says that the run's clock is simulated. `_link` is the sink's connection to its run; without one the sink
+is used *standalone*. `_wake` and `_wake_at` have the engine call `work`, soon or at a given time.
 """
 
 from __future__ import annotations
@@ -65,7 +67,7 @@ class AtOnce(Driver):
         self._mark: Mark | None = None
         """The last mark, or the one to go back to."""
         self._retry_at = -inf
-        """No job begins before this time."""
+        """No job begins before this time; -inf if jobs need not wait."""
         self._job_began_at = 0.0
         self._must_look = False
         """Whether the destination should check its file, as `look_soon` requests."""
@@ -78,7 +80,7 @@ class AtOnce(Driver):
         is_mark = "first" not in state  # otherwise it has numbered rows, and "first" is the number of the first
         if self._undoable is not None and is_mark:
             self._mark = state
-        else:  # numbered rows, as a shard saves them; only the plain destination can continue from those
+        else:  # numbered rows, as a run on workers saves them; only the plain destination can continue from those
             self._undoable = None
             self.is_quick = False
             self.writes_in_thread = not self._is_virtual
@@ -111,7 +113,7 @@ class AtOnce(Driver):
         self._process_results()
         while self._may_begin_job() and (job := self._next_job()) is not None:
             self._begin_job(job)
-        self._update_holds()
+        self._update_holds()  # tells the sink how many items a stop would lose now
 
     def look_soon(self) -> None:
         """Have the destination check soon whether its file was moved, as by log rotation."""
@@ -175,7 +177,7 @@ class AtOnce(Driver):
     @property
     def is_busy(self) -> bool:
         """Whether rows or jobs are left."""
-        if self._waiting.rows or self.holds_items:
+        if self._waiting.rows or self.holds_items:  # held items cannot become rows until a server answers
             return True
         return bool(self._running_job or self._priority_job or self._final_jobs)
 
@@ -187,6 +189,7 @@ class AtOnce(Driver):
     # --- Jobs ---
 
     def _after_batch(self) -> None:
+        """Begin to write the rows of a batch that the base class has just put into `_waiting`."""
         if not self._append_directly():
             self.work()
 
@@ -253,6 +256,7 @@ class AtOnce(Driver):
         return self._final_jobs.popleft() if self._final_jobs and not self.holds_items else None
 
     def _begin_job(self, job: Job) -> None:
+        """Start a job in the thread, or do it right here. Either way, `_may_begin_job` collects its outcome."""
         if self.writes_in_thread or (job is self._chore and not self._is_virtual):
             self._job_began_at = self._sink.clock.now()
             future = self._thread.submit(job)
@@ -275,7 +279,8 @@ class AtOnce(Driver):
             self._priority_job = self._chore = chore
             return False
         try:
-            # The rows have no layout. The function says that they are still wanted: nothing can stop the run meanwhile.
+            # Here `begun` is True, and `layout` is None. `append` asks the function whether the rows are still
+            # wanted. They always are, because nothing can stop the run during this call.
             written = undoable.append(Pending(waiting.writer, True, waiting.first, waiting.rows, None), lambda: True)
         except Exception as error:
             if self.may_pass(error):
@@ -283,7 +288,7 @@ class AtOnce(Driver):
             raise
         if waiting.can_refuse:  # drop the rows, and send the items of refused ones to the port `error`
             waiting.written(waiting.end, written.refused)
-        else:
+        else:  # only drop the rows
             waiting.first = waiting.end
             waiting.rows = []
         for warning in written.warnings:
@@ -312,7 +317,7 @@ class AtOnce(Driver):
             # The destination calls this function just before its commit, and writes nothing if the run has stopped.
             return self._undoable.append(pending, partial(self._count_as_written, pending.end))
         except BaseException:  # the rows may have been counted as written just before their commit failed
-            self._secured_end = pending.first
+            self._secured_end = pending.first  # only the rows before this number count as written
             raise
 
     def _close(self) -> None:

@@ -11,6 +11,7 @@ The base class `InSplits` has `poll`, which advances the generator in `_steps`, 
 `Committing` brings `committed`, and `_link`: the connection to the run, or None outside a run. While the server cannot
 be reached ("is away"), `_link.outage` chooses the pauses between attempts, and shows the user why the source waits.
 `Divisible` lets a run resume on another number of shards, which are the copies of the graph in a cluster.
+A split's *backlog* is the number of its items that still wait on the server.
 """
 
 from __future__ import annotations
@@ -147,7 +148,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         """The clock for `idle_after`: the seconds in which the source was reading, without pauses and outages."""
         self._is_away = False
         self._have_splits_ended = False
-        self.position = 0
+        self.position = 0  # the count of sent items, unlike the reader's position in a split
         self._totals_future: Future[dict[str, int]] | None = None
         """The pending request for each split's total: the items that were read, plus its backlog."""
         self._ask_totals_at = -inf
@@ -158,6 +159,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         self._loop_thread = get_ident()
         self._events_from_reader: deque[tuple[str, str, str]] = deque()
         """The arguments of calls of `tell` in the reader's thread, until the event loop passes them on."""
+        # In virtual time, the reader is called directly, without a thread.
         self._calls = ReaderCalls(self, is_direct=isinstance(self.clock, VirtualClock))
         self._steps = self._read_with_retries(splits, self._calls)
 
@@ -187,6 +189,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         self.position = state["position"]
         if self._splits is None:
             return
+        # `skip` items after `position` were sent already. `is_over` says that the split will never have more.
         for name, (position, skip, is_over, marks) in state["splits"].items():
             self._add_place(name, marks)
             place = self._places[name]
@@ -238,7 +241,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         self._pass_on_events()
         splits = [each.split for each in self._places.values() if not each.split.has_ended or each.split.items]
         is_known = all(split.backlog is not None or split.has_ended for split in splits)
-        if self._splits is None or not is_known or not self._splits.has_scanned:
+        if self._splits is None or not is_known or not self._splits.has_scanned:  # it scans after the first read
             self.backlog = None
         else:
             waiting = sum((split.backlog or 0) + len(split.items) for split in splits)
@@ -257,7 +260,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
             return
         self._pass_on_events()
         now = self.clock.now()
-        if SYSTEM_CLOCK.now() - calls.busy_since >= self._longest_silence:
+        if SYSTEM_CLOCK.now() - calls.busy_since >= self._longest_silence:  # `busy_since` is inf between calls
             self._is_away = True
             self._link.outage.silent("its server", self._longest_silence, now)
         if self._totals_future is None:
@@ -341,7 +344,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
             if self._totals_error is not None:
                 raise self._totals_error
             round_began = self.clock.now()
-            has_arrivals = False
+            has_arrivals = False  # whether splits have appeared while the source runs
             if prefetch is None and round_began >= listed_at + self._list_seconds:
                 peers = splits.read_peer_progress()
                 listed_at = round_began
@@ -458,11 +461,11 @@ class SplitSource(InSplits[T], Committing, Divisible):
 
     def _restart_idle_timer(self, split: Split) -> None:
         """Let a split become idle `idle_after` seconds from now. While it has a backlog, it never does."""
-        split.idle_at = inf if split.backlog else self._listening_time + self._quiet_seconds
+        split.idle_at = inf if split.backlog else self._listening_time + self._quiet_seconds  # inf without `idle_after`
 
 
 def _may_have_unread_items(place: Place) -> bool:
-    """Return whether items may be lost with a split that is no longer listed."""
+    """Return whether items may be lost with a split that is no longer listed. `place` has not been updated yet."""
     if place.split.has_ended:
         return False
     vanished_between_runs = not place.is_listed and not place.is_over

@@ -1,7 +1,7 @@
 """MessageSink: the base of sinks that send items as messages to a live system: Kafka, MQTT, Redis or the web.
 
 `DestinationSink` buffers and retries, and `Served` knows the server. This class adds the encoding that `format=` asks
-for. Each subclass makes a destination, the object that talks to its server, and that calls `_payload` or `_payloads`.
+for. Each subclass makes a destination: an object that talks to the server, and encodes with `_payload` or `_payloads`.
 
 An item may be a `Message`: a value with a key and headers. A Message without a value is a *tombstone*.
 """
@@ -57,7 +57,8 @@ class MessageSink(Served[S], DestinationSink):
     @property
     def _is_away(self) -> bool:
         """Whether the sink waits for its server. From any thread."""
-        return self._link is not None and bool(self._link.outage.why)  # the run has a reason to show for the wait
+        # `_link` ties the sink to its run, and is None outside one. `outage.why` is the reason for a present wait.
+        return self._link is not None and bool(self._link.outage.why)
 
     @property
     def _is_reachable(self) -> bool | None:
@@ -89,7 +90,8 @@ class MessageSink(Served[S], DestinationSink):
     def _payload(self, item: Any) -> bytes:
         """Return the content of an item's message.
 
-        Raises: ValueError or TypeError for the item; AwayError or ServerError for the server of a user's function.
+        Raises: ValueError or TypeError for the item; AwayError or ServerError if a `format` function could not use a
+        server of its own.
         """
         format_, value = self.format, self._value_of(item)
         if format_ == "json":
@@ -137,7 +139,7 @@ def _plain_payloads(items: list[dict[Any, Any]]) -> list[bytes] | None:
     if not PLAIN_TYPES.issuperset(map(type, chain.from_iterable(map(dict.values, items)))):
         return None
     payloads = list(map(_encode, items))
-    if b":null" in b"".join(payloads):  # msgspec also writes that for NaN, which must be refused
+    if b":null" in b"".join(payloads):  # msgspec writes null also for NaN, which must be refused
         floats = (value for value in chain.from_iterable(map(dict.values, items)) if type(value) is float)
         if any(value - value for value in floats):  # a fast test: the difference is 0 unless it is NaN or infinite
             return None

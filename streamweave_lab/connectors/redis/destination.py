@@ -26,9 +26,9 @@ _MAX_ROWS_PER_SCRIPT = 1_000
 _MAX_BYTES_PER_SCRIPT = 2**17
 
 _MAX_FIELDS = 3_900
-"""Lua cannot give more to one command."""
+"""The most fields of an entry. Lua cannot pass many more arguments to one command."""
 _MAX_ROW_BYTES = 512 * 2**20
-"""Redis ends the connection if it gets more, which would look like an outage."""
+"""Redis ends the connection if it gets a larger row, which would look like an outage."""
 
 # The script that adds rows.
 #   KEYS: the stream, and the hash of counts. A value in that hash is "<count> <time of the last write>".
@@ -82,7 +82,7 @@ _CHECK_SCRIPT = "return {redis.call('TYPE', KEYS[1]).ok, redis.call('HLEN', KEYS
 
 
 def counts_key(stream: str) -> str:
-    """Return the key of the hash that has the count of each writer. A cluster keeps it with the stream."""
+    """Return the key of the hash that has the count of each writer. Redis Cluster puts it on the stream's server."""
     # Redis Cluster places a key by the part in braces, or by its whole name if it has none.
     has_tag = re.match(r"[^{]*\{[^}]+\}", stream)
     return f"{stream}:streamweave" if has_tag else f"{{{stream}}}:streamweave"
@@ -106,7 +106,7 @@ class StreamDestination:
 
     def row(self, item: Any) -> bytes:
         """Return an item's entry. Raises: ValueError or TypeError."""
-        fields = self._sink._entry(item)
+        fields = self._sink._entry(item)  # [name, value, name, value, …]
         if len(fields) > 2 * _MAX_FIELDS:
             raise ValueError(f"an entry may have {_MAX_FIELDS:,} fields; give field= to write the item into one")
         row = msgpack.encode(fields)
@@ -122,7 +122,7 @@ class StreamDestination:
             raise connection.not_a_stream_error(self._sink.stream, key_type)
 
     def write(self, pending: Pending) -> None:
-        """Add the rows that the count does not cover. Raises: StateError if the count has gone back."""
+        """Add the rows that the count does not cover. Raises: StateError if the server has lost rows."""
         connection = self._connected()
         max_length = self._sink.max_length or 0
         skips_gap = 1 if self._sink.on_gap == "continue" else 0
@@ -142,6 +142,7 @@ class StreamDestination:
             self._connection.close()
 
     def _connected(self) -> Connection:
+        """Return the connection. It is replaced if a new configuration has changed the sink's server."""
         if self._connection is None or self._connection.server != self._sink.server:
             self.close()
             self._connection = Connection(self._sink.server)

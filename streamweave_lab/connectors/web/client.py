@@ -3,7 +3,7 @@
 It follows redirects itself, so that the credentials of a WebServer go only to "home": the scheme, host and port of that
 server's address. It limits the size of answers, and sorts each failure into one of two errors:
 
-- AwayError: the failure may be temporary. The run waits, and tries again.
+- AwayError: the failure may be temporary. The run waits, and tries again; with `backoff`, after ever longer pauses.
 - ServerError: another try would not help. The run fails with a message that names a remedy.
 """
 
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from streamweave_lab.connectors.web.server import WebServer
 
 MAX_RETRY_AFTER_SECONDS = 3600.0
-"""Seconds after which a server is asked again, however long it has asked to wait."""
+"""The longest wait before a retry, even if the server's Retry-After asks for more."""
 _CONNECT_SECONDS = 10.0
 _REDIRECTS_WITH_BODY = (307, 308)
 """After any other redirect, a POST would become a GET without its body."""
@@ -296,6 +296,7 @@ def tls_error(cause: BaseException | None, server_name: str) -> ServerError | No
 
 
 def _translate_error(error: httpx.TransportError, server_name: str) -> Exception:
+    # Find the error of the socket or of TLS, which httpx has wrapped.
     cause: BaseException | None = error
     while cause is not None and not isinstance(cause, OSError):
         cause = cause.__cause__ or cause.__context__

@@ -103,9 +103,9 @@ class Commits:
                 yield f"{name or 'the run'} waits: {why}"
 
     def in_store(self, call: Callable[..., T], *arguments: Any) -> T:
-        """Make a call of the store from a thread, and time it. Only time in here is reported as a wait for it."""
+        """Call a method of the store in the present thread. Only time spent here counts as waiting for the store."""
         self._note_answer()
-        token = ON_ANSWER.set(self._note_answer)  # a store that is busy for other threads reports progress by this
+        token = ON_ANSWER.set(self._note_answer)  # the store calls this when it serves a thread ahead of ours
         try:
             return call(*arguments)
         finally:
@@ -123,7 +123,7 @@ class Commits:
             await asyncio.wait([asyncio.gather(*closing, return_exceptions=True)], timeout=seconds)
 
     def keep_journals(self, has_savepoints: Callable[[], bool]) -> None:
-        """Have the sinks keep all that they need to take rows back, for as long as the graph `has_savepoints`."""
+        """Have the sinks keep what they need to undo their rows, for as long as `has_savepoints()` is true."""
         for link in self._links.values():
             link.has_savepoints = has_savepoints
 
@@ -132,6 +132,7 @@ class Commits:
         if self._is_shard:  # it commits at its own pace
             return
         for link in self._links.values():
+            # After `longest_wait` seconds, a node asks for a checkpoint.
             link.longest_wait = max(_ROW_WAIT_SECONDS, seconds / _CHECKPOINT_SHARE)
 
     async def make_durable(self, snapshots: Mapping[str, NodeSnapshot]) -> None:
@@ -184,7 +185,7 @@ class Commits:
 
     def _gives_up_start(self, error: BaseException, outage: Outage) -> bool:
         """Return whether a start should give up on a server that has never answered, whose address may be wrong."""
-        if not never_answered(error) or self._run.core.sources_open:
+        if not never_answered(error) or self._run.core.sources_open:  # open sources mean that the start is over
             return False
         if self._is_shard and self._run.resume_from is not None:  # the shard has worked before, on another worker
             return False
@@ -197,7 +198,7 @@ class Commits:
         callee = "its store" if name == STORE else "its destination"
         usual_seconds = SAY_AFTER if name == STORE else SILENT_SECONDS
         while True:
-            done, _ = await asyncio.wait([answer], timeout=SAY_AFTER / 4)
+            done, _ = await asyncio.wait([answer], timeout=SAY_AFTER / 4)  # often enough to report a wait in time
             if done:
                 return answer.result()
             since = self._in_store_since if name == STORE else began
@@ -233,7 +234,7 @@ class Commits:
             self._commit_hooks[name] = hook
 
     def is_committing(self, node: str) -> bool:
-        """Return whether a node is Committing, so that `make_durable` here calls it."""
+        """Return whether a node is Committing, and so takes part in `Commits.make_durable`."""
         return node in self._links
 
     def _call_on_loop(self, call: Callable[[], None]) -> None:
@@ -248,13 +249,14 @@ class Commits:
         self._run.on_end(call)
 
     def _wake(self, index: int) -> None:
-        with suppress(ReferenceError):
+        """Give the node with this index a turn soon, unless the run has failed or was stopped."""
+        with suppress(ReferenceError):  # the run is gone
             if not self._run.core.halted:
                 self._run.core.runners[index].wake_now()
 
     def shown(self, error: BaseException) -> str:
         """Return the text of an error for events and the status, without secrets or items that the graph hides."""
-        may_show_items = self._run.graph.redact is show_item
+        may_show_items = self._run.graph.redact is show_item  # the default; a user's own `redact` hides data
         if isinstance(error, StateError | AwayError) and may_show_items:
             return self._run.secrets.hide(show_text(error))  # these are sentences, and need no class name
         return self._run.error_shown(error)
@@ -264,7 +266,7 @@ class Commits:
 
 
 def _begin_in_thread(name: str, call: Callable[[], T]) -> asyncio.Future[Future[T]]:
-    """Begin a call: that of the store in a thread for which the program waits at its exit, others in a daemon."""
+    """Begin a call in a thread. At its exit, the program waits for a call of the store, but not for one of a node."""
     if name == STORE:  # the program must not end while a checkpoint is being written
         return asyncio.get_running_loop().run_in_executor(None, copy_context().run, partial(outcome_of, call))
     # But it must not wait for a node's server that does not answer, whose rows are safe in the checkpoint.

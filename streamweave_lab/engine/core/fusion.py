@@ -4,9 +4,12 @@ The fused nodes are the members of a `Chain`. In the turn of the first member, t
 through all members. Items leave by the exits: the ports whose receivers are not members. Counters, failures and
 watermarks come out as if each member had taken its own turn.
 
-The members do take their own turns whenever someone could notice a difference: while the run is tapped or drilled, an
+The members do take their own turns whenever someone could notice a difference: while the run is observed, an
 inner edge is not empty, a member waits for a restart, or an exit has no room. They also do so now and then to be timed,
 because only quick nodes are fused, and the loop's time is divided among them by these measurements.
+
+A *turn* is one short call in which the core, the run's scheduler, lets a node work. A `NodeRunner` holds a node's
+counters and channels (the queues of its edges). Sets of nodes are bit masks, with one `runner.bit` for each node.
 """
 
 from __future__ import annotations
@@ -38,7 +41,7 @@ QUICK_ITEM = 1e-6
 QUICK_TURN = 1e-4
 """Seconds for an item, or for a turn with few items. Fusing does not pay for nodes that take longer."""
 _MOST_MEMBERS = 32
-"""Limits for the nodes of a chain and the predicates of a node: each may be a level of indentation in the loop."""
+"""The most nodes of a chain, and the most predicates of a Route: each may be a level of indentation in the loop."""
 _OUTLIER_FACTOR = 4
 """If a turn takes this many times as long as expected, the work has changed."""
 _RARE_BRANCH_ITEMS = 64
@@ -52,8 +55,11 @@ class _Core(Turns, Protocol):
 
     runners: list[NodeRunner]
     current: NodeRunner | None
+    """The node whose turn it is."""
     restarting: int
+    """The bits of the nodes that wait for a restart."""
     withheld: int
+    """The bits of the nodes that get no turn because a test injects a fault, or because the run is starting."""
 
 
 class _Edge(NamedTuple):
@@ -82,7 +88,7 @@ class Chain:
         self._core = core
         self._head = head
         self.members: list[NodeRunner] = []
-        """The first node comes first."""
+        """The head comes first."""
         self._functions: list[Callable[[Any], Any]] = []
         self._configured: Config | object | None = _UNBOUND
         """The configuration for which `_functions` were fetched."""
@@ -109,12 +115,13 @@ class Chain:
         Return 0 if the nodes have to take their turns one by one.
         """
         core = self._core
+        # `observers` counts the taps, profiles and injected faults that are under way.
         if core.observers or self.bits & (core.restarting | core.withheld):
             return 0
         if self._fused_turns_left <= 0 and not self._found_quick():
             return 0
         for runner in self._others:
-            if runner.activity is not IDLE or runner.discard:
+            if runner.activity is not IDLE or runner.discard:  # it has input of its own, or was stopped
                 return 0
         for out in self._exit_channels:
             free = out.capacity - out.queued
@@ -143,10 +150,10 @@ class Chain:
         except BaseException as error:
             self.running = None
             self._fused_turns_left = 0
-            failed = program.failed(error)
+            failed = program.failed(error)  # (member, item, error); None if no member's function has raised it
             if failed is None or isinstance(error, KeyboardInterrupt):
                 self._count(channel, n, ())
-                self._head.taken = n
+                self._head.taken = n  # the core counts these items as lost, and blames `current`
                 core.current = self.members[failed[0] if failed else 0]
                 raise
             done = n - length_hint(rest) - 1  # the items before the one that failed
@@ -171,7 +178,7 @@ class Chain:
         self.unshared = 0.0
         for runner, share in zip(self.members, self._shares, strict=True):
             runner.run_seconds += share * whole
-        if seconds > _OUTLIER_FACTOR * self._seconds_per_item * taken + TURN_SECONDS:
+        if seconds > _OUTLIER_FACTOR * self._seconds_per_item * taken + TURN_SECONDS:  # measure the members again
             self._fused_turns_left = 0
             self._unproven = set(range(len(self.members)))
 
@@ -204,7 +211,7 @@ class Chain:
             channel.take(n)
             self._head.items_in[channel.port] += n
         if self._core.runners[channel.sender].activity is BLOCKED:
-            self._core.changed |= channel.sender_bit
+            self._core.changed |= channel.sender_bit  # the sender may have room now, so the core must check it again
         for sender, port, inner, receiver, leaves_by in edges:
             passed = n if leaves_by is None or outs is None else len(outs[leaves_by])
             sender.items_out[port] += passed
@@ -227,7 +234,7 @@ class Chain:
         """Count an item that came as far as `member`, whose function raised an error, and reject it."""
         self._count(channel, 1, self._paths[member])
         self._core.current = runner = self.members[member]
-        runner.taken = 1
+        runner.taken = 1  # the item counts as lost if `reject` fails the run
         runner.reject(item, error, time)
         runner.taken = 0
 
@@ -239,7 +246,7 @@ class Chain:
         self._before = now = [
             _Totals(runner.run_seconds, sum(runner.items_in.values()), runner.errors) for runner in self.members
         ]
-        if before is None:
+        if before is None:  # the measurement begins now
             return False
         seconds = [this.seconds - then.seconds for then, this in zip(before, now, strict=True)]
         items = [this.items - then.items for then, this in zip(before, now, strict=True)]
@@ -250,15 +257,16 @@ class Chain:
                 self._unproven.add(member)
             elif n:
                 self._unproven.discard(member)
-        idle = {member for member in self._unproven if not items[member] and items[0] >= _RARE_BRANCH_ITEMS}
-        if not items[0] or self._unproven - idle:
+        head_items = items[0]
+        on_rare_branch = {member for member in self._unproven if not items[member] and head_items >= _RARE_BRANCH_ITEMS}
+        if not head_items or self._unproven - on_rare_branch:
             return False
-        if (excluded := {self.members[member] for member in idle}) != self._excluded:
+        if (excluded := {self.members[member] for member in on_rare_branch}) != self._excluded:
             self._link_all(excluded)
         whole = sum(seconds)
         if whole:
             self._shares = [part / whole for part in seconds]
-        self._seconds_per_item = whole / items[0]
+        self._seconds_per_item = whole / head_items
         self._before = None
         self._fused_turns_left = CHAINED_TURNS
         return True
@@ -309,6 +317,7 @@ class Chain:
         if receiver is None or not is_allowed or not _may_follow(receiver, decided=decided):
             self._exits.append((runner, port))
             return len(self._exits) - 1
+        # After a Filter or Route only Maps follow, so this edge leads to the next exit that will be added.
         edge = _Edge(runner, port, channels[0], receiver, len(self._exits) if decided else None)
         self._edges.append(edge)
         return self._link(receiver, (*path, edge), decided=decided)
@@ -339,6 +348,7 @@ def _may_follow(runner: NodeRunner, *, decided: bool) -> bool:
     kinds = (Map,) if decided else (Map, Filter, Route)
     if type(runner) is not NodeRunner or type(node) not in kinds or len(runner.ins) != 1:
         return False
+    # The loop can neither take arrays instead of items, nor limit the time of a call.
     if isinstance(runner.ins[0], ColumnsChannel) or node._call_timeout is not None:
         return False
     return not isinstance(node, Route) or len(node.functions) <= _MOST_MEMBERS

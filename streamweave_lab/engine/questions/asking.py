@@ -65,8 +65,8 @@ class Asking:
         """
         if isinstance(key, Enum) and isinstance(key, str | int):  # it equals its value, which the node may have instead
             key = key.value
-        typed_key = None if key is ... else key_text(key)  # the default is `...`, because None can be a key
-        contents = await self._answer(StateQuestion(node, typed_key))
+        key_as_text = None if key is ... else key_text(key)  # the default is `...`, because None can be a key
+        contents = await self._answer(StateQuestion(node, key_as_text))
         if contents.has_ended:
             raise ValueError(contents.summary)
         return contents
@@ -105,7 +105,10 @@ class Asking:
         return await self._answer(ProfileQuestion(node, as_seconds("profile", "seconds", seconds)))
 
     def _insight(self) -> Insight | None:
-        """Return the way to the run's nodes. A run that has nodes overrides this; without, its Status answers."""
+        """Return the object that carries questions to the run's nodes.
+
+        A run that can reach its nodes overrides this. With None, questions are answered from the run's Status.
+        """
         return None
 
     async def _answer(self, question: NodeQuestion[A]) -> A:

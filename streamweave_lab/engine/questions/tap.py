@@ -71,7 +71,7 @@ class _Tap:
         if self._graph.redact is show_item:  # the default, which shows each item as text
             return self._texts.item(port, item)
         shown, secrets = self._graph.shown(port, item), self._texts.secrets
-        if not secrets.any:
+        if not secrets.any:  # the run has no secrets
             return shown
         text = show_text(shown, _SEARCHED_CHARACTERS)
         masked_text = secrets.hide(text)
@@ -104,7 +104,7 @@ class _PortSampler(PortListener):
         still_wanted = tap.n - len(self._items)
         if not still_wanted:
             return
-        first_index = -self._passed % tap.every  # the count goes on from the last batch
+        first_index = -self._passed % tap.every  # of the next item to keep; the count goes on from the last batch
         indexes = range(first_index, len(batch), tap.every)[:still_wanted]
         for index, item in zip(indexes, batch.items[indexes.start : indexes.stop : tap.every], strict=False):
             self._items.append(tap.redacted(self._port, item))
@@ -127,7 +127,7 @@ async def tap(run: Execution, pattern: str, n: int, seconds: float | None, every
 async def tap_ports(
     run: Execution, pattern: str, ports: list[str], n: int, seconds: float | None, every: int
 ) -> Tapped:
-    """Tap those of the ports that the run has. A shard of a run on workers may have only some of them."""
+    """Tap those of the ports that the run has. One worker's part of a graph may have only some of them."""
     outputs = outputs_by_port(run.graph)
     ports = [port for port in ports if port in outputs]
     if run.lifecycle.over or not ports:

@@ -30,7 +30,7 @@ class Outside:
         self._served = [(runner, runner.node) for runner in run.core.runners if isinstance(runner.node, Served)]
         """Each node with a server, and the runner that drives it."""
         self._cache: tuple[list[str], dict[str, Delivery]] | None = None
-        """The last promises of the nodes with a server, and the deliveries for them. No other promise can change."""
+        """The last `_promise` of each node with a server, and the result for these. Other promises never change."""
 
     def servers(self, run: Execution) -> dict[str, ServerStatus]:
         """Return the server of each node that has one, by the node's name."""
@@ -68,7 +68,8 @@ class Outside:
 
 def _promise(node: Node) -> str:
     """Return the best delivery that a source or sink can give by itself. `ONCE` is "effectively once"."""
-    # Of a plain source, `guarantee` is not read: a user's class may mean something else by that name.
+    # Sinks and nodes with a server state their promise in the attribute `guarantee`. That is not read of a source
+    # without a server, because a user's class may mean something else by that name.
     if isinstance(node, Source) and not isinstance(node, Served):
         replays_after_resume = node._goes_back()
         return ONCE if replays_after_resume else "at most once"

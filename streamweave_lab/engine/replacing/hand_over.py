@@ -45,6 +45,9 @@ from streamweave_lab.threads import outcome_of
 class HandOver(Replacing):
     """Suspends the earlier run into memory. If none is active, the new run begins anew.
 
+    `verb` is the user's `replace=`. A `Resume` is state that was fitted to the new graph: `kept` has the snapshots of
+    the nodes that continue, `gone` the nodes that were removed, and `changed` the line that says so.
+
     From its base it has `earlier`, the active runs of this name, the newest first; `previous`, the newest run of this
     name even if that has ended; and `_trial_resume`, the state that `check` has tried, or None if it could not.
     """
@@ -57,6 +60,7 @@ class HandOver(Replacing):
             )
         super().__init__(graph, config, checkpointing, verb)
         self._handed_over = registry.handed_over_state(graph.name)
+        """The registry's holder for the earlier run's state. Its `cut` is None until a run has suspended into it."""
         self._start_has_returned: Future[None] = Future()
         """Done after `after_start`. A new run in another thread waits for this before it ends the earlier one."""
         self._prepared_resume: Future[Resume] | None = None
@@ -65,7 +69,7 @@ class HandOver(Replacing):
         """The latest line that this start has printed under the cell."""
 
     def register(self, run: LocalRun) -> None:
-        """Make `run` the run of its name. State that no run has begun with stays for it."""
+        """Make `run` the run of its name. Handed-over state that no run has used yet is kept for it."""
         registry.enter(run, self._handed_over)
 
     def after_start(self, run: LocalRun) -> None:
@@ -103,6 +107,7 @@ class HandOver(Replacing):
         self._print_line(resume.changed)
         self._warn_of_other_items(run, resume)
         cut, succession = self._handed_over.take()
+        # This calls back the tables and charts of the earlier run. `blame` reports their errors as events.
         succession.continued_by(run, blame=run.execution.events.blame)
         if not run.core.sources_open:  # a sink may still refuse to begin
             run.on_end(partial(_keep_if_unused, run.core, self._handed_over, cut, run.execution.succession))
@@ -110,6 +115,7 @@ class HandOver(Replacing):
     # --- Before the earlier run ends ---
 
     def _try_resume(self) -> Resume | None:
+        """For `check`: try the new graph on the present state of the earlier run. Raises: StateError."""
         earlier = self._require_hand_over_from(self.earlier[0])
         if not is_running_or_paused(earlier):
             raise NotKnownYetError  # it has not begun yet, or is ending
@@ -140,6 +146,7 @@ class HandOver(Replacing):
     # --- Ending the earlier run ---
 
     async def _end_and_describe(self, run: LocalRun) -> str:
+        """Suspend the earlier runs, and prepare their state for `run`. Return a clause that says how that went."""
         if not self._start_has_returned.done():
             await asyncio.wrap_future(self._start_has_returned)
         for earlier in self.earlier:
@@ -153,9 +160,9 @@ class HandOver(Replacing):
         if cut is None:
             return "which has left no state"
         prepare = partial(self._resume_from, cut)
-        if run.core.clock is SYSTEM_CLOCK:  # encoding a large state takes seconds, in which the loop shall answer
+        if run.core.clock is SYSTEM_CLOCK:  # encoding a large state takes seconds, and must not block the loop
             self._prepared_resume = await asyncio.to_thread(outcome_of, prepare)
-        else:
+        else:  # virtual time
             self._prepared_resume = outcome_of(prepare)
         return "which has handed over its state; nothing was dropped"
 
@@ -187,6 +194,7 @@ class HandOver(Replacing):
             say_under_the_cell(self.graph.name, line)
 
     def _why_anew(self) -> str:
+        """Return why there is no state to resume from, as a clause."""
         if self.previous is None:
             return "no run of this name has been started"
         previous = self.earlier[-1] if self.earlier else self.previous

@@ -33,7 +33,7 @@ def check_restorable(graph: Graph, snapshots: Mapping[str, NodeSnapshot]) -> Non
     """Raise the StateError that a run of `graph` would raise when it restores `snapshots`. Nothing outside changes."""
     for name, snapshot in snapshots.items():
         node = graph[name]
-        if snapshot.state is None and not snapshot.position:
+        if snapshot.state is None and not snapshot.position:  # no state, and no position of a source
             continue
         try:
             try_node(node, snapshot)
@@ -51,7 +51,7 @@ def check_configurable(graph: Graph, config: Config | None) -> None:
 
 
 def try_node(node: Node, snapshot: NodeSnapshot | None, config: Config | None = None) -> None:
-    """Raise what a node would when it is opened, restored and configured, as far as a copy can be tried."""
+    """Open, restore and configure a copy of a node, as far as that is safe, and let its errors through."""
     if _may_be_opened_twice(node):
         with opened_copy(node, SYSTEM_CLOCK.wall()) as trial:
             if snapshot is not None:
@@ -68,6 +68,7 @@ def try_node(node: Node, snapshot: NodeSnapshot | None, config: Config | None = 
 
 
 def _restore(trial: Node, snapshot: NodeSnapshot) -> None:
+    """Give an open copy its migrated state. A source without state seeks its saved position instead."""
     if snapshot.state is not None:
         restore_logic(trial, migrated(trial, snapshot), snapshot)
     elif isinstance(trial, Source):
@@ -75,6 +76,7 @@ def _restore(trial: Node, snapshot: NodeSnapshot) -> None:
 
 
 def _may_be_opened_twice(node: Node) -> bool:
+    """Return whether a copy of the node can be opened while the earlier run has the node open too."""
     if isinstance(node, Committing):  # it talks to a server
         return False
     if isinstance(node, Source):

@@ -38,7 +38,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         return self.clock.now()
 
     def create_future(self) -> asyncio.Future[Any]:
-        """Return a new future, and note what it will wait for."""
+        """Return a new future. The caller's frame shows whether it will wait for something real, such as a thread."""
         return self._real_waits.future_for(sys._getframe(1))
 
 
@@ -57,7 +57,7 @@ class _JumpingSelector(selectors.DefaultSelector):
         if timeout <= 0:
             return super().select(0)
         # Ask before polling the files. In the other order, a thread that answers and ends in between would be missed.
-        watches_files = len(self.get_map()) > 1  # one file is the loop's own
+        watches_files = len(self.get_map()) > 1  # the loop always watches one socket of its own
         must_really_wait = self._real_waits.exist(watches_files=watches_files)
         if ready := super().select(0):
             return ready

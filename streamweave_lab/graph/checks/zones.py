@@ -21,7 +21,7 @@ def find_zone(zone: object) -> tzinfo:
     """
     if isinstance(zone, timezone):
         return zone
-    name = getattr(zone, "key", zone)
+    name = getattr(zone, "key", zone)  # the key of a ZoneInfo is its name
     if not isinstance(name, str):
         raise ValueError(f'zone must be the name of a time zone, such as "Europe/Berlin", not {show(zone, 80)}')
     if name.upper() in ("UTC", "Z"):
@@ -31,7 +31,7 @@ def find_zone(zone: object) -> tzinfo:
         return timezone(timedelta(hours=int(sign + hours), minutes=int(sign + minutes)))
     try:
         return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except (ZoneInfoNotFoundError, ValueError, OSError):  # the name may only be in the wrong case
         zone_by_lower_name = {each.lower(): each for each in sorted(available_timezones())}
     if name.lower() not in zone_by_lower_name:
         raise ValueError(f"the time zone {show(name, 80)} is unknown; {_remedy(name, zone_by_lower_name)}")
@@ -46,7 +46,7 @@ def zone_name(zone: object) -> str:
     offset = found.utcoffset(None)
     if not offset:
         return "UTC"
-    name = str(timezone(offset)).removeprefix("UTC")
+    name = str(timezone(offset)).removeprefix("UTC")  # "UTC+01:00" becomes "+01:00"
     if not _OFFSET.fullmatch(name):
         raise ValueError(f"the offset of a time zone must be whole minutes, not {name}")
     return name

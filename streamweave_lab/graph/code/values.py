@@ -25,7 +25,10 @@ def digest(description: object) -> str:
 
 
 def plain_text(value: Any, depth: int = _MAX_DEPTH) -> str | None:
-    """Return a text that only this value has; None if the value can change, or its type is unknown."""
+    """Return a text that identifies a value; None if the value can change, or its type is unknown.
+
+    Collections that are very large, or nested more than `depth` deep, are described only by their size.
+    """
     kind = type(value)
     if kind in _TYPES_WITH_STABLE_REPR:
         return repr(value)

@@ -6,6 +6,9 @@ browser as binary differences. A *view* is one place in a browser page that show
 
 The base class, SinkWidget, tracks the visible views and calls `_answer` again and again in its thread. From it come
 `_origin` (the node's run, and whether that has ended), `_present_node()` and `_views`.
+
+A Collect only grows, so each pass reads its new rows. Other nodes are read as a whole again and again; the reader then
+`is_repeating`, and the drawing of the pass before stays until the next pass is complete.
 """
 
 from __future__ import annotations
@@ -73,6 +76,7 @@ class _Sent:
     """The version of the figure; -1 if the view has none."""
     marks: SentMarks = field(default_factory=SentMarks)
     facts: dict[str, Any] = field(default_factory=dict)
+    """The other fields of the last message, such as the number of rows and the note."""
 
 
 class Chart(SinkWidget):
@@ -116,7 +120,8 @@ class Chart(SinkWidget):
         self._seconds_since_refresh = 0.0
         """The seconds since the last such drawing."""
         if (run := origin.run()) is not None:
-            # A widget lives as long as its kernel, so its points are dropped when the owner of the items is.
+            # A widget lives as long as its kernel, so its points must be dropped when the items are freed. The items
+            # belong to the node, unless that is only a copy of what the run has.
             owner = run if origin.copied else node
             finalize(owner, self._drop_points_of, origin).atexit = False
 
@@ -125,6 +130,7 @@ class Chart(SinkWidget):
             self._reading = None
 
     def _switch_to(self, node: Any) -> None:
+        """Follow the node of a run that has resumed from the one shown so far."""
         with self._drawing_lock:
             super()._switch_to(node)
             self._begin_to_read(node, self._origin)
@@ -147,12 +153,12 @@ class Chart(SinkWidget):
         with self._drawing_lock:
             self._read_anew(inf)
             drawing = self._drawing
-            _, described = self._figure.to_json()
-        if self._is_unreachable and drawing.plan is not None:
+            _, figure_json = self._figure.to_json()
+        if self._is_unreachable and drawing.plan is not None:  # with a plan, rows were drawn before
             drawing = replace(drawing, note=f"{_UNREACHABLE_NOTE} {drawing.note}")
         elif drawing.problem:
             raise ValueError(f"the chart of {self._name!r} cannot be saved: {drawing.problem}")
-        file.write_text(page_of(self._name, described, drawing, trouble_html(self._origin)), encoding="utf-8")
+        file.write_text(page_of(self._name, figure_json, drawing, trouble_html(self._origin)), encoding="utf-8")
         return file
 
     def __repr__(self) -> str:
@@ -161,7 +167,7 @@ class Chart(SinkWidget):
     def picture(self) -> str:
         """Return what the chart shows now as HTML without scripts. Can be called from any thread."""
         with self._drawing_lock:
-            self._read_anew(1.0)
+            self._read_anew(seconds=1.0)
             return self._picture()
 
     def _picture(self) -> str:
@@ -232,10 +238,9 @@ class Chart(SinkWidget):
             state = {
                 "ended": ended and is_complete,
                 "of": None if is_complete or reading is None else reading.total,  # as in "5,000 of 80,000 rows"
-                "rest": round(self._refresh_seconds)
-                if self._refresh_seconds > LONG_PAUSE_SECONDS
-                else None,  # seconds between updates
-                "trouble": self._origin.trouble.sentences(),
+                # The seconds between updates, if they are so many that the user should be told.
+                "rest": round(self._refresh_seconds) if self._refresh_seconds > LONG_PAUSE_SECONDS else None,
+                "trouble": self._origin.trouble.sentences(),  # about a failure of the run, and lost items
             }
             for name, view in views.items():
                 try:
@@ -274,7 +279,7 @@ class Chart(SinkWidget):
             if reading.maker is not None and (is_complete or not reading.is_repeating):
                 self._drawing = reading.maker.draw(None)
                 self._figure.follow(self._drawing)
-        except MisfitError as error:
+        except MisfitError as error:  # the arguments of `plot` do not fit the rows
             self._drawing = replace(self._drawing, rows=reading.total, problem=self._origin.secrets.hide(str(error)))
         except Exception as error:  # such as the store of a cluster; the next attempt may succeed
             self._drawing = replace(self._drawing, problem=self._explain_read_error(error))
@@ -313,7 +318,7 @@ class Chart(SinkWidget):
 
 def chart_of(node: Any, *, x: Any, y: Any, by: Any, kind: Any, bins: Any, options: dict[str, Any]) -> Chart:
     """Return the chart of a node. Raises: NotRunningError if it is not from a run; ValueError for a bad argument."""
-    origin: Origin | None = node._table_origin
+    origin: Origin | None = node._table_origin  # `run["name"]` sets it
     if origin is None:
         raise NotRunningError(node.name, "plot")
     try:

@@ -42,9 +42,10 @@ class _Handler(APIHandler):
         """Return the answer of a kernel, or None if it does not use this package."""
         if kernel_id not in self.kernel_manager:
             return None
-        kernel = address(self.folder, Path(self.kernel_manager.get_kernel(kernel_id).connection_file).stem)
+        connection_file = Path(self.kernel_manager.get_kernel(kernel_id).connection_file)
+        kernel_address = address(self.folder, connection_file.stem)
         try:
-            return None if kernel is None else await asyncio.to_thread(ask, kernel, question, seconds)
+            return None if kernel_address is None else await asyncio.to_thread(ask, kernel_address, question, seconds)
         except TimeoutError:
             return {"refused": f"The kernel has not answered within {seconds:g} s."}
 
@@ -94,10 +95,11 @@ class _Quickstart(_Handler):
     @authenticated
     @authorized
     async def post(self) -> None:
-        """Copy the course into the given `folder` of the server. Files that exist stay as they are."""
+        """Copy the course of teaching notebooks into the server's `folder`. Files that exist stay as they are."""
         folder, contents = str((self.get_json_body() or {}).get("folder", "")), self.contents_manager
         with tempfile.TemporaryDirectory() as scratch:
-            await asyncio.to_thread(copy_all, quickstart.find().parents[2], Path(scratch, quickstart.COURSE))
+            root = quickstart.find().parents[2]  # the quickstart is in <root>/notebooks/teach
+            await asyncio.to_thread(copy_all, root, Path(scratch, quickstart.COURSE))
             models = await asyncio.to_thread(_contents_models, Path(scratch))
         for name, model in models.items():  # the contents manager decides where users may write
             if not await ensure_async(contents.exists(path := f"{folder}/{name}")):
@@ -126,7 +128,7 @@ def _load_jupyter_server_extension(server: Any) -> None:
     # Not in /tmp, where old files are removed while a server runs for weeks.
     folder = Path(tempfile.mkdtemp(prefix="streamweave-", dir=server.runtime_dir))
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
-    os.environ[FOLDER] = str(folder)
+    os.environ[FOLDER] = str(folder)  # kernels inherit this variable, and so find the folder
 
     def add_streamweave_pictures(model: dict[str, Any], **_: Any) -> None:
         if model.get("type") == "notebook" and model.get("content"):

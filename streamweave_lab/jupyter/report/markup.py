@@ -13,7 +13,10 @@ class Html(str):
 
 
 def tag(name: str, *children: str, **attributes: str) -> Html:
-    """Return an element. Write the attribute `class` as `class_`, and `aria-label` as `aria_label`."""
+    """Return an element. Write the attribute `class` as `class_`, and `aria-label` as `aria_label`.
+
+    Attributes with an empty value are left out.
+    """
     attribute_text = "".join(
         f' {key.rstrip("_").replace("_", "-")}="{escape(text)}"' for key, text in attributes.items() if text
     )

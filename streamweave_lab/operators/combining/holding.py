@@ -32,9 +32,10 @@ def do_in_turns(node: Node, work: Iterator[object]) -> None:
 
     `work` is usually a generator that yields after each small piece, such as one item that it has sent. Call this in
     `on_batch`, `advanced`, `finished`, `woken` or `ended`. The node receives nothing else until the work is done:
-    items, marks, barriers and timers wait, and so does whatever it sends after this call. Without an engine, as in
+    items, watermarks, barriers and timers wait, and so does whatever it sends after this call. Without an engine, as in
     `sw.testing.Drive`, all of the work is done at once.
     """
+    # The outbox is the node's connection to its run. The argument only names this call in an error message.
     hand_to_engine = getattr(node._outbox_for("do_in_turns"), "do_in_turns", None)
     if hand_to_engine is None:
         deque(work, maxlen=0)  # runs it to its end
@@ -59,7 +60,7 @@ class HoldingNode(Node):
         self._advance_by_windows(Tumbling(seconds=seconds_above_zero(self, "every", every)), hold)
 
     def _advance_by_windows(self, size: Tumbling, hold: int) -> None:
-        """Advance at the ends of these windows instead. Raises: GraphError if `hold` is out of range."""
+        """Advance at the ends of these back-to-back windows. Raises: GraphError if `hold` is out of range."""
         check_at_least_one(self, "hold", hold)
         self._every = size
         self._late_rule = LateRule(size)
@@ -79,7 +80,7 @@ class HoldingNode(Node):
             self._advance_to(reached)
 
     def frontier_out(self, frontier: float) -> float:
-        """Return the last multiple of `every` that the frontier has passed."""
+        """Return the watermark for the nodes downstream: the last multiple of `every` that the frontier has passed."""
         return self._floor(frontier)
 
     def _advance_to(self, reached: float) -> None:
@@ -116,6 +117,7 @@ class HoldingNode(Node):
             else:
                 late.append((item, time))
         if late:
+            # The run counts these items, and sends them to the port `late`.
             self._outbox_for("late").late([item for item, _ in late], [time for _, time in late])
         return iter(on_time)
 

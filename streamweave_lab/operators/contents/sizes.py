@@ -42,6 +42,7 @@ def sizes_of(values: Sequence[Any], depth: int = _MAX_DEPTH) -> list[int]:
         return [*map(getsizeof, values)]
     if depth and kinds == {tuple} and _are_equally_short(values):
         sizes_by_column = [sizes_of(column, depth // 2) for column in zip(*values, strict=True)]
+        # For each tuple, add its own size and the sizes of its parts.
         return [*map(sum, zip(map(getsizeof, values), *sizes_by_column, strict=True))]
     return [*map(size_of, values)]
 
@@ -52,7 +53,10 @@ def _are_equally_short(tuples: Sequence[Any]) -> bool:
 
 
 def size_of(value: Any, visits: int = _MAX_VISITS, depth: int = _MAX_DEPTH) -> int:
-    """Return about how many bytes a value takes with its parts. A part that several values share counts for each."""
+    """Return about how many bytes a value takes with its parts. A part that several values share counts for each.
+
+    At most `visits` of its nested parts are inspected, and these divide that budget. `depth` limits the levels.
+    """
     if type(value) in SCALARS:
         return getsizeof(value)
     try:
@@ -104,7 +108,8 @@ def _inspect_object(value: Any) -> tuple[int, Sequence[Any], int]:
     kind = type(value)
     if issubclass(kind, _CODE_TYPES):
         return 0, (), 0
-    if kind.__module__.partition(".")[0] in ("numpy", "pandas", "array"):
+    if kind.__module__.partition(".")[0] in ("numpy", "pandas", "array"):  # `opaque_size` is its number of elements
         return object.__sizeof__(value) + _BYTES_PER_CELL * (opaque_size(value) or 0), (), 0
+    # The garbage collector lists what an object refers to, including its class, without running the object's code.
     fields = [part for part in gc.get_referents(value)[:_SAMPLE_SIZE] if part is not kind]
     return object.__sizeof__(value) + _GC_HEADER_BYTES + _BYTES_PER_CELL * len(fields), fields, len(fields)

@@ -4,7 +4,7 @@ A user writes `migrate` to convert a saved state to a new version of the node, a
 The other entries refer to keys too, and would keep the old ones:
 
     {"values": {attribute name: {key: value}}, "timers": [(due, key)], "timeouts": [(due, key)],
-     "ages": (count of expired keys, [(key, last use)]), …}
+     "ages": (count of expired keys, [(key, last use)]), "waiting": [items that are not processed yet], …}
 
 `KeyedStep.brought_up` therefore calls `migrate` through `migrated_with_timers`.
 """
@@ -23,7 +23,7 @@ _TIMER_ENTRIES = ("timers", "timeouts")
 
 
 def migrated_with_timers(state: dict[str, Any], migrate: Callable[[Any], Any]) -> Any:
-    """Return `migrate(state)`, with the timers that it has left alone moved to the new keys.
+    """Return `migrate(state)`, and move the timers to the new keys unless `migrate` has changed them itself.
 
     To learn what becomes of a key with a timer, `migrate` is called again with the values of only that key.
     """
@@ -47,7 +47,8 @@ def migrated_with_timers(state: dict[str, Any], migrate: Callable[[Any], Any]) -
         """Return the keys that `key` has become; the key itself if that cannot be found out."""
         if key in timed_keys:  # otherwise it has no values, so `migrate` has never seen it
             with suppress(Exception):  # the user's `migrate` may fail without the other keys
-                return keys_after_migrating(key) - keys_after_migrating()  # less those that it always adds
+                # Leave out the keys that `migrate` adds even to an empty state.
+                return keys_after_migrating(key) - keys_after_migrating()
         return {key}
 
     for name, timers in old_timers.items():
@@ -55,7 +56,7 @@ def migrated_with_timers(state: dict[str, Any], migrate: Callable[[Any], Any]) -
             moved = [(due, new_key) for due, key in timers for new_key in successors_of(key)]
             migrated = migrated | {name: moved}
     if "ages" in migrated:
-        # Keys without an age count as used now. That is safe for a key that was merged from several.
+        # Forget all ages: keys without one count as used now. That is safe for a key that was merged from several.
         expired_count = migrated["ages"][0]
         migrated = migrated | {"ages": (expired_count, [])}
     return migrated

@@ -65,7 +65,7 @@ class Assign(RowStep):
         return Expression("value", value)
 
     def _new_row(self, item: Any) -> Row:
-        row = row_of(item)
+        row = row_of(item)  # a new dict with the item's fields
         row_so_far = row if type(item) is dict or has_keys(item) else _WithColumns(item, row)
         for column, calculate in self._steps:
             row[column] = calculate(row_so_far)
@@ -89,7 +89,7 @@ class Assign(RowStep):
     def _new_columns(self, columns: Any) -> Any:
         from streamweave_lab.columns.derived import assigned
 
-        expressions: Any = self._expressions
+        expressions: Any = self._expressions  # all are set, or `_fields_needed` would have asked for rows
         return assigned(columns, expressions, self._new_row)
 
 
@@ -98,8 +98,8 @@ def _guarded(node: Assign, column: str, f: Callable[[Any], Any]) -> Callable[[An
 
     def call(row_so_far: Any) -> Any:
         value = f(row_so_far.copy() if type(row_so_far) is dict else row_so_far)
-        if type(value) in NOT_VALUES:
-            check_value(node, column, value)
+        if type(value) in NOT_VALUES:  # such as a coroutine
+            check_value(node, column, value)  # raises
         return value
 
     return call

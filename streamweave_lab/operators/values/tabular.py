@@ -46,7 +46,7 @@ class Remote(Protocol):
     """The client that fetches the rows of a node in another process over HTTP."""
 
     is_history: bool
-    """Whether the node is a Collect."""
+    """Whether the node is a Collect, whose rows only grow."""
 
     def ask(self, path: str, query: Mapping[str, Any], *, patient: bool = False) -> Any:
         """Return the answer of an endpoint. The thread of an event loop waits only briefly, unless it is `patient`.
@@ -92,7 +92,7 @@ class Origin:
     def ended(self) -> bool:
         """Whether the run has ended."""
         run = self.run()
-        return run is None or bool(run.settled)
+        return run is None or bool(run.settled)  # it has ended, and its losses are counted
 
 
 class Tabular:
@@ -193,7 +193,7 @@ class Tabular:
 
         return data_frame_of(self)
 
-    if not TYPE_CHECKING:  # a `__getattr__` would slow down every attribute of a sink
+    if not TYPE_CHECKING:  # this only gives a hint; a `__getattr__` would slow down every attribute of a sink
 
         @property
         def to_polars(self) -> Any:
@@ -233,7 +233,7 @@ def from_run(
     if not is_up_to_date:
         columns = _expected_columns(node, run.graph)
         resent = _follows_resending(node, run.graph)
-        is_keyed_on_shards = len(parts) > 1 and hasattr(node, "_state_views")
+        is_keyed_on_shards = len(parts) > 1 and hasattr(node, "_state_views")  # nodes with state by key have it
         shard_nodes = parts if is_keyed_on_shards else ()
         node._table_origin = Origin(
             ref(run), run.graph.redact, secrets, copied, trouble(), columns, resent, parts=shard_nodes
@@ -244,6 +244,7 @@ def from_run(
 def _expected_columns(node: Any, graph: Any) -> list[str]:
     """Return the columns of the aggregate rows that a Window or Reduce sends straight to `node`."""
     senders = [edge.source for edge in graph.edges if edge.target.node.name == node.name]
+    # A Window or Reduce with several aggregates has a `_row_layout`, which names the columns of its results.
     layouts = [getattr(port.node, "_row_layout", None) for port in senders if port.name == "out"]
     return [name for layout in layouts if layout for name in layout.names]
 

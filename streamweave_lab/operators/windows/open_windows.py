@@ -10,6 +10,10 @@ more items are expected, moves it through its life. For the window from 0 to 60 
 `OpenWindows` keeps this account, and `EventTimeState` sends the panes for the Window node. Its generators yield None
 where the engine may pause them. To "touch" a key marks it as changed, so that the next checkpoint writes it.
 
+The base class `WindowState` does the sending. Its `fold` is the aggregate: `initial` is an empty accumulator, and
+`save` prepares one for a checkpoint. `node.holds` counts the items of the windows that were not sent yet. "Early"
+results are those sent before a window is due.
+
 A rare case: a run resumes on another number of shards (parallel copies of the graph), and all continue from the
 earliest of their frontiers. Panes that an old shard with a later frontier had sent are "ahead". They are kept apart
 from their window, so that they are sent again only if they get a new item.
@@ -79,7 +83,8 @@ class EventTimeState(WindowState):
     def _closing(self, due: list[OpenWindow]) -> Iterator[DuePane | None]:
         """Yield the panes of the windows that are due, and then free the closed ones."""
         for window in due:
-            time = last_instant(window.end)
+            time = last_instant(window.end)  # the event time of its results
+            # This yields each pane, and subtracts the window's items from `node.holds` on the way.
             yield from self.counting_down(window.panes, window.start, window.end, time, window.item_count)
             if self.options.allowed_lateness:
                 self.windows.rejoin(window)
@@ -90,7 +95,7 @@ class EventTimeState(WindowState):
             yield from free(window.panes)
 
     def frontier_out(self, frontier: float) -> float:
-        """Return the frontier, or the last instant of an earlier window that still accepts late items."""
+        """Return the watermark to send on: the frontier, but not beyond a window that may still send corrections."""
         if not self.options.allowed_lateness or not math.isfinite(frontier):
             return frontier
         return min(frontier, last_instant(self.windows.earliest_end(frontier)))
@@ -114,11 +119,11 @@ class EventTimeState(WindowState):
         return not self.windows
 
     def tables(self) -> list[KeyedTable]:
-        """Return a table for each window."""
+        """Return the panes of each window, in the wrapper that tracks their changes for checkpoints."""
         return [window.as_table(self.fold.save) for window in self.windows.all()]
 
     def state_views(self) -> Iterable[StateView]:
-        """Return a view for each window."""
+        """Return a view of each window, by which a user can inspect its panes."""
         return (StateView(each.panes, partial(self.describe, (each.start, each.end))) for each in self.windows.all())
 
     def snapshot(self) -> Any:
@@ -126,7 +131,7 @@ class EventTimeState(WindowState):
         return self.windows.save(self.fold.save)
 
     def restore(self, state: Any) -> None:
-        """Continue with these windows."""
+        """Continue with the windows of a `snapshot`."""
         self.windows.load(state, lambda panes: load_accumulators(self.fold, panes))
         for window in self.windows.unsent():
             self.node.holds += window.item_count
@@ -148,13 +153,13 @@ class _ItemLists(Accumulators):
 
 
 class _Continued(TrackedAccumulators):
-    """The panes of a window that is not due, and of which other panes are ahead.
+    """The panes of a window that is not due here, although an old shard has sent some of its panes (`sent`).
 
     A key that gets a new item continues from its accumulator in `sent`, and so is sent again with this window.
     """
 
     def __init__(self, sent: OpenWindow) -> None:
-        super().__init__(None)
+        super().__init__(None)  # no initial value, because `sent` supplies it
         self._sent = sent
 
     def __missing__(self, key: object) -> Any:
@@ -236,7 +241,7 @@ class OpenWindows:
     ) -> None:
         self._size = size
         self._allowed_lateness = allowed_lateness
-        # The greatest length that divides all starts, ends and closing times.
+        # The greatest length that divides all starts, ends and closing times. `grain` divides the starts and ends.
         spacing = common(size.grain, allowed_lateness) if allowed_lateness else None
         self._watermark_grid = None if spacing is None else Grid(spacing)
         """The event times at which sources send exact watermarks; None without allowed lateness."""
@@ -267,7 +272,10 @@ class OpenWindows:
         return self._frontier
 
     def add(self, merged: OpenWindow) -> None:
-        """Add the panes of a window that was merged from slices, unless it is closed. Their keys must be new to it."""
+        """Add the panes of `merged` to the window with the same bounds, unless that is closed. The keys must be new.
+
+        A sliding window may be merged from slices: short stretches of time that overlapping windows share.
+        """
         if merged.panes and self._closes_at(merged.end) > self._frontier:
             window = self._open(merged.start, merged.end)
             window.touch(merged.panes)
@@ -277,7 +285,10 @@ class OpenWindows:
                 window.panes.changed.update(dict.fromkeys(merged.panes))
 
     def is_closed(self, instant: float) -> bool:
-        """Return whether the last window of `instant` is closed, so that an item of that time is late."""
+        """Return whether the last window of `instant` is closed, so that an item of that time is late.
+
+        Sliding windows overlap. The *last* window of an instant is the latest one that contains it.
+        """
         return self._accepts_nothing(*self._size.bounds(instant))
 
     def had_ended(self, time: BehindTime) -> bool:
@@ -359,7 +370,7 @@ class OpenWindows:
             window = OpenWindow(start, end, sent, self._new_panes())
             window.item_count = item_count
             window.panes.update(load_panes(panes))
-            if sent and end > frontier:
+            if sent and end > frontier:  # an old shard with a later frontier has sent it
                 self._ahead[start] = window
             else:
                 self._windows[start] = window
@@ -403,6 +414,7 @@ class OpenWindows:
         return end if self._watermark_grid is None else self._watermark_grid.nearest(end + self._allowed_lateness)
 
     def _bounds_around(self, frontier: float) -> tuple[float, float]:
+        """Return the start and end of the last window of `frontier`, which may be infinite."""
         return self._size.bounds(frontier) if math.isfinite(frontier) else (frontier, frontier)
 
     def _schedule(self, window: OpenWindow) -> None:

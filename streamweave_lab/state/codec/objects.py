@@ -76,6 +76,8 @@ Builder = Callable[[list[Any]], Any]
 def splitter_for(value: Any, *, any_class: bool = False) -> Splitter:
     """Return the function that splits objects of the class of `value` into parts.
 
+    `any_class` also accepts a class that could not be found again by its name.
+
     Raises: NotStorableError if such objects cannot be stored.
     """
     cls = type(value)
@@ -117,6 +119,7 @@ def builder_for(kind: str, module: str, qualname: str, names: list[str], cls: ty
 
 
 def _kind_of(cls: type) -> str | None:
+    """Return the key of a class in `KINDS` or `_LIBRARIES`; None if its objects cannot be stored."""
     if issubclass(cls, Flag):
         return "flag"
     if issubclass(cls, Enum):
@@ -141,7 +144,8 @@ _OPERATORS: Final = "streamweave_lab.operators."
 def _find_class(module: str, qualname: str) -> type | None:
     """Return the class with that name, without calling a module's `__getattr__`.
 
-    Only our own operators are imported for it: a state may hold a `Pane` although the program has not used `Window`.
+    No module is imported for it, except our own operators: a state may hold one of their classes, although the program
+    has not used that operator.
     """
     if module.startswith(_OPERATORS):
         with suppress(ImportError):
@@ -265,7 +269,8 @@ def _tuple_builder(cls: Any, names: tuple[str, ...]) -> Builder:
 
 def _struct_splitter(cls: Any) -> Splitter:
     def split(value: Any) -> Parts:
-        if hasattr(cls, "__post_init__") or getattr(value, "__dict__", None):  # msgspec cannot build one without them
+        # A Struct can only be built by its constructor, which would call `__post_init__` again, and takes only fields.
+        if hasattr(cls, "__post_init__") or getattr(value, "__dict__", None):
             why = "a Struct with __post_init__ or attributes of its own cannot be stored; use a dataclass instead"
             raise NotStorableError(value, why)
         return cls.__struct_fields__, list(structs.astuple(value))
@@ -323,9 +328,8 @@ def _flag_builder(cls: Any, _names: tuple[str, ...]) -> Builder:
             flag = cls(values[0])
         except ValueError as error:
             raise _changed_class_error(cls, f"has changed ({error})") from error
-        if (
-            sys.version_info < (3, 11, 4) and getattr(flag, "value", flag) != values[0]
-        ):  # older Pythons drop unknown bits
+        # Older Pythons drop unknown bits instead of raising an error.
+        if sys.version_info < (3, 11, 4) and getattr(flag, "value", flag) != values[0]:
             raise _changed_class_error(cls, f"has changed (it has no value {values[0]})")
         return flag
 
@@ -340,6 +344,7 @@ def _model_builder(cls: Any, _names: tuple[str, ...]) -> Builder:
     def build(values: list[Any]) -> Any:
         (state,) = values
         stored = state["__dict__"]
+        # A removed field matters only if it was set explicitly, and did not just have its default.
         _refuse_removed(cls, [name for name in stored if name in state["__pydantic_fields_set__"]], cls.model_fields)
         new_fields = {name: field for name, field in cls.model_fields.items() if name not in stored}
         if required := [name for name, field in new_fields.items() if field.is_required()]:
@@ -387,6 +392,7 @@ def _builtin_base(cls: type) -> Any:
 
 
 def _refuse_removed(cls: type, names: Any, known: Any) -> None:
+    """Raise StateError if one of the stored `names` is not among the `known` fields of today's class."""
     if removed := [name for name in names if name not in known]:
         raise _changed_class_error(cls, f"has no field {removed[0]!r} any more")
 

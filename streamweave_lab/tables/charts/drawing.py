@@ -3,6 +3,9 @@
 `Points` has every row that was read, and its `plan` says what kind of chart it is. A *reducer* cuts these down to what
 can be drawn: a `Histogram`, `LabelBars` for text on the x axis, or else a `Thinner`, which leaves out points that would
 not be seen. A zoomed range of x gets a Thinner of its own, so that it shows more detail.
+
+The plan names the columns `x`, `y` and `by`; its `scale` is what x holds, such as "label" for text. Each combination of
+values of `by` is a *group*, and each group has one *series* for each column of `y`.
 """
 
 from __future__ import annotations
@@ -68,6 +71,7 @@ class DrawingMaker:
             self._reducer = Thinner(points)
         self._zoomed: dict[Zoom, Thinner] = {}
         self._names: tuple[str, ...] = ()
+        """The cached names of the series."""
 
     def forget_zooms_except(self, zooms: Collection[Zoom | None]) -> None:
         """Stop following the ranges that nobody looks at."""
@@ -99,11 +103,11 @@ class DrawingMaker:
         if thinned and zoom is not None:
             part = self._with_detail(part, zoom)
         if thinned and (zoom is None or self._zoomed[zoom].thinned):
-            kept = "Points close to others are left out" if plan.kind == "points" else "Only highs and lows are drawn"
-            notes.append(f"{kept}.")
+            note = "Points close to others are left out" if plan.kind == "points" else "Only highs and lows are drawn"
+            notes.append(f"{note}.")
         widths = np.full(len(part.x), reducer.width if isinstance(reducer, Histogram) else 0.0)
-        if plan.kind == "bar":
-            part, widths = side_by_side(part, 1.0 if plan.scale == "label" else None)
+        if plan.kind == "bar":  # labels are 1 apart; for other bars, the nearest two decide the room
+            part, widths = side_by_side(part, room=1.0 if plan.scale == "label" else None)
         return Drawing(
             plan=plan,
             marks=np.array([part.series, part.x, part.y, widths], dtype=np.float64),
@@ -135,7 +139,7 @@ class DrawingMaker:
             notes.append(f"Left out: {how_many(rows, 'row')} without a {plan.scale} in {plan.x}.")
         if values := points.left_out["y"]:
             notes.append(f"Left out: {how_many(values, 'value')} of {', '.join(plan.y)} that cannot be drawn.")
-        if rows := len(points.replaced) // points.per_row:
+        if rows := len(points.replaced) // points.per_row:  # `replaced` lists points, and a row may have several
             notes.append(f"Newer results of their windows have replaced {how_many(rows, 'row')}.")
         if isinstance(self._reducer, LabelBars) and self._reducer.labels_in_use > MOST_LABELS:
             notes.append(f"Only the {MOST_LABELS} largest of {self._reducer.labels_in_use:,} are drawn.")

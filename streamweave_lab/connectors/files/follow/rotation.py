@@ -6,6 +6,10 @@ The follower makes a Matching on each poll, from these:
   app.log.1.gz. The *current* file of a log is the one whose name equals `log`; the others are *rotated*.
 - A `Track` is content that the follower knows, with its entry from the last poll and a fingerprint (the length and
   digests) of the part that was read. `track.text` is None if the content is not to be read.
+- An entry `is_wanted` if it matches the source's `path`. Its `stamp` is its inode, size and modification time. It
+  `has_other_name` if only its inode or a link ties it to its log. Its `order` sorts the files of a log from old to new.
+- A track `is_copy` if it only repeats lines of the current file, as when logrotate copies a log and then truncates it.
+  Its `target` is where its name led, if that was a symbolic link. A `head` is the first bytes of a file.
 
 Methods that return `Steps` are generators that yield to the event loop; `yield from` gives their result.
 """
@@ -94,10 +98,11 @@ class Matching:
 
     def _has_plain_twin(self, entry: Entry) -> bool:
         """Return whether a compressed file is also listed uncompressed, and the uncompressed one is to be used."""
-        twin = self._entries.get(uncompressed_name(entry.name), entry)
+        twin = self._entries.get(uncompressed_name(entry.name), entry)  # `entry` itself if it has no twin
         return twin is not entry and (twin.is_wanted or not entry.is_wanted)
 
     def _is_deleted(self, track: Track) -> bool:
+        """Return whether the open file of a track has no name any more, not even outside the listing."""
         return track in self.unlisted and track.file is not None and not track.file.stat().st_nlink
 
     def _find_by_inode(self, track: Track) -> Steps[None]:
@@ -117,7 +122,7 @@ class Matching:
     def _open_file_has_content(self, track: Track, file: LocalInput) -> Steps[bool]:
         """Return whether the open file of a track still has the track's content."""
         if file.is_compressed() and track.entry.with_stat(file.stat()) == track.entry:
-            return True
+            return True  # it is unchanged, so it need not be unpacked
         yield from _skip_readable(file, track.fingerprint.read)
         return not track.fingerprint.difference(file.fingerprint)
 
@@ -125,7 +130,7 @@ class Matching:
         """Return whether `entry`, which has the inode of a track without an open file, has the track's content."""
         is_archived = track.is_rotated or _has_compressed_name(entry)
         if entry.stamp == track.entry.stamp and (track.is_checked or is_archived):
-            return True
+            return True  # the file is unchanged, and this run has compared its content or it is an old one
         if track.is_rotated and entry.name == entry.log:
             return False  # rotated content never becomes the current file again
         if track.is_rotated and track.text and entry.modified != track.entry.modified:
@@ -150,7 +155,7 @@ class Matching:
         current = self._entries.get(entry.log, entry)
         if track.is_rotated:  # it would read on in the copy, and send lines of the current file twice
             is_at_risk = track.text is not None and entry.size > track.fingerprint.read
-        else:
+        else:  # the current file has no track yet, so it may be where this one continues
             is_at_risk = current.inode in self._unclaimed
         if current is entry or not is_at_risk:
             return False
@@ -178,7 +183,7 @@ class Matching:
 
         for entry in sorted(entries, key=search_order):
             if entry.inode not in self._unclaimed or (track.is_rotated and entry.name == entry.log):
-                continue
+                continue  # another track has it, or it is the current file, which rotated content never becomes
             if (yield from self._continues_in(track, entry)):
                 self.entry_by_track[track] = self._unclaimed.pop(entry.inode)
                 self.unlisted.discard(track)
@@ -252,7 +257,10 @@ class Matching:
         return prefix.read > read
 
     def _predates_run(self, entry: Entry) -> bool:
-        """Return whether a file was rotated before the run began. A checkpoint of version 1 does not list those."""
+        """Return whether a file was rotated before the run began: no known file of the first listing sorts before it.
+
+        This must be inferred, because a checkpoint of version 1 does not list such files.
+        """
         return self._is_first_listing and not any(known.order < entry.order for known in self.entry_by_track.values())
 
     def _lacks_current_file(self, entry: Entry) -> bool:
@@ -260,6 +268,7 @@ class Matching:
         return entry.log not in self._entries or not self._entries[entry.log].is_wanted
 
     def _leave_out_unreadable(self, entry: Entry) -> None:
+        """Leave out a file of which no byte could be read. An empty one gets no track, and so is examined again."""
         if entry.size:
             self.left_out.append(Track(entry, is_rotated=True))
 
@@ -268,9 +277,9 @@ class Matching:
         entry = new_track.entry
         if not new_track.head:
             return False
-        for (
-            track
-        ) in gone_tracks:  # lines that come between a copy and the truncation make the copy shorter than our part
+        # A current file may have been copied and then truncated. If lines were added and read in between, its track is
+        # gone, because the copy is shorter than what was read. The copy then has nothing new.
+        for track in gone_tracks:
             if (
                 track.text
                 and track.entry.log == entry.log
@@ -321,8 +330,9 @@ class Matching:
             second_entry = second_listing.get(name)
             if entry.log in changed_logs and (
                 second_entry is None or second_entry.inode != entry.inode or second_entry.size < entry.size
-            ):
+            ):  # it was removed, replaced or truncated
                 raise MovedMeanwhileError
+        # A file that only the second listing has may hold the lost content.
         if any(entry.log in logs_with_loss and name not in self._entries for name, entry in second_listing.items()):
             raise MovedMeanwhileError
         entry_by_new_track = {track: track.entry for track in self.new}

@@ -1,11 +1,12 @@
 """Redistribute the saved state of a file source when a job resumes on another number of shards.
 
-Each shard runs one *part* of the source, and reads the files whose names hash to it. So the saved position in each file
-moves to the file's new part. A state has one of three layouts, depending on the reader that saved it:
+A shard is a copy of the graph. It runs one *part* of the source, which reads the files whose names hash to it. So the
+saved position in each file moves to the file's new part. A state has one of three layouts, depending on its reader:
 
 - followed text files: "tracks", with a dict for each file;
 - Parquet, Arrow, XLSX and JSON arrays: "files", with a list [name, *progress] for each, and "marks" by name;
 - other text files: the parallel lists "names", "sent" and "done", and "places" by name for the files that are begun.
+  A place says where in its file the reading continues.
 
 The *marks* of a file are its count of sent items, followed by its event times if it has any.
 """
@@ -25,7 +26,8 @@ def redistribute_states(states: Sequence[State], parts: int, part_of: Callable[[
     """Return the states of `parts` new parts, given the `states` of the old ones.
 
     `part_of` returns the new part for a file's name. The first part gets the total count of sent items ("position"),
-    and every part gets the findings about the format and the types of folder columns.
+    and every part gets what was detected about the files' format ("findings"), and the types of the columns that come
+    from folder names ("partitions").
     """
     if any("tracks" in state for state in states):
         new_states = _redistribute_followed(states, parts, part_of)
@@ -33,9 +35,10 @@ def redistribute_states(states: Sequence[State], parts: int, part_of: Callable[[
         new_states = _redistribute_records(states, parts, part_of)
     else:
         new_states = _redistribute_texts(states, parts, part_of)
+    # If old parts disagree, the first one wins.
     findings = {name: value for state in reversed(states) for name, value in state.get("findings", {}).items()}
     position = sum(state["position"] for state in states)
-    common: State = {"skip": 0}
+    common: State = {"skip": 0}  # no items must be read again and dropped
     if findings:
         common["findings"] = findings
     if all(state.get("partitions") is not None for state in states):
@@ -50,11 +53,11 @@ def _path_order(file: Sequence[Any]) -> list[str]:
 
 
 def _redistribute_followed(states: Sequence[State], parts: int, part_of: Callable[[str], int]) -> list[State]:
-    is_first = all(state["is_first"] for state in states)
+    is_first = all(state["is_first"] for state in states)  # whether the first listing of the files is still to come
     new_states: list[State] = [{"tracks": [], "is_first": is_first} for _ in range(parts)]
     for state in states:
         for track in state["tracks"]:
-            log = track["entry"][1]  # app.log also for app.log.1, so that rotated files stay together
+            log = track["entry"][1]  # its log's name: app.log also for app.log.1, so rotated files stay together
             new_states[part_of(log)]["tracks"].append(track)
     return new_states
 
@@ -71,7 +74,7 @@ def _redistribute_records(states: Sequence[State], parts: int, part_of: Callable
 
 def _redistribute_texts(states: Sequence[State], parts: int, part_of: Callable[[str], int]) -> list[State]:
     new_states: list[State] = [{"names": [], "sent": [], "done": [], "places": {}} for _ in range(parts)]
-    files = (saved_files(state, [], is_multi_file=True).items() for state in states)
+    files = (saved_files(state, names=[], is_multi_file=True).items() for state in states)
     for name, (marks, place, is_done) in merge(*files, key=_path_order):
         state = new_states[part_of(name)]
         state["names"].append(name)

@@ -1,6 +1,6 @@
 """The HTTP client of downloads: blocking GET requests for a reader's thread, made with aiohttp.
 
-`Download` is its only user. It takes the user's `storage_options=`, which are those of fsspec's HTTPFileSystem, and
+Only `Download` uses it. The client takes the `storage_options=`, which are those of fsspec's HTTPFileSystem, and
 runs each request on fsspec's event loop. It follows redirects itself, for two reasons: the user's credentials must not
 reach another host, and a signed address must be sent byte for byte. The origin (scheme, host and port) of the user's
 address is called "home". Errors of aiohttp become DownloadError, or OutageError if a retry may help.
@@ -91,7 +91,7 @@ class Client:
         self.loop: asyncio.AbstractEventLoop = self._file_system.loop
         self.stop = stop
         self._home = URL(home)
-        self._lets_aiohttp_escape = options.get("encoded") is False
+        self._lets_aiohttp_escape = options.get("encoded") is False  # the user has asked for it
         session_headers = _header_pairs(self._file_system.client_kwargs.get("headers"))
         request_headers = _header_pairs(self._file_system.kwargs.get("headers"))
         self.headers = {name.lower(): value for name, value in session_headers + request_headers}

@@ -3,6 +3,8 @@
 Many servers expect a login or a subscription as the first messages of a connection. `send=` lists these greetings, or
 is a function that makes them from the run's configuration. This mixin encodes them, and keeps their secrets out of
 error messages. `socket_client.connected` sends them on each new connection.
+
+From the base class come `server`, and `config_type`: the class that the user gave as `config=`, or None.
 """
 
 from __future__ import annotations
@@ -54,7 +56,7 @@ class Greeting(Served[WebServer]):
             self._greetings = _encode_messages(send)
         except ValueError as error:
             raise GraphError(f"{self!r}: {error}") from None
-        self._drawn_secrets = [self._drawn_secrets, send]  # the run masks the secrets that it finds in these
+        self._drawn_secrets = [self._drawn_secrets, send]  # arguments whose secrets the run must mask
 
     def configure(self, config: Config) -> None:
         """Find the server and the messages for the next connection. Raises: ConfigError."""
@@ -74,7 +76,7 @@ class Greeting(Served[WebServer]):
     def _hide_secrets(self, text: str) -> str:
         """Return a text of the server without the secrets that it may quote."""
         secrets = Secrets()
-        secrets.learn(self._config, [self])
+        secrets.learn(self._config, nodes=[self])  # of a node, it reads `_drawn_secrets`
         return secrets.hide(self.server.hide(text))
 
 

@@ -5,11 +5,12 @@ class does with arrays what its base class does with lists, so that the same ite
 
 - It cuts a batch wherever the watermark passes a possible end of a window (a multiple of `_grid`), and sends a
   watermark there.
-- Some windows (those of `_row_grid`) need no cuts. For them, the times carry the watermark before each row.
+- Some windows (those of `_row_grid`) need no cuts. For them, the times carry the watermark before each row, and
+  `rows_behind` tells the caller so.
 
 From the base class come `newest` (the newest time so far), `time_cap` (a slower split of the source keeps event time
 below it), `_next_cut` and `_next_row_cut` (no window ends before these watermarks), and `_cut_batch`, which yields the
-parts with their watermarks.
+parts with their watermarks. `_time` picks an item's event time, and `_ahead` limits how far in the future that may be.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ _STRETCH = 256
 
 
 class ColumnWatermarker(Watermarker):
-    """Stamps columns as well as lists."""
+    """Stamps columns as well as lists. `refuse` gets each item whose time is invalid."""
 
     def __init__(self, source: Any, core: Turns, refuse: Refuse) -> None:
         super().__init__(source.time, source.lag, core.granularity, core.row_granularity, refuse, ahead_of(source))
@@ -48,7 +49,8 @@ class ColumnWatermarker(Watermarker):
             try:
                 return self._stamp_columns(items, event_seconds(items, self._time, self._ahead))
             except NeedsRows as reason:
-                self._source._columns_problem = str(reason)
+                self._source._columns_problem = str(reason)  # shown in the Status
+            # Try again in smaller parts. A part that is small already comes back as a list.
             unstamped: Any = items  # a Batch is declared to hold a list
             return chain.from_iterable(self.stamp(part.items) for part in split_for_retry(Batch(unstamped)))
         return super().stamp(items, times)
@@ -58,6 +60,7 @@ class ColumnWatermarker(Watermarker):
         # Minus infinity if a split of the source has no event time yet, and so holds the watermark back.
         batch_newest = min(seconds.max().item(), self.time_cap)
         times: Any = Times(seconds)
+        # If the watermark passes the end of a window that needs no cut, each row must carry the watermark before it.
         if (
             (row_grid := self._row_grid) is not None
             and batch_newest > -inf
@@ -65,11 +68,12 @@ class ColumnWatermarker(Watermarker):
         ):
             self._next_row_cut = self._next_multiple(row_grid, batch_newest)
             if self._may_be_behind(seconds):
-                before = np.concatenate(([-inf], self._newest_up_to(seconds)[:-1]))
-                watermarks = np.maximum(before, self.newest) - self._lag
+                newest_before_row = np.concatenate(([-inf], self._newest_up_to(seconds)[:-1]))
+                watermarks = np.maximum(newest_before_row, self.newest) - self._lag
                 if (seconds < watermarks).any():
                     times = Times(seconds, watermarks)
                     self.rows_behind = True
+        # If it passes the end of any other window, cut the batch there.
         if (grid := self._grid) is not None and batch_newest > -inf and batch_newest - self._lag >= self._next_cut:
             self._next_cut = self._next_multiple(grid, batch_newest)
             newest = self._newest_up_to(seconds)
@@ -93,9 +97,10 @@ class ColumnWatermarker(Watermarker):
         highest = self._multiples_passed(grid, newest.item(-1))
         index = 0
         while passed < highest:
+            # Jump to the first row that may pass the next multiple. The search allows for rounding, so check that row.
             index = max(index, int(newest.searchsorted(self._just_before(grid, passed + 1))))
             time = newest.item(index)
             if (reached := self._multiples_passed(grid, time)) > passed:
                 passed = reached
                 yield index + 1
-            index = int(newest.searchsorted(time, "right"))
+            index = int(newest.searchsorted(time, "right"))  # the first row with a newer time

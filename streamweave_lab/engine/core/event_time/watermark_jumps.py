@@ -34,20 +34,20 @@ class Advances:
         self._newest_ahead_seconds = -inf
         """By how many seconds the newest item was ahead of the clock when it came."""
         self._overtaken_at = -inf
-        """When an item that was not ahead of the clock last came behind a watermark that was."""
+        """When an item with a plausible time last came while the watermark was in the future."""
 
     def note(self, newest: float, times: Sequence[float], batch_newest: float) -> None:
-        """Note a batch with these `times`. Before it, event time had reached `newest`."""
+        """Note a batch with these `times`, up to `batch_newest`. Before it, event time had reached `newest`."""
         now = SYSTEM_CLOCK.wall()
         if batch_newest > newest:
             self._batches.append((newest, times))
             self._newest_ahead_seconds = batch_newest - now
         is_watermark_in_future = newest - self._lag > now + _SKEW_SECONDS
-        if is_watermark_in_future and min(times[:_FEW]) <= now + _SKEW_SECONDS:
+        if is_watermark_in_future and min(times[:_FEW]) <= now + _SKEW_SECONDS:  # a few items are enough as a sample
             self._overtaken_at = now
 
     def has_overtaken_clock(self, newest: float) -> bool:
-        """Return whether the watermark is ahead of the clock, and makes items late that are not. From any thread."""
+        """Return whether the watermark is in the future, and so makes correct items late. From any thread."""
         now = SYSTEM_CLOCK.wall()
         return newest - self._lag > now + _SKEW_SECONDS and now - self._overtaken_at < _REMEMBERED_SECONDS
 
@@ -56,9 +56,8 @@ class Advances:
 
         `latest` is the event time of the last item, and so shows where the stream really is.
         """
-        if (
-            -_LIVE_SECONDS < self._newest_ahead_seconds <= _SKEW_SECONDS
-        ):  # the clock says that the newest item was right
+        # The clock may say that the time of the newest item was right.
+        if -_LIVE_SECONDS < self._newest_ahead_seconds <= _SKEW_SECONDS:
             return False
         limit = latest + self._lag
         ahead: list[float] = []  # the times that make the stream's items late
@@ -70,5 +69,6 @@ class Advances:
                 # Strays lie after a gap. Without one, the source is repeating its input, and has almost caught up.
                 last_normal = max(before, *(time for time in times if time <= limit), -inf)
                 leap = min(ahead) - last_normal
-                return leap > self._lag + (max(ahead) - min(ahead)) / 2
+                spread_of_strays = max(ahead) - min(ahead)
+                return leap > self._lag + spread_of_strays / 2
         return False

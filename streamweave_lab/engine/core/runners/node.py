@@ -9,7 +9,15 @@ The core calls `assess` to learn whether the node can work, and `step` to give i
   inputs have reached it, the node "meets" it: it acts on it, and passes it on.
 
 A hook may begin "long work" that takes several turns. Watermarks and barriers then wait behind that work. The fields,
-the counters and the sending of items are in the base class.
+the counters and the sending of items are in the base class. These fields matter most here:
+
+- `wakeup_due`: the node needs a turn even without input, for a timer or for `long_work`, which is false if it is empty.
+- `finished`: the node has sent its last barrier. It has `ended` once none of its items waits for room any more.
+- `promised`: the last watermark that it has sent. A frontier or watermark of -inf means that there is none yet.
+- `taken` and `marking`: the items of the present turn, or that it handles a watermark or barrier. They serve failures.
+- `channel.waiting`: entries that were sent, but for which the channel has no room yet.
+
+A last barrier with `suspend` ends the run but not the input: a later run continues, so the node keeps its results back.
 
 `core` is the run's scheduler. Setting a node's bit in `core.changed` has it call that node's `assess` again.
 """
@@ -20,7 +28,7 @@ from collections.abc import Callable, Generator
 from contextlib import suppress
 from heapq import heappop, heappush
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.channel import Alignment, Channel
@@ -42,10 +50,6 @@ from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.operators.values.copies import copying_snapshot
 
-if TYPE_CHECKING:
-    pass
-
-
 _SMALL = 4
 """Batches are joined if this many of the same size fit into a turn. With fewer, copying costs more than it saves."""
 _TICK = 1e-6
@@ -65,8 +69,9 @@ class NodeRunner(RunnerBase):
         """The timer for the earliest of `_wakeups`."""
         self._ignores_watermarks = isinstance(node, Sink) and type(node).advanced is Node.advanced
         node.clock = core.clock
-        node._outbox = self
-        node._emitted = {}  # the run's copy of the node still shares this dictionary with the original
+        node._outbox = self  # the node's `send`, `reject` and `wake_at` end up here
+        # `emit` collects items in this dictionary until `flush`. The run's copy of the node needs one of its own.
+        node._emitted = {}
         # Bound once, before the node opens. `Node.send` would cost two more calls for each batch.
         node.send = self.send  # type: ignore[method-assign]
 
@@ -80,6 +85,7 @@ class NodeRunner(RunnerBase):
     @property
     def can_defer_watermarks(self) -> bool:
         """Whether this is a sink that need not get a turn at once for a watermark with no item behind it."""
+        # A sink that `hears_marks` only forwards watermarks to other workers.
         return (self._ignores_watermarks or self.node.hears_marks) and not self.out_channels
 
     # What it is doing
@@ -99,7 +105,7 @@ class NodeRunner(RunnerBase):
         return IDLE
 
     def can_run(self) -> bool:
-        """Return whether a turn would do something now. Only a node whose work is awaited can be busy without that."""
+        """Return whether a turn would do something now. Only the runners of async nodes may answer False."""
         return True
 
     def has_input(self) -> bool:
@@ -146,12 +152,12 @@ class NodeRunner(RunnerBase):
             core.changed |= channel.sender_bit
         self.taken = n = len(batch.items)
         self.items_in[channel.port] += n
-        if self.discard:
+        if self.discard:  # the node was stopped after a failure
             self.taken = 0
             self.drop("stopped", n)
             return n
         self.reading = channel
-        self.process(channel.port, batch)
+        self.process(channel.port, batch)  # normally the node's `on_batch`
         if self.node._emitted:
             self.node.flush()
         self.taken = 0
@@ -162,9 +168,9 @@ class NodeRunner(RunnerBase):
     def mark(self, channel: Channel, mark: Watermark | Barrier) -> None:
         """Take a watermark or a barrier."""
         if self.wakeup_due and self.long_work:
-            self.long_work.then(NodeRunner.mark, self, channel, mark)
+            self.long_work.then(NodeRunner.mark, self, channel, mark)  # come back here, not to a subclass's `mark`
         elif isinstance(mark, Watermark):
-            channel.idle = mark.time is None
+            channel.idle = mark.time is None  # an idle input does not hold the frontier back
             if mark.time is None:
                 self.progress.idle(channel)
             else:
@@ -176,6 +182,7 @@ class NodeRunner(RunnerBase):
 
     def _take_barrier(self, channel: Channel, barrier: Barrier) -> None:
         """Take a barrier from one input, and act on it if all inputs have reached it."""
+        # `aligned` is None while some inputs have not reached the barrier.
         aligned = barrier if self.alignment is None else self.alignment.arrive(channel, barrier)
         channel.ended = barrier.last
         if barrier.last and not barrier.suspend:
@@ -193,7 +200,7 @@ class NodeRunner(RunnerBase):
         """Call the node's `advanced` if the frontier has moved, and pass a watermark on."""
         frontier = self.progress.time
         if frontier is not None and frontier > self.frontier:
-            self.frontier = self.node._item_time = frontier
+            self.frontier = self.node._item_time = frontier  # the event time of what the node emits now
             self.node.advanced(frontier)
             self.node.flush()
         if not all(channel.ended for channel in self.ins):  # else `meet` promises the rest
@@ -241,10 +248,11 @@ class NodeRunner(RunnerBase):
 
     def _copying_snapshot(self) -> Increments:
         """Copy the node's state into `copied_state`, and yield after each increment of the work."""
-        self.copied_state = ((yield from self.taking_snapshot()),)
+        self.copied_state = ((yield from self.taking_snapshot()),)  # in a tuple, because None is a valid state
 
     def taking_snapshot(self) -> Generator[None, None, Any]:
         """Return the node's state for a NodeSnapshot, and yield after each increment of the work."""
+        # A `state_log` saves only what has changed.
         return copying_snapshot(self.node) if self.state_log is None else self.state_log.taking()
 
     def stay_ended(self) -> None:
@@ -256,7 +264,7 @@ class NodeRunner(RunnerBase):
     def _pass_last(self, barrier: Barrier, *, ends: bool = True) -> None:
         """Pass the last barrier on. With `ends`, close the node too, unless items still wait for room."""
         if self._doubts is not None:
-            self._doubts.input_ended()
+            self._doubts.input_ended()  # warns of fields that the node's expressions have found in no row
         if not barrier.suspend:
             self.is_complete = True
             self.promise_all()
@@ -288,7 +296,7 @@ class NodeRunner(RunnerBase):
         If an error leaves `reopening` set, the node is closed, and this can be called again. `kept` is ignored then.
         """
         self.reopening = reopening = self.reopening or Reopening(self, kept)
-        NodeRunner.cancel(self)
+        NodeRunner.cancel(self)  # only the timer and the long work, not what subclasses cancel too
         reopening.attempt(self, self._seek_after_restart)
         self.reopening = None
         self.restarts += 1
@@ -314,7 +322,7 @@ class NodeRunner(RunnerBase):
 
         `send_before` is called first, to send the items that must come before that watermark.
         """
-        grid = self.core.grid
+        grid = self.core.grid  # the times at which windows may end; `passed` counts those up to a time
         promised = self.promised
         if grid and time > promised and (promised == -inf or grid.passed(time) > grid.passed(promised)):
             send_before()
@@ -348,6 +356,7 @@ class NodeRunner(RunnerBase):
         if not self.open:
             return
         self.open = False
+        # `postpone` returns False if no task of the node is still cleaning up.
         if not self.core.clean_ups.postpone(self.node.name, self._close_after_clean_up):
             self._close_node(self.core.report)
 
@@ -411,7 +420,8 @@ class NodeRunner(RunnerBase):
         """Return whether to join a batch of so many items with those behind it."""
         if not self.joins_batches:
             return False
-        # A limit grows only by full turns, so a node whose items come one by one would never outgrow a limit of 2.
+        # Join larger batches too in two cases. A small limit grows only by full turns, so a node whose items come one
+        # by one would never outgrow a limit of 2. And a turn may be expensive however few items it has (`cost.fixed`).
         is_worth_it = limit < _SMALL or self.cost.fixed > TURN_SECONDS
         return items * _SMALL <= limit or (items < limit and is_worth_it)
 
@@ -442,6 +452,7 @@ class NodeRunner(RunnerBase):
         if isinstance(self.node, Sink):
             self.core.progress.mark(self.index, mark)
         core = self.core
+        # The bits of the sinks that get no turn for a mere watermark while other nodes have work.
         deferrable = core.deferrable if type(mark) is Watermark else 0
         for channel in self.out_channels:
             channel.put(mark)
@@ -456,7 +467,7 @@ class NodeRunner(RunnerBase):
             self.ended = True
             self.ended_at = self.core.clock.now()
             if self.chain is not None:
-                self.chain.share_out(0, 0.0)
+                self.chain.share_out(taken=0, seconds=0.0)  # divides the remaining time among the fused nodes
             self.core.take_snapshot_before_closing(self)
             self.close()
             self.core.node_ended(self.index)

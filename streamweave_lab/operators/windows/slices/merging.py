@@ -2,7 +2,7 @@
 
 A fold is an aggregate, such as `sw.mean`, with an accumulator that each item updates. `merges_slices` says whether
 sliding windows can be merged from slices for a fold, and `merging_of` makes the functions for that. They work on an
-Entry, `(arrival number of the key, accumulator)`.
+Entry, `(arrival number of the key, accumulator)`. A merge keeps the smaller number, that of the key's first arrival.
 
 The functions are generated as source, with one variable for each aggregate, because a loop over the aggregates is much
 slower. For `{"n": sw.count(), "d": sw.std("x")}`, the core of `merge(one, other)` is:
@@ -43,10 +43,10 @@ Without the calls, a job with many results is a tenth faster.
 
 
 def merges_slices(how: object) -> bool:
-    """Return whether sliding windows with this `how` are merged from slices.
+    """Return whether sliding windows are merged from slices, given `how`, the aggregate argument of their Window.
 
-    A user's fold must begin with numbers. A collection would be copied for each window, which saves nothing, and would
-    no longer have its items in the order in which they arrived.
+    The `initial` value of a user's fold must be numbers. A collection would be copied for each window, which saves
+    nothing, and would no longer have its items in the order in which they arrived.
     """
     if not isinstance(how, Fold) or how.merge is None:
         return False
@@ -57,7 +57,8 @@ def _can_be_sliced(part: Fold[Any, Any]) -> bool:
     """Return whether one aggregate, which has a `merge`, gains from slices and gives the same results with them."""
     is_built_in = part.name not in ("", "fold")  # these are the names of sw.Fold(…) and sw.fold(…)
     if is_built_in:
-        # A `plain` accumulator never changes in place. Those that do, sets and sketches, have a `check`.
+        # A `plain` accumulator never changes in place. Of the others, sets and sketches gain from slices, and are
+        # recognised by having a `check`.
         return part.plain or part.check is not None or _are_numbers(part.initial)
     if part.merge is None or not _are_numbers(part.initial):
         return False
@@ -90,7 +91,7 @@ def merging_of(fold: Fold[Any, Any]) -> Merging:
         ones, others = "a0", "b0"
         shape = "{}"
     else:  # several, whose accumulator is a tuple
-        ones, others = listed("a", len(parts)), listed("b", len(parts))
+        ones, others = listed("a", len(parts)), listed("b", len(parts))  # a0, a1, … and b0, b1, …
         shape = "({},)"
     merged = shape.format(", ".join(_merge_source(n, part) for n, part in enumerate(parts)))
     copied = shape.format(", ".join(f"copy{n}(a{n})" for n in numbers))
@@ -103,6 +104,7 @@ def merging_of(fold: Fold[Any, Any]) -> Merging:
         f"try: return m if m < n else n, {merged}",
         f"except user_failure() as error: return {FAILED}, error",
     ]
+    # `compiled` makes a function from its parameters, the lines of its body, and its globals.
     merge = compiled("one, other", lines, namespace)
     copy = None if fold.plain else compiled("one", [f"{ones} = one", f"return {copied}"], namespace)
     check = compiled("one, other", [f"{ones} = one", f"{others} = other", *checks], namespace) if checks else None

@@ -54,7 +54,7 @@ class Kubernetes(PodOptions):
 
     def __post_init__(self) -> None:
         raise_problems(self.deployment.name, list(self._problems()))
-        self.deployment.shutdown.grace_period(self.grace)  # raises if it is too short
+        self.deployment.shutdown.grace_period(self.grace)  # raises if `grace` leaves too little time to shut down
 
     def _problems(self) -> Iterator[str | None]:
         """Yield the result of each check: a sentence, or None if nothing is wrong."""
@@ -142,7 +142,7 @@ def _job_files(options: Kubernetes) -> dict[str, str]:
     claim = {
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        "metadata": options.metadata(options.claim),
+        "metadata": options.metadata(options.claim),  # `claim` is the object's name
         "spec": _claim_spec(options),
     }
     comment = ["For the checkpoints, which outlive the Job and its pods."]
@@ -150,6 +150,7 @@ def _job_files(options: Kubernetes) -> dict[str, str]:
 
 
 def _grace_comment(options: Kubernetes) -> str:
+    """Return a sentence that adds up the seconds of each step of a shutdown."""
     times = options.deployment.shutdown
     terms = " + ".join(f"{name} {seconds:g}" for name, seconds in times.parts.items())
     return f"terminationGracePeriodSeconds must be more than {terms} = {times.total:g}."
@@ -256,7 +257,10 @@ def _pod_monitor(options: Kubernetes) -> Manifest:
 
 
 def _target_problem(target: str) -> str | None:
-    """Refuse a path with `..`, because it would lead out of the image's working directory."""
+    """Refuse a path with `..`, because it would lead out of the image's working directory.
+
+    `target` says where the graph is: a file or a module, perhaps followed by ":name".
+    """
     if ".." not in PurePosixPath(target.rpartition(":")[0] or target).parts:
         return None
     return f"graph {target!r}: the image may not have this folder; write the full path in the image, or a module"

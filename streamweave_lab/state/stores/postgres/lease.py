@@ -1,7 +1,9 @@
 """Leases on stores in PostgreSQL: a lock for as long as the owner is connected, and a row that names the owner.
 
 A lease lets one run at a time write the checkpoints of a graph. The base class `Lease` calls `_take`, `_refusal` (a dry
-run of taking) and `_release`. Its `me` describes this run as an owner, with a random token.
+run of taking) and `_release`. Its `me` describes this run as an owner, with a random token. Its `_lock` is a
+lock among threads, held during each write. `leave` gives the lease up, and sets `_has_left`. `held_by` and `lost`
+return the errors to raise.
 
 The lock is an advisory lock. It belongs to a connection through which the run also writes. If the process dies, the
 server releases the lock: at once if the operating system closes the connection, and within half a minute if the whole
@@ -41,7 +43,7 @@ _TRY_FOR_TRANSACTION = f"SELECT pg_try_advisory_xact_lock({_KEY})"
 _OWNER = "SELECT owner FROM streamweave_leases WHERE graph = ?"
 _SET = """SELECT set_config(name, value, ?)
     FROM pg_settings JOIN unnest(?::text[], ?::text[]) AS ours (name, value) USING (name)"""
-"""Leaves out the settings that an older server does not know."""
+"""Applies settings, given as is_local, names and values. It leaves out those that an older server does not know."""
 _ENDLESS_TRANSACTION = {"idle_in_transaction_session_timeout": "0", "transaction_timeout": "0"}
 _WHEN_FREE = "the store is free as soon as that process has ended, or half a minute after its machine has"
 
@@ -54,7 +56,10 @@ _POLL_SECONDS = 1.0
 
 
 class PostgresLease(Lease):
-    """A lease that lasts as long as a connection. `write` must write through `session`, which nobody else may use."""
+    """A lease that lasts as long as a connection. `write` must write through `session`, which nobody else may use.
+
+    `alive` returns whether the run that took the lease still runs.
+    """
 
     def __init__(self, session: Session, graph: str, write: Write, alive: Callable[[], bool]) -> None:
         super().__init__(f"{session.where} {graph}", graph, session.where, write, alive)
@@ -63,6 +68,7 @@ class PostgresLease(Lease):
         """A second connection, which holds the lock behind a pooler, and is not used otherwise."""
         self._lock_session.on_connect = []
         self._is_pooled = False
+        """Whether the session's connection goes through a pooler."""
         self._locked_on: object = None
         """The connection on which the lock was taken."""
 
@@ -125,7 +131,7 @@ class PostgresLease(Lease):
             raise InUseError(
                 f"{self.what} cannot be written: the server still waits for an earlier connection of this run"
             )
-        self._check_owner(db, " FOR SHARE")
+        self._check_owner(db, " FOR SHARE")  # nobody can change the row until the transaction ends
 
     def _lock_within(self, db: Statements, patience: float, check: Callable[[Database], None]) -> bool:
         """Return whether this run has the lock, after trying for up to `patience` seconds. `check` may end the wait."""
@@ -140,7 +146,7 @@ class PostgresLease(Lease):
     def _try_to_lock(self, db: Statements) -> bool:
         """Try once to take the lock, unless the current connection has it already. Return whether it has it now."""
         with self._lock_session.lasting_transaction() if self._is_pooled else nullcontext(db) as holder:
-            if holder.raw is not self._locked_on:
+            if holder.raw is not self._locked_on:  # `raw` is the driver's connection, a new one after each break
                 if self._is_pooled:
                     _apply_settings(holder, _ENDLESS_TRANSACTION, is_local=True)
                 statement = _TRY_FOR_TRANSACTION if self._is_pooled else _TRY_FOR_SESSION

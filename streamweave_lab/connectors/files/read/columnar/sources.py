@@ -3,6 +3,10 @@
 Both share `_ColumnarSource`, which chooses the columns of each file and applies `types=`; they differ only in how they
 open a file. The files of a folder may have different columns. pyarrow is an optional package, so the modules that need
 it are imported inside functions.
+
+From the base classes come `_has_several` (whether `path` may mean several files), `_list` (all files by name),
+`_findings` (facts about the files, which checkpoints save) and `_columns_wanted` (None unless the engine wants arrays).
+A `Content` gives access to one file.
 """
 
 from __future__ import annotations
@@ -73,11 +77,13 @@ class _ColumnarSource(RecordSource, GivesColumns):
         check_types(self, types)
         self.columns = None if columns is None else list(dict.fromkeys(columns))
         self.types = types
+        # With this, every shard (copy of the graph) first opens the same few files, and so finds the same columns.
         self._samples_first_files = self._has_several
         with needing(f"connectors.{type(self).__name__}", "tables"):
             import pyarrow  # noqa: F401 - a missing extra is reported when the graph is drawn
 
     def _open(self, content: Content, stop: Event) -> AbstractContextManager[ColumnarFile]:
+        """Open a file in the format of the subclass. `stop` is set when the source is closed."""
         raise NotImplementedError
 
     def _why_rows(self, wanted: Wanted) -> str | None:
@@ -85,6 +91,7 @@ class _ColumnarSource(RecordSource, GivesColumns):
         return None if self.types is None else "types= makes an object of each row"
 
     def _rows_or_blocks(self, file: ColumnarFile, content: Content) -> ColumnarRows:
+        """Return the reader of a file: one that makes dicts, or one that makes blocks of arrays."""
         if self._columns_wanted is None:
             return _rows_of(file, content)
         from streamweave_lab.connectors.files.read.columnar.blocks import ColumnarBlocks
@@ -101,6 +108,7 @@ class _ColumnarSource(RecordSource, GivesColumns):
             output_columns = dict.fromkeys(self.columns or [*file_columns, *path_columns])
             if self.file_column:
                 output_columns[self.file_column] = None
+            # `names` are read from the file, and `added` come from its path. `constants` have one value in all rows.
             names = [each for each in output_columns if each in file_columns]
             added = {
                 each: path_columns[each] for each in output_columns if each in path_columns and each not in file_columns
@@ -108,12 +116,13 @@ class _ColumnarSource(RecordSource, GivesColumns):
             self._findings.note_columns(content.name, names)
             if isinstance(self.types, type):
                 typed = TypedRows(self.types, added)
+                # This warns if a field gets its default because its column seems to be renamed.
                 typed.note_defaults(self._findings, content.name, dict.fromkeys(names))
                 is_plain = typed.is_plain(rows.keys())  # whether a whole batch can be converted at once
-                optional = [
+                optional = [  # fields that have no default, but may be None
                     field.column for field in typed.optional() if not self.columns or field.column in output_columns
                 ]
-                # An optional field that only other files have is None here, and does not get its default.
+                # An optional field that only other files have is None here.
                 constants = dict.fromkeys(self._in_other_files(optional, name, file_columns | added, stop))
             else:
                 typed, is_plain = None, False
@@ -123,7 +132,7 @@ class _ColumnarSource(RecordSource, GivesColumns):
                     items = typed.convert_all(records.items) if typed and is_plain else None
                     if items:
                         yield records._replace(items=items)
-                    else:
+                    else:  # convert row by row; the last argument begins the error of a row that does not fit
                         yield with_types(records, typed.convert if typed else None, f"{content.name}, row")
 
     def _check_columns(self, content: Content, name: str, present: list[str], stop: Event) -> None:
@@ -157,7 +166,8 @@ class _ColumnarSource(RecordSource, GivesColumns):
                         sought -= present
             if stop.is_set():
                 raise InterruptedError("the source was closed")
-            # A name in `columns` that no file has fails the run, and a resumed run must look for it again.
+            # Remember the names that no file has, except those in `columns`: such a name fails the run, and a resumed
+            # run must look for it again.
             is_in_some_file |= dict.fromkeys(sought.difference(self.columns or ()), False)
         if is_in_some_file:
             self._findings.known["in some file"] = is_in_some_file
