@@ -3,8 +3,10 @@
     once for each worker:   PackedJob  ->  Admission
     with every heartbeat:   Orders     ->  WorkerAnswer, with a ShardAnswer for each of its shards
 
-None of them is stored. A worker of another release reads `PackedJob` and `Machine` to refuse the job, and answers with
-an `Admission`, so keep the fields of these three.
+Workers are Dask's processes. Each runs some *shards*: copies of the graph that handle a part of the items.
+
+No message is stored. But keep the fields of `PackedJob`, `Machine` and `Admission`: a worker that has another release
+of this package reads the first two, and refuses the job with the third.
 """
 
 from __future__ import annotations
@@ -65,7 +67,7 @@ class Job:
     config: Config | None
     store: TransactionalStore
     commit_every: float | None
-    """The user's `checkpoint_every`: seconds between two commits of a shard. With None, the worker adapts them."""
+    """The user's `checkpoint_every`: seconds between two commits of a shard. With None, the worker decides."""
     resume: bool = False
     """Whether shards continue from their last commits, unless the coordinator has prepared another state for them."""
     allow_changed: bool = False
@@ -75,7 +77,7 @@ class Job:
 
 @dataclass(frozen=True)
 class PackedJob:
-    """A Job as bytes, so that the scheduler needs none of the user's modules."""
+    """A Job as bytes, so that Dask's scheduler needs none of the user's modules."""
 
     id: str
     graph: str
@@ -85,7 +87,9 @@ class PackedJob:
     store: str
     """Where the state is, without a password."""
     data: bytes = field(repr=False)
+    """The pickled Job."""
     code: UserCode = field(repr=False)
+    """The user's code that a worker needs to unpickle `data`."""
 
 
 class Admission(NamedTuple):
@@ -108,12 +112,13 @@ class Orders:
     number: int = 0
     """Rises with each change, so that orders which arrive late are ignored."""
     wanted: Wanted = "run"
+    """What the shards should do: run, drain, suspend or stop."""
     seconds: float = 30.0
     """The time that is left for a drain or suspend."""
     config_version: int = 0
     """0 as long as the configuration is that of the Job."""
     config: bytes = field(default=b"", repr=False)
-    """That version, pickled."""
+    """The configuration of that version, pickled."""
     verify: float = 0.0
     """For this many seconds, a shard that fails blames the new configuration and goes back to the old one."""
     credits: Mapping[str, Credit] = field(default_factory=dict)
@@ -135,6 +140,7 @@ class ShardAnswer:
     problem: str | None = None
     """Why it waits."""
     config_version: int = 0
+    """The version of the configuration that the shard runs with."""
     acknowledged: int = 0
     """The newest version of the configuration that it has accepted or refused."""
     refusal: tuple[str, ...] = ()

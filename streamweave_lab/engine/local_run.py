@@ -5,6 +5,9 @@ a Drain or Suspend, or to the scheduler of checkpoints. Async methods that act o
 
 A *barrier* is a marker that follows the items through the graph; each node saves its state when the barrier reaches it.
 The *frontier* is the event time up to which the run expects no more items.
+
+The base class `BaseRun` has `settled`: whether the run has ended and its losses are counted. The Execution's `core` has
+a *runner* for each node, and its `requested_end` is the Drain or Suspend that was asked for, if any.
 """
 
 from __future__ import annotations
@@ -61,6 +64,7 @@ class LocalRun(BaseRun):
     """
 
     def __init__(self, execution: Execution, checkpoints: CheckpointWriter | None) -> None:
+        # `changes` handles new configurations. Its target applies each to the nodes, at a barrier.
         self._config_target = BarrierTarget(execution)
         changes = Changes(execution.graph, execution, self._config_target, execution.core.clock)
         super().__init__(execution.graph, execution.loop, execution, changes, has_store=checkpoints is not None)
@@ -113,7 +117,7 @@ class LocalRun(BaseRun):
         runner = self.core.by_name.get(name)
         if runner is None:
             raise KeyError(f"run {self.name!r} has no node {name!r}; it has {', '.join(self.graph.nodes)}")
-        # The node's table calls this to warn that its results may be incomplete.
+        # `from_run` ties the node's tables and charts to this run. They call `trouble` to warn of incomplete results.
         trouble = partial(trouble_of, self, lambda run: read_losses(run.core))
         # Editors complete from this annotation, so it names the commonest result. Type checkers get Any.
         node: Collect[Any] = from_run(cast("Any", runner.node), self, self.execution.secrets, trouble)
@@ -140,7 +144,7 @@ class LocalRun(BaseRun):
 
         Raises: RunFailedError if the run has failed.
         """
-        with self._awaited():
+        with self._awaited():  # a notebook then does not print the failure, which is raised here
             while self.replacing is not None and not self.replacing.done() and not self.settled:
                 await asyncio.wait([self.replacing])
             self._raise(self.failure)
@@ -157,7 +161,8 @@ class LocalRun(BaseRun):
         await in a `finally` or `__aexit__`. The event node.close_failed reports a clean-up that fails or is cut off.
         """
         timeout = seconds_if_duration("drain", "timeout", timeout)
-        was_active = not self.lifecycle.over  # otherwise `ask` may have no loop to wait on
+        # Only an active run waits for the last write of its history. For an ended one, `ask` may have no event loop.
+        was_active = not self.lifecycle.over
         report = await self._drain_and_report(timeout)
         await self.execution.wait_for_clean_up(waits_for_record=was_active)
         return report
@@ -170,7 +175,7 @@ class LocalRun(BaseRun):
         if isinstance(under_way, Suspend) and not self.lifecycle.over:
             return await under_way.drained_within(timeout)
         if self.lifecycle.state is State.STARTING:
-            execution.end(State.STOPPED, lambda: None)
+            execution.end(State.STOPPED, describe=lambda: None)  # nothing to drain, and no event about the end
         if self.lifecycle.over:
             replaced_by, has_failed = execution.events.replaced_by, execution.failure is not None
             return drained_after_end(execution.dropped, execution.losses, replaced_by, has_failed=has_failed)
@@ -338,7 +343,10 @@ class LocalRun(BaseRun):
         return None if runner is None else runner.node
 
     async def _until_started(self) -> None:
-        # Only the earlier run is waited for, because a store may stay away for ever.
+        """Wait for the start if it waits for the run that this one replaces, but not if it waits for the store.
+
+        A store may stay away for ever.
+        """
         if self.replacing is not None and self._waits_for is not None and not self.settled:
             await asyncio.wait([self.replacing])
 
@@ -347,10 +355,12 @@ class LocalRun(BaseRun):
 
     @property
     def _waits_for(self) -> BaseRun | None:
+        """The run that this one replaces, until that has ended."""
         earlier: BaseRun | None = self.execution.waits_for
         return earlier
 
     async def _give_way(self, verb: str | None = None, seconds: float = REPLACED_SECONDS) -> tuple[Loss, ...]:
+        """End this run because a newer one replaces it, and return the losses. If it had not begun, say so."""
         if not self.settled and self.execution.started_at is None:
             self.execution.events.replaced_by = f"replaced by a newer run of {self.name!r}"
             self.execution.events.add("run.stopped", "it had not begun", cause="not_begun")

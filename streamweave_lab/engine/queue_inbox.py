@@ -113,8 +113,8 @@ class Inbox:
     def leave(self, lane: Lane, *, hand_back: bool) -> None:
         """Remove `lane`, because its run ends.
 
-        With `hand_back` (the run could not start), its items and its being closed pass to the earlier run, if that
-        still accepts items, and else to the next run that starts.
+        `hand_back` says that the run could not start. The lane's items and its `refusal` then pass to the earlier run,
+        if that still accepts items, and else to the next run that starts.
         """
         with self.lock:
             self._lanes.remove(lane)

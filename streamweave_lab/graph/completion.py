@@ -38,10 +38,10 @@ def complete_nodes() -> None:
 
 
 def completions(line: str, variables: dict[str, Any]) -> tuple[str, list[str]]:
-    """Return the unfinished word at the end of `line`, and the attributes of the node before it that begin so.
+    """Return the unfinished word at the end of `line`, and the node's attributes that begin with it.
 
-    Return no attributes unless the line ends like `run["out"].it`. Hooks, which are the methods that the engine calls,
-    such as `on_batch`, are offered only if nothing else fits.
+    Return no attributes unless the line ends like `run["out"].ite`, where `run` is one of the notebook's `variables`.
+    Hooks, which are the methods that the engine calls, such as `on_batch`, are offered only if nothing else fits.
     """
     found = _NODE_AND_DOT.search(line)
     if found is None:

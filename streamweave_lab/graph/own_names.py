@@ -7,7 +7,9 @@ finds the package's attribute, and all other code finds the user's. A class with
 loses no speed.
 
 Here, "ours" is the package's and "theirs" is the user's. `first_names` are those that a base class has always had,
-which never collide. `later_names.py` decides whether a user's member is an intended override.
+which never collide. `later_names.py` decides whether a user's member is an intended override: `is_our_member`
+for what a class body defines, and `is_our_value` for a value. Classes of nodes list their ports in `_in_names` and
+`_out_names`.
 
 So in the package, read attributes of nodes with a dot or `getattr`: `vars(node)` has the user's values. Existing
 programs depend on each decision here. Do not change or extend them.
@@ -40,6 +42,7 @@ from streamweave_lab.typehints import annotations_of
 _PORT_MODULES = (f"{MODULE_PREFIX}graph.node", f"{MODULE_PREFIX}graph.checks.hooks")
 """These set the ports of a node, and look for their methods, on behalf of the user."""
 _FORMER_NAME_BY_HOOK = {present: former for former, present in FORMER_HOOKS.items()}
+"""Some hooks were renamed, such as `secure` to `make_durable`. The engine calls only the present names."""
 _REPLACED = "_streamweave_replaced"
 """The attribute that marks a class as examined. It is a dict of the names that this module has set on the class.
 
@@ -211,6 +214,7 @@ def _means_something_to_us(subclass: _Subclass, name: str, *, is_on_instance: bo
     we_set = any(_sets_attribute(each, name) for each in subclass.ours)
     if is_on_instance and we_set:
         return False  # the object has the attribute because our own code has set it
+    # LOOKED_FOR has the hooks that no class of ours defines, but that the engine calls if a node has them.
     we_define = name in LOOKED_FOR or any(name in vars(each) for each in subclass.ours)
     if not we_set and not we_define:
         return False
@@ -221,7 +225,7 @@ def _means_something_to_us(subclass: _Subclass, name: str, *, is_on_instance: bo
 
 
 def _overrides(kind: type, name: str, *, is_read: bool) -> bool:
-    """Return False if the body of a user's class defines something of its own as `name`."""
+    """Return whether a user's class body means `name` as an override of ours. True also if it lacks the name."""
     if not _definitions_of([kind], name):
         return True
     members = as_defined(kind)
@@ -244,6 +248,7 @@ def _adopt_former_hooks(kind: type) -> None:
         for base, members in bodies:  # the nearest class that defines one of the names decides
             names = (former,) if is_taken and not _is_ours(base) else (former, present)
             if hooks := [members[name] for name in names if name in members]:
+                # If the class defines both names, each keeps its own method. Otherwise both get the only one.
                 if getattr(kind, former) is not hooks[0]:
                     _replace(kind, former, hooks[0])
                 if isinstance(meanings, _TwoMeanings):
@@ -293,6 +298,7 @@ class _TwoMeanings:
             if is_our_value(name, values[name], is_read=self.is_read):
                 return values[name]
         elif node is not None and may_be_ours(name) and self.theirs and isinstance(self.theirs[0], property):
+            # `name` is a setting, and the user's class has a property for it, whose value may be meant for us.
             with suppress(Exception):  # a property of their own may need what `opened` sets up
                 if is_our_value(name, value := self.theirs[0].__get__(node), is_read=self.is_read):
                     return value

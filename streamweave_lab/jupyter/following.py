@@ -26,7 +26,7 @@ _PAUSES = (0.0, 0.5, 2.0, 10.0)
 
 
 async def fetch_past(run: Run) -> Past:
-    """Return the past of any run; an empty one if it is not known, as of a process of an older release."""
+    """Return the past of any run; an empty one if it is not known, as when its process has an older release."""
     internals = internals_of(run)
     if not internals._may_have_past():  # such as a run without a store
         return Past()

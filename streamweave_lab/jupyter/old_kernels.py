@@ -17,7 +17,7 @@ _DELIVERS_DURING_AWAIT = (7, 4)
 
 
 def let_this_thread_send() -> None:
-    """Let widgets send from here. ipykernel 7.0 raises LookupError unless a request of a page has led to this call."""
+    """Let widgets send from here. ipykernel 7.0 raises LookupError unless a browser's request has led to this call."""
     if (kernel := _old_kernel()) is None:
         return
     try:
@@ -25,7 +25,7 @@ def let_this_thread_send() -> None:
     except LookupError:
         from ipykernel.kernelbase import Kernel
 
-        # The method of the subclass would also redirect what is printed.
+        # Set an empty request as the parent. The kernel's own `set_parent` would also redirect what is printed.
         Kernel.set_parent(kernel, b"", {})  # type: ignore[no-untyped-call] # ipykernel has not annotated it
 
 
@@ -34,7 +34,8 @@ def deliver_messages_early(deliver_early: Callable[[dict[str, Any]], None]) -> N
     """Call `deliver_early` with each message to a widget as it arrives, on any thread. The kernel delivers it too.
 
     An old kernel holds these messages back until all cells before them have ended. So a chart would stay empty during
-    `await run.done()`, and Drain could not end that cell.
+    `await run.done()`, and a click on the console's button Drain could not end that cell.
+
     This wraps the callback of the kernel's socket; `@cache` makes sure that it does so only once.
     """
     kernel = _old_kernel()
@@ -57,7 +58,7 @@ def deliver_messages_early(deliver_early: Callable[[dict[str, Any]], None]) -> N
 
 def _message_to_widget(session: Any, frames: list[Any]) -> dict[str, Any] | None:
     _, parts = session.feed_identities(frames, copy=False)
-    # Without the content, the signature is checked but not used up.
+    # With content=False, the session does not note the signature as seen, which would make the kernel refuse it.
     message: dict[str, Any] = session.deserialize(parts, content=False, copy=False)
     if message["msg_type"] != "comm_msg":
         return None

@@ -36,6 +36,7 @@ BEHIND_SECONDS = 4.0
 IDLE_SECONDS = 60.0
 """The time between two heartbeats of a run in which nothing changes."""
 RECENT_SECONDS = 600.0
+"""For how long entries are kept in memory."""
 ROUTINE_EVENTS = {"checkpoint.committed": 1, "node.item_refused": 10, "node.item_skipped": 10}
 """Events that may come every second, and how many of them a Status has for each node."""
 _USUAL_SHARE = 0.004
@@ -73,7 +74,7 @@ class Recorder:
         """Of the ROUTINE_EVENTS since the last write, only the latest for each name and node."""
         self._recent: list[Entry] = []
         self._unwritten: list[Entry] | None = None
-        """None before the first write, which takes the recent entries."""
+        """The entries since the last write. None before the first write, which takes `_recent` instead."""
         self._heartbeat = RunEnd("running", process=f"{socket.gethostname()}:{os.getpid()}")
         self._last_activity: object = None
         """Compared with the next sample, to find out whether anything has changed."""
@@ -82,7 +83,7 @@ class Recorder:
         """The latest sample while idle. It is recorded when activity returns, so that rates rise at the right time."""
         self._changed_at = -inf
         self._written_at = -inf
-        """Both by the monotonic clock; -inf for never."""
+        """When the run last changed, and when the last write was, by the monotonic clock; -inf for never."""
         self._written_memory = 0
         """The bytes of process memory in the last heartbeat that was written."""
 
@@ -162,7 +163,8 @@ class Recorder:
             if self.is_over or (status := self._get_status()) is None:
                 return False
             with self._lock:
-                if not self.is_over and self._heartbeat.how == "running":  # else a later sample was faster
+                # Another thread may have recorded the end meanwhile, and this older Status must not follow that.
+                if not self.is_over and self._heartbeat.how == "running":
                     self._record_sample(status, is_urgent, pause)
         except Exception:  # noqa: S110 - a Status that cannot be made now costs one moment, and must not harm the run
             pass
@@ -171,17 +173,18 @@ class Recorder:
     def _run_thread(self) -> None:
         pause = SAMPLE_SECONDS
         while True:
+            # `wait` returns True if the thread was woken before its time.
             is_urgent = self._wake.wait(max(pause, BEHIND_SECONDS) if self._is_idle else pause)
             self._wake.clear()
             began = SYSTEM_CLOCK.used_by_thread()
             if not self.sample(is_urgent=is_urgent, pause=pause):
                 break
-            cost = SYSTEM_CLOCK.used_by_thread() - began
+            cost = SYSTEM_CLOCK.used_by_thread() - began  # seconds of processor time
             usual_pause = min(cost / _USUAL_SHARE, BEHIND_SECONDS)
             pause = max(SAMPLE_SECONDS, usual_pause, cost / _LARGEST_SHARE)
             self._after_sample()
             if is_urgent:  # a storm of warnings must not make it sample all the time
-                Event().wait(min(SAMPLE_SECONDS, cost / _LARGEST_SHARE))
+                Event().wait(min(SAMPLE_SECONDS, cost / _LARGEST_SHARE))  # a plain sleep
         if self.writer is not None:
             self.writer.close()
 

@@ -225,6 +225,7 @@ def ids_to_prune(
             return ()
         if is_intact(id_):
             kept.append(id_)
+    # `is_shared` leaves out the logs that only one checkpoint may use.
     used_by_all_kept = {log for log in logs.get(kept[0], ()) if is_shared(log)}
     for id_ in kept:
         used_by_all_kept.intersection_update(logs.get(id_, ()))

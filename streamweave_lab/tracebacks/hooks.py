@@ -3,8 +3,9 @@
 The package's `__init__` calls `shorten_tracebacks` once. Each hook wraps the function that was there before. Full
 tracebacks remain in Python's development mode (`-X dev`) and with IPython's `%xmode Verbose`.
 
-IPython's methods must be replaced, because its own means do not suffice: `__tracebackhide__` never hides the frame that
-raised and would hide bugs too, and a plain ValueError has no `_render_traceback_`.
+IPython's methods must be replaced, because its own two means do not suffice. `__tracebackhide__` never hides the frame
+that raised, and it would also hide the frames of this package's bugs. `_render_traceback_` is a method of the error,
+which a plain ValueError lacks.
 """
 
 from __future__ import annotations

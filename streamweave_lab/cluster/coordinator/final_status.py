@@ -3,6 +3,9 @@
 The coordinator calls `close_account` once, at the end. `ClusterRun` then derives the reports of `drain` and `suspend`
 from that last Status. An end is *clean* if every shard has reported that it finished, drained or suspended. Otherwise
 the items that were still on edges, or in the nodes of shards that never reported an end, count as dropped.
+
+A *shard* is a copy of the graph on a worker. The `Roster` has the last answer of each shard, and its `working()`
+returns the shards that have not reported an end.
 """
 
 from __future__ import annotations
@@ -15,10 +18,7 @@ from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.reports import Checkpointed, Drained
 from streamweave_lab.status.document import DrainStatus, NodeStatus, Status
 from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of, how_ended
-from streamweave_lab.status.losses import (
-    by_the_end,
-    losses_text,
-)
+from streamweave_lab.status.losses import by_the_end, losses_text
 from streamweave_lab.status.progress import ProgressMeter
 
 _CLEAN_ENDS = ("finished", "drained", "suspended")
@@ -27,7 +27,8 @@ _CLEAN_ENDS = ("finished", "drained", "suspended")
 def close_account(status: Status, roster: Roster, wanted: Wanted, error: Exception | None, events: Events) -> Status:
     """Add the event that says how the run ended, and return its last Status.
 
-    `status` has the sums over all shards, `wanted` is the last order, and `error` a failure of the coordinator itself.
+    `status` has the sums over all shards. `wanted` is what the shards were last ordered to do: run, drain, suspend or
+    stop. `error` is a failure of the coordinator itself.
     """
     shard_statuses = roster.statuses().values()
     unreported = tuple(f"shard {shard.number}" for shard in roster.working())
@@ -35,13 +36,13 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
     is_clean = error is None and not unreported and all(how_ended(each) in _CLEAN_ENDS for each in shard_statuses)
     changes: dict[str, Any] = {"state": "stopped", "reasons": ("stopped",), "causes": ("state",)}
     if not is_clean:
-        # Queued items include those in the store, between two shards.
+        # Queued items count as dropped. That includes those which wait in the store, on their way to another shard.
         edges = [each.model_copy(update={"queued": 0, "dropped": each.dropped + each.queued}) for each in status.edges]
         nodes = tuple(_count_unreported_as_dropped(each, roster) for each in status.nodes)
         status = status.model_copy(update={"edges": tuple(edges), "nodes": nodes})
     losses = status.losses
     dropped = by_the_end(losses)  # only what the end itself has dropped, by edge and node
-    losses_sentence = losses_text(losses, "0 items dropped")
+    losses_sentence = losses_text(losses, "0 items dropped")  # the given text is used if there are no losses
     if unreported:
         losses_sentence += f", as far as is known: {', '.join(unreported)} did not report an end"
     held_by = unreported  # the shards and nodes that kept a drain from finishing
@@ -55,7 +56,7 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
     if failed is not None or error is not None:
         why = str(error) if failed is None else error_of(failed)
         if failed is not None and (event := failure_of(failed)) is not None and event.node:
-            events.adopt(event)
+            events.adopt(event)  # copy the shard's event about the failed node into the run's events
         events.add("run.failed", f"{why}; {losses_sentence}", level="error", dropped=dropped, quotes=why)
         changes |= {"state": "failed", "reasons": (f"failed: {why}",), "causes": ("failed",)}
     elif wanted == "drain" and is_clean:
@@ -79,6 +80,7 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
     else:
         events.ended_in_order("all sources have ended, and everything is finished", "finished", losses)
     last = status.model_copy(update=changes | {"ready": False, "ended_at": status.taken_at, "events": events.newest})
+    # A Status that is a sum of shards has no progress yet, so calculate that from its numbers.
     return last.model_copy(update={"progress": ProgressMeter().follow(last)})
 
 
@@ -113,7 +115,8 @@ def suspended(last: Status, roster: Roster, seconds: float) -> Checkpointed:
     """Return the report of a suspend from the last Status."""
     dropped, losses = dropped_at_end(last), last.losses
     if how_ended(last) != "suspended":
-        return Checkpointed(False, seconds=seconds, problem=last.events[0].message, dropped=dropped, losses=losses)
+        problem = last.events[0].message  # the newest event says how the run ended instead
+        return Checkpointed(committed=False, seconds=seconds, problem=problem, dropped=dropped, losses=losses)
     size = sum(shard.answer.last_commit.bytes for shard in roster.shards.values() if shard.answer.last_commit)
     newest = last.checkpoint.last_id if last.checkpoint else None
     return Checkpointed(

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.local_run import LocalRun
 
 Reaches = Mapping[int, Mapping[str, ShardProgress]]
-"""By shard and source."""
+"""The *reach*, or progress in event time, by the number of the shard and the name of the source."""
 
 
 def reaches_of(run: LocalRun | None) -> dict[str, ShardProgress]:
@@ -26,5 +26,5 @@ def reaches_of(run: LocalRun | None) -> dict[str, ShardProgress]:
 
 
 def reach_of_others(reaches: Reaches, source: str, shard: int, shards: int) -> ShardProgress:
-    """Return how far the parts of a source on the other shards have come."""
+    """Return the combined progress of a source on all shards except `shard`. `shards` is the number of shards."""
     return together(reaches.get(other, {}).get(source, UNKNOWN) for other in range(shards) if other != shard)

@@ -4,6 +4,8 @@ The shard keeps its own nodes. Each edge between shards (an *exchange*) is cut i
 and a `Receive` node before the receiver. A shard that runs both nodes of such an edge gets both halves:
 
     a >> b    becomes    a >> Send    and    Receive >> b
+
+In the plan, `places` has the shards on which each node runs, and `parts` has each shard's part of a divided source.
 """
 
 from __future__ import annotations
@@ -44,7 +46,7 @@ def shard_name(graph: str, shard: int) -> str:
 
 
 def graph_in(name: str) -> str | None:
-    """Return the name of the graph in that of a shard; None if `name` is not one of a shard."""
+    """Return the graph's name from a shard's name, such as "g" from "g.shard-2"; None for any other name."""
     match = re.fullmatch(r"(.+)\.shard-\d+", name)
     return match and match[1]
 
@@ -55,7 +57,7 @@ def graph_of_shard(
     """Return the part of a graph that one shard runs; None if it has nothing to do.
 
     The Sends write to `outgoing`, and the Receives read from `blocks`. `epoch` rises with each takeover of the shard.
-    Unless the run `adapts` to the speed of its nodes, edges between shards fill up to their capacity.
+    `adapts` is for exchanges without a capacity: their limit follows the speed of the receivers, or else is a default.
     """
     own_nodes = _nodes_on(plan, shard, epoch, outgoing)
     if not own_nodes:
@@ -67,7 +69,7 @@ def graph_of_shard(
     receives: dict[str, Node] = {}
     for each in plan.edges:
         edge, source, target = each.edge, each.edge.source.node.name, each.edge.target.node.name
-        if each.how == "local":
+        if each.how == "local":  # its items stay on their shard
             if source in own_nodes:
                 edges.append(edge)
             continue
@@ -78,12 +80,13 @@ def graph_of_shard(
             if route.capacity is None:
                 if has_source:  # only a shard with a source can hold items back; others pass on what they get
                     route = route._replace(later_edges=ahead[target].edges, later_hops=ahead[target].hops)
-                outgoing.adapting.add(name)
+                outgoing.adapting.add(name)  # the exchanges whose limit follows the speed of the receivers
                 outgoing.later_edges |= route.later_edges
             send = sends[f"{name}.send"] = _make_send(plan, each, route, outgoing, granularities[target])
             edges.append(Edge(edge.source, send.in_, edge.capacity))
         if target in own_nodes:
             senders = sorted(plan.places[source])
+            # The senders' watermarks are their "own", "shared" from upstream, or even "equal" on all shards.
             marks = each.marks
             if marks == "equal" and granularities[target] is None:
                 marks = "shared"  # without windows nothing can be late, so no item need wait for a watermark
@@ -96,7 +99,8 @@ def graph_of_shard(
     graph.continues_counts = True  # a shard that resumes does not count its items from 0 again
     graph.supervise = {name: how for name, how in graph.supervise.items() if name in own_nodes}
     graph.cluster_run = outgoing.run
-    graph._whole = plan.graph
+    graph._whole = plan.graph  # the graph of which this one is a part
+    # The nodes that run on more than one shard:
     graph._divided = frozenset(name for name, places in plan.places.items() if len(places) > 1)
     graph.nodes = receives | own_nodes | sends  # senders must come before their receivers
     graph.edges = tuple(edges)
@@ -109,12 +113,13 @@ def _make_send(
     edge = exchange.edge
     target = edge.target.node.name
     receivers = sorted(plan.places[target])
+    # `shards_of(items)` gives the receiving shard of each item by its key, and samples keys to find frequent ones.
     shards_of = None if exchange.key is None else SampledKeys(target, exchange.key, plan.shards, route.shard)
     send = Send(exchange_name(edge), outgoing, receivers, shards_of, granularity, route)
     if exchange.key is not None and isinstance(join := plan.graph[target], JoiningNode):
         # All shards of a join learn the shape of an input from a few example items, even if they get none of it.
         send.find_examples = join._example_finder(edge.target.name)
-    if rule := late_rule_of(plan.graph[target]):
+    if rule := late_rule_of(plan.graph[target]):  # says when an item is too late for the receiver, such as a window
         send.measure_lateness(rule, upstream_of(plan.graph, target))
     return send
 
@@ -145,7 +150,7 @@ def _nodes_on(plan: SpreadPlan, shard: int, epoch: int, outgoing: Outgoing) -> d
         if shard in places:
             node = plan.parts[name][shard] if name in plan.parts else plan.graph[name]
             if isinstance(node, Source) and (after := getattr(plan.graph[name], "_advances_after", None)):
-                node._advances_after = after  # `parts` may have made new sources, which lack this setting
+                node._advances_after = after  # set by `advance_when_silent`; a newly made part lacks it
             nodes[name] = node = placed(node, Placement(shard, places, epoch))
             if isinstance(node, InSplits) and are_in_splits(plan.parts.get(name)):
                 # The source's splits (files, partitions) are divided among shards, which keep in step in event time.
@@ -158,14 +163,16 @@ def _progress_of_other_shards(outgoing: Outgoing, source: str, shard: int, shard
 
 
 def _granularities(graph: Graph) -> dict[str, float | None]:
-    """Return for each node the step, in seconds, on which all window boundaries in and after it lie; None without any.
+    """Return each node's *granularity* in seconds; None if there are no windows in or after the node.
 
-    Only a watermark that crosses such a boundary must keep its exact place among the items.
+    All boundaries of those windows are multiples of it. Only a watermark that crosses such a boundary must keep its
+    exact place among the items.
     """
     by_node = {node.name: node.window_granularity or None for node in graph}
     order = {name: place for place, name in enumerate(graph.nodes)}
     for edge in sorted(graph.edges, key=lambda edge: -order[edge.target.node.name]):
         sender, receiver = edge.source.node.name, edge.target.node.name
+        # `granularity` returns a step that fits both; there, 0.0 stands for no windows.
         by_node[sender] = granularity(by_node[sender] or 0.0, by_node[receiver] or 0.0)
     return by_node
 

@@ -1,7 +1,8 @@
 """Find out whether a run on workers would be refused, before it ends the earlier run of its name.
 
-A start replaces a live run of the same name. So that a mistake does not cost that run, the starting process first tries
-throwaway copies of the new nodes, as they would be on each shard (a copy of the graph that handles some of the keys).
+A start replaces a live run of the same name. A mistake in the new graph must not end that run for nothing. So the
+starting process first tries throwaway copies of the new nodes, as they would be on each shard (a copy of the graph that
+handles some of the keys).
 """
 
 from __future__ import annotations
@@ -38,9 +39,9 @@ def try_nodes(plan: SpreadPlan, state: SavedRun | None, config: Config | None, *
     for original in graph:
         name = original.name
         snapshots: Mapping[int, NodeSnapshot] = {} if state is None else state.snapshots_of(name)
-        shards = plan.places[name]
+        shards = plan.places[name]  # those on which the node runs
         for shard in sorted(shards):
-            part = plan.parts[name][shard] if name in plan.parts else original  # a divided source has one for each
+            part = plan.parts[name][shard] if name in plan.parts else original  # a source may have a part per shard
             node = placed(part, Placement(shard, shards, epoch=0))  # the node as this shard would have it
             if isinstance(node, DestinationSink) and not snapshots:
                 with _raising_only(graph, node, FileExistsError, StateError):
@@ -52,12 +53,16 @@ def try_nodes(plan: SpreadPlan, state: SavedRun | None, config: Config | None, *
 
 @contextmanager
 def _raising_only(graph: Graph, node: Node, *kinds: type[BaseException]) -> Iterator[None]:
-    """Raise errors of these kinds as a start would. Ignore others, and those of an outage or of the earlier run."""
+    """Raise errors of these kinds as a start would, and ignore all others.
+
+    Also ignore an error that may pass: an outage, or a resource that the earlier run may still be using.
+    """
     try:
         yield
     except user_failure() as error:
         if not isinstance(error, kinds) or may_be_in_use(error) or is_outage(error):
             return
         if isinstance(error, StateError) and not isinstance(node, DestinationSink):
+            # The message may quote an item, so the graph's `redact` is applied to it.
             raise redacted(error, graph) from error.__cause__
         raise RunFailedError(graph.name, node.name, None, error, error_shown=graph.error_shown(error)) from error

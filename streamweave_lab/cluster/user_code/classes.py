@@ -30,7 +30,7 @@ class SentClasses:
     @classmethod
     def of(cls, value: object) -> SentClasses:
         """Return the classes that cloudpickle sends by value when it pickles `value`."""
-        import cloudpickle  # only there with the extra, which a graph that is sent needs anyway
+        import cloudpickle  # an optional dependency, which a graph on workers needs anyway
 
         names: dict[type, str] = {}
 

@@ -13,6 +13,9 @@ checkpoint must be removed, rows in its checkpoint written, and its last file co
 
 A sink with `_can_undo`, such as a file or a table, has an `Undoable`: an object that can remove rows again. Its
 writers' names end in a *line* with a rising generation number, by which a rollback knows who wrote after a state.
+
+A writer works in one of two ways. Either it numbers its rows, keeps them in its state (a `Pending`), and writes them
+after the checkpoint is committed. Or it writes them *at once*, and its state says only how much it has written.
 """
 
 from __future__ import annotations
@@ -55,7 +58,8 @@ def handed_over(
 ) -> dict[int, dict[str, Any]]:
     """Return the new state of a sink by shard, when it moves from the shards `before` to the shards `after`.
 
-    An empty list of shards stands for a single event loop, whose state has the key 0.
+    `states` are the sink's old states by shard. An empty list of shards stands for a single event loop, whose state has
+    the key 0. `unreplayable_sources` names the sources before the sink that cannot send their items again.
     """
     # A writer's *label* is the shard number in the names of its files; None if it is the only writer.
     old_labels = {shard: shard if len(before) > 1 else None for shard in states}
@@ -64,17 +68,18 @@ def handed_over(
     own_states = {shard: _without_handover(state) for shard, state in states.items()}
     writers = writers_in(states.values()) if sink._can_undo else []
 
-    # A writer continues if its files keep their names, and it still writes in the same way. "begun" says that it has
-    # numbered rows, and has written some.
+    # A writer continues if its files keep their names, and it still writes in the same way. "begun" says that it
+    # numbers its rows, and has written some.
     continuing = [
         shard for shard, own in own_states.items() if old_labels[shard] in new_shard_by_label and own.get("begun")
     ]
     if sink._can_undo and not after:  # on one event loop, such a sink writes at once instead of after commits
         continuing = []
-    elif len(continuing) == len(new_shard_by_label):
+    elif len(continuing) == len(new_shard_by_label):  # no shard gets a new writer
         continuing_writers = writers_in(own_states[shard] for shard in continuing)
         if _newest_generation(continuing_writers) < _newest_generation(writers):
-            # One writer must get a new name, or those that end now would seem to come after the next savepoint.
+            # A writer that ends now has the highest generation. After the next savepoint, a rollback would take it for
+            # a later writer. So one of the continuing writers starts anew, with a still higher generation.
             continuing = continuing[1:]
 
     work: dict[int, dict[str, Any]] = {shard: {"former": [], "refused": []} for shard in new_shard_by_label.values()}
@@ -130,7 +135,7 @@ def taken_back(
         refused += _refused_in(state)
     writers = writers_in(states.values())
     line = next_line(writers, writers_in(newest))
-    # These three values are the fields of a `GivenUp`.
+    # The fields of a `GivenUp`: the (label, state) pairs to return to, their writers, and the line of the new writers.
     rollbacks = [_rollback({_GIVEN_UP: [saved, writers, line]}), *unfinished_rollbacks]
     shards = after or (0,)
     return {
@@ -155,6 +160,7 @@ def writers_in(states: Iterable[Any]) -> list[str]:
 
 
 def _shards_by_label(shards: Sequence[int]) -> dict[int | None, int]:
+    """Return each shard by the label in its files' names: its own number, or None if it is the only writer."""
     if len(shards) > 1:
         return {shard: shard for shard in shards}
     return {None: shards[0] if shards else 0}
@@ -183,6 +189,7 @@ def _has_numbered_rows(state: Mapping[str, Any]) -> bool:
 
 
 def _rollback(state: dict[str, Any]) -> _Former:
+    """Wrap the description of a rollback in the form of a former writer, so that both fit in one list."""
     return {"state": state, "shard": None, "appends": True, "lost": []}
 
 
@@ -206,7 +213,7 @@ class Handover:
 
     @property
     def goes_back(self) -> bool:
-        """Whether `finish` removes rows that a newer checkpoint may count on."""
+        """Whether there is a rollback, so that `finish` removes rows that a newer checkpoint may count on."""
         return any(map(_is_rollback, self._former))
 
     def added_to(self, state: dict[str, Any]) -> dict[str, Any]:
@@ -222,6 +229,7 @@ class Handover:
             sink, state = self._sink_of(former), former["state"]
             if _GIVEN_UP in state:
                 self._check_taking_back(GivenUp(*state[_GIVEN_UP]))
+            # Only rows that were written at once may have to go. `_was_continued`: an earlier start has done that.
             if _has_numbered_rows(state) or _is_rollback(former) or sink._was_continued(state.get("writer", "")):
                 continue
             if (undoable := sink._undoable(sink.destination())) is not None:
@@ -299,9 +307,10 @@ def _write_last_rows(sink: DestinationSink, pending: Pending) -> list[Any]:
         item_of_row = optional_method(destination, "item")
         if restore is not None:
             restore(pending)
-        written = checked_answer(destination, pending, destination.write(pending))
+        written = checked_answer(destination, pending, destination.write(pending))  # has `warnings` and `refused`
         if end is not None:
             end()
+            # One more write, without rows, completes the output.
             last = Pending(pending.writer, begun=True, first=pending.end, rows=[], layout=None)
             destination.write(last if layout is None else last._replace(layout=layout(last)))
         for warning in written.warnings:

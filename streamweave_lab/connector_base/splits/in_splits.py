@@ -6,6 +6,7 @@ A split is one timeline of a source, such as a file or a partition. When a subcl
 - `_steps`, a generator that does the reading. Each short step yields how many seconds to wait before the next.
 
 The engine calls `poll` on the event loop, which runs steps until `_splits.merge` has items, and returns these.
+`merge.left` is the number of merged items that are not taken yet.
 
 From `Source` come the user's options `time`, `lag` and `idle_after`, the count `position` of sent items, the estimate
 `backlog` of waiting items, and the answers `Wait(seconds)` and `END` of `poll`.
@@ -93,7 +94,7 @@ class InSplits(Source[T]):
         """Run a few steps, until there are items or a step must wait. Return the seconds to wait; None at the end."""
         max_steps = _STEPS_IN_A_POLL_OF_COLUMNS if splits.merges_columns else STEPS_IN_A_POLL
         for _ in range(max_steps):
-            wait_seconds = 0 if splits.merge.left else next(steps, None)
+            wait_seconds = 0 if splits.merge.left else next(steps, None)  # 0: go on at once; None: no more steps
             while self._skip and splits.merge.left:
                 self._skip -= len(splits.take(self._skip))
             if splits.merge.left or wait_seconds != 0:
@@ -117,7 +118,8 @@ class InSplits(Source[T]):
         self.position += len(taken)
         if self.backlog:
             self.backlog = max(0, self.backlog - len(taken))
-        if splits.merge.is_clean or not isinstance(taken, list):  # columns never contain a Refused
+        # A clean merge has no Refused. Nor has a batch of columns, which is not a list.
+        if splits.merge.is_clean or not isinstance(taken, list):
             return taken
         for each in taken:
             if type(each) is Refused:

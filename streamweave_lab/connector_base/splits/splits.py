@@ -8,6 +8,9 @@ event times, it sends one split after the other, by their ranks. An unfinished s
 - *quiet*: it has nothing now, but may get more. It holds event time back, and the others go on until far ahead.
 - *idle*: it has been quiet until its `idle_at`, and holds nothing back.
 
+Items leave in *merges*: a `Merge` is one sorted run of items from some splits, of which `left` are not taken yet. A
+`Steps` is a generator that does a little work at a time, and yields the seconds to wait, usually 0.
+
 In a cluster, each shard (a copy of the graph) has its own Splits; the other shards are its *peers*. A reader repeats:
 
     peers = splits.read_peer_progress()
@@ -102,7 +105,7 @@ class Splits:
         self.has_scanned = False
         self._scanned_at = -inf
         self.peers = _NO_PEERS
-        """The progress of the other shards just before the last scan."""
+        """The progress of the other shards just before the last scan. Its `low` and `high` are as in this class."""
 
         # Event times. A lower bound is infinity while there is no such split.
         self.high = -inf
@@ -114,13 +117,18 @@ class Splits:
         self._lowest_quiet_key = inf
         self._lowest_peer_key = inf
         self._graces: list[_Grace] = []
+        # These two count the items that were sent ahead of quiet splits and of peers, and say when to stop.
         self._lead_over_quiet = LeadLimit(MAX_LEAD_ITEMS)
         self._lead_over_peers = LeadLimit(MAX_LEAD_ITEMS_OVER_PEERS)
 
     # --- For the reader ---
 
     def add(self, name: str, rank: int = 0, marks: Any = None, *, is_continuation: bool = False) -> Split:
-        """Add a split and return it. `marks` is what `Split.marks` has returned for a checkpoint."""
+        """Add a split and return it.
+
+        `marks` is what `Split.marks` has returned for a checkpoint. `is_continuation` says that the split continues
+        another one, as a log file does after a rotation.
+        """
         split = Split(name, rank, self.timing, self._columns)
         split.is_continuation = is_continuation
         if marks:
@@ -204,7 +212,7 @@ class Splits:
     # --- For the source ---
 
     def take(self, limit: int) -> list[Any]:
-        """Return at most `limit` items of `merge`. They may be a Columns."""
+        """Return at most `limit` items of `merge`. They are a list, or a batch of columns."""
         items = self.merge.take(limit)
         if self.timing is not None and items:
             key = self.merge.last_key
@@ -231,6 +239,7 @@ class Splits:
     @property
     def progress(self) -> float:
         """The event time that all splits of this shard have reached. The source's watermark is `lag` behind it."""
+        # `low` is infinity if no split holds event time back. The newest time that was sent is then the limit.
         reached_by_peers = min(self.peers.low, self.peers.high)
         return min(self.low, max(self.high, reached_by_peers))
 
@@ -286,9 +295,9 @@ class Splits:
                     continue
             chosen.append(split)
             split.portion = self._memory_share(split, overlap)
-            # `room` items fit in the split's share of the memory. The minimum stays well below that.
+            # `split.room` items fit in its `portion` of the memory. The minimum stays well below that.
             min_items = min(_MIN_ITEMS_PER_SPLIT, split.room // 2)
-            if len(split.items) < min_items and key > -inf:
+            if len(split.items) < min_items and key > -inf:  # -inf: the split has no event time yet
                 yield from self._read_until(split, len(split.items) + 1)  # one more chunk
             # Columns come in large blocks. If each of many splits offered a whole one, the merge would block the loop.
             sharers = self._overlap if self._columns is None else max(self._overlap, overlap)
@@ -316,6 +325,7 @@ class Splits:
         )
 
     def _new_merge(self, parts: list[tuple[Split, int]]) -> Steps[Merge]:
+        """Return the merge of `parts`, each a split with the number of items that it gives."""
         if self._columns is None:
             return Merge(parts)
         return (yield from self._columns.merge(parts))
@@ -328,6 +338,7 @@ class Splits:
 
     def _read_next_key(self, split: Split, overlap: int) -> Steps[None]:
         """Read until a split has an item. Of one that has not begun, read no more: its turn may come much later."""
+        # The key is -inf until the split's first event time is known. A portion of 0 asks the reader for just one item.
         only_peek = split.key == -inf and split.sent < _MIN_ITEMS_PER_SPLIT and len(self.all) > 1
         split.portion = 0.0 if only_peek else self._memory_share(split, overlap)
         yield from self._read_until(split, 1)
@@ -354,6 +365,7 @@ class Splits:
         self._due.discard(split)
 
     def _record_times(self, split: Split) -> None:
+        """Update `high` and `_latest_start` from the newest and the first event time of a split."""
         self.high = max(self.high, split.newest)
         if split.first is not None and not split.is_continuation:
             self._latest_start = max(self._latest_start, split.first)

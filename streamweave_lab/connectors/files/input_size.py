@@ -55,6 +55,7 @@ class FileSize:
             return None
         if any(stripe.lines_per_byte for stripe in self._stripes):
             return sum(per_byte * max(0, end - max(start, offset)) for start, end, per_byte in self._stripes)
+        # Without samples, assume that the rest has as many lines per byte as the part that was read.
         return lines_before * max(0.0, size / offset - 1) if offset else None
 
     @cached_property
@@ -66,7 +67,7 @@ class FileSize:
             step = max(_SAMPLE_BYTES, size // _MAX_STRIPES + 1)
             for start in range(0, size, step):
                 end = min(size, start + step)
-                file.seek(max(start, (start + end - _SAMPLE_BYTES) // 2))
+                file.seek(max(start, (start + end - _SAMPLE_BYTES) // 2))  # sample the middle of the stripe
                 if sample := file.read(_SAMPLE_BYTES):
                     stripes.append(_Stripe(start, end, sample.count(b"\n") / len(sample)))
         return stripes

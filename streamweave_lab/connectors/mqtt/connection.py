@@ -101,8 +101,8 @@ class Connection:
     ) -> None:
         """Connect, falling back to MQTT 3.1.1 if the broker does not know version 5.
 
-        The broker keeps the session for `session_seconds` after the connection ends. With 3.1.1 it keeps it for ever,
-        unless that is 0; `must_expire` then asks for no session instead.
+        The broker keeps the session for `session_seconds` after the connection ends. With 3.1.1, any value but 0 keeps
+        it for ever; `must_expire` says to have no session in that case.
         """
         self.server = server
         self.client_id = client_id
@@ -196,6 +196,7 @@ class Connection:
         self._disconnect_reason = f" ({reason})" if flags.is_disconnect_packet_from_server else ""
 
     def _translate_error(self, error: OSError) -> Exception:
+        """Return a ServerError if TLS fails while connecting, and an AwayError for any other error of the socket."""
         is_cut = isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError | ssl.SSLSyscallError)
         if isinstance(error, ssl.SSLError) and not is_cut and not self._is_handshake_over:
             return ServerError(f"TLS to {self.server} has failed: {error}; check the port, ca_file and cert_file")
@@ -224,7 +225,7 @@ class Connection:
                 self._awaiting_since = min(self._awaiting_since, now)
             self._send()
             self._wait_for_socket(timeout, receives=receives)
-            if not receives or self._receive():
+            if not receives or self._receive():  # while we do not read, silence is not the broker's fault
                 self._awaiting_since = inf
             elif now - self._awaiting_since > ANSWER_TIMEOUT_SECONDS:
                 raise TimeoutError(f"it has not answered for {ANSWER_TIMEOUT_SECONDS:g} s")
@@ -300,7 +301,10 @@ class Connection:
 
 
 def connect(takeovers: TakeoverDetector, server: MQTTServer, client_id: str, **options: Any) -> Connection:
-    """Return a new Connection, and tell `takeovers` how that went."""
+    """Return a new Connection, and tell `takeovers` how that went.
+
+    `takeovers` warns if the broker keeps ending connections, as it does when two clients have the same id.
+    """
     try:
         connection = Connection(server, client_id, **options)
     except AwayError:
@@ -323,7 +327,10 @@ def _make_properties(packet: int, **values: Any) -> Properties:
 
 
 def is_mosquitto(server: MQTTServer) -> bool:
-    """Return whether a broker says that it is Mosquitto. Some end a connection that asks, so this makes its own."""
+    """Return whether a broker says that it is Mosquitto.
+
+    Some brokers disconnect a client that asks for their version, so this uses a connection of its own.
+    """
     topic = "$SYS/broker/version"
     unsubscribe_answers: list[object] = []
     try:

@@ -70,7 +70,7 @@ class Position(NamedTuple):
     checksum: int | None
     """The CRC of the entry `id`; None if that entry was not read."""
     deleted: EntryId
-    """Deletions up to this id were before the start, or are reported."""
+    """The stream's `deleted` when it was last noted. Deletions up to this id need no report, or have had one."""
     end: tuple[EntryId, int] | None
     """With `follow=False`: the last id to read, and the value of `passed` there. Otherwise None."""
 
@@ -85,7 +85,7 @@ class Position(NamedTuple):
         if after is None:
             after, passed = info.last, info.added
         elif not is_exact and info.begins_after(after) and after <= info.last:
-            passed = info.added - info.length
+            passed = info.added - info.length  # all entries that are gone count as passed
         end = None if follow else (info.last, info.added)
         return cls(id=after, passed=passed, checksum=None, deleted=info.deleted, end=end)
 
@@ -114,7 +114,7 @@ class Position(NamedTuple):
         """
         if info.begins_after(self.id):
             ahead = info.length
-        passed_now = None
+        passed_now = None  # what `passed` is according to the stream now; None if that is not known
         if ahead is not None and self.id <= info.last:
             passed_now = info.added - ahead
 
@@ -137,7 +137,8 @@ class Position(NamedTuple):
     def missing_at_end(self) -> str | None:
         """Return the gap that a read with `follow=False` finds at its end; None if there is none.
 
-        XDEL of an entry before `deleted` does not change what XINFO says, and so shows only in this count.
+        XINFO gives only the largest deleted id. So the deletion of an entry with a smaller id shows only here, when
+        fewer entries were passed than expected.
         """
         if self.end is None or self.passed is None:
             return None

@@ -8,6 +8,9 @@ All else happens in threads, except in virtual time (as in `run_to_end`), where 
 The run calls `prepare` and `begin` at its start, and `end` when all nodes have finished. In between, a timer or a node
 asks for checkpoints. The order of the start makes sure that a start which fails changes nothing: all sinks are checked,
 then new sinks begin, then the first checkpoint is saved, and only then are rows from after the resumed state removed.
+
+A `NodeError` names the node to blame, or `STORE`. `run.failed(node, item, error)` ends the run; it gets "" and
+`NO_ITEM` if no node or item is to blame. The *lease* is a run's sole right to write the graph's checkpoints.
 """
 
 from __future__ import annotations
@@ -66,13 +69,15 @@ class CheckpointScheduler:
         """Calls nodes and the store in threads; `insist` repeats a call during an outage. It also says whether
         checkpoints `are_needed`, because a sink or a shard can send nothing on without them."""
         if isinstance(writer, StoreWriter):
+            # While the graph has savepoints, sinks must keep what they need to take their rows back.
             self.commits.keep_journals(lambda: writer.has_savepoints)
         self.gate: asyncio.Event | None = None
         """Given to a shard before its start. Nothing outside is changed until it is set, when all shards are ready."""
         self.is_prepared = False
         """Whether every node is open and every sink has agreed to start."""
         self._steps: StartSteps
-        """The calls that start the sinks, in three queues: checks, beginnings and undoings. Made by `prepare`."""
+        """The calls that start the sinks, in three queues: `checks`, `beginnings`, and `undoings`, which remove
+        rows from after the resumed state. Made by `prepare`."""
         self._first_snapshots: dict[str, NodeSnapshot] | None = None
         """The snapshots with which the run begins; None if they need no checkpoint, or have it by now."""
         self._writing = asyncio.Lock()
@@ -97,7 +102,7 @@ class CheckpointScheduler:
     # --- The start ---
 
     def prepare(self) -> None:
-        """Do what must succeed for `start` to return: the first snapshots, and the checks that need no waiting."""
+        """Do what must succeed before `graph.start` returns: first snapshots, and checks that need no waiting."""
         run, resumed = self._run, self._run.resume_from
         self._steps = StartSteps(run.core, resumed)
         if self._writer is not None and (resumed is None or needs_first_checkpoint(run.core, resumed)):
@@ -116,6 +121,7 @@ class CheckpointScheduler:
         """
         run = self._run
         try:
+            # The run's history in the store must begin before the sources open, and that needs waiting.
             must_write_history = run.recording is not None and run.recording.is_written
             if self._start_without_waiting() and not must_write_history:
                 run.core.open_sources()
@@ -206,6 +212,7 @@ class CheckpointScheduler:
         is_shard = run.graph.cluster_run is not None  # the state that a shard opens is the newest already
         if not goes_back or self._first_snapshots is None or is_shard:
             return
+        # The sinks have not begun, and so have no first snapshots. They keep the ones from which the run resumes.
         resumed = run.core.newest_snapshots
         of_sinks = {sink.name: resumed[sink.name] for sink in sinks if sink.name in resumed}
         async with self._writing:
@@ -404,7 +411,7 @@ class CheckpointScheduler:
         if failure is not None:
             run.failed(failure.node, NO_ITEM, failure.error)
         elif not report.committed and self.commits.are_needed and not is_last:
-            if cut.reason == "demand":
+            if cut.reason == "demand":  # an explicit call has asked for it, such as `run.checkpoint()`
                 self._request_checkpoint()  # try again, because rows wait for it
             else:  # no row would ever be written, and no item would reach another shard
                 run.failed("", NO_ITEM, StateError(report.problem))
@@ -431,7 +438,7 @@ class CheckpointScheduler:
         return Checkpointed(committed=True, id=info.id, epoch=cut.epoch, bytes=info.bytes)
 
     def _write(self, writer: CheckpointWriter, cut: Cut) -> Info:
-        """In a thread: make the output of the ordinary nodes durable too, and write the checkpoint."""
+        """In a thread: make the output of the nodes that are not `Committing` durable too, and write the checkpoint."""
         for name in cut.snapshots:
             try:
                 if not self.commits.is_committing(name):
@@ -442,18 +449,20 @@ class CheckpointScheduler:
         return self.commits.in_store(writer.write, cut)
 
     def _should_write_again(self, cut: Cut, error: BaseException) -> bool:
-        """Return whether to wait, and write the same checkpoint again. A new barrier would push more rows into sinks.
+        """Return whether to wait after `error`, and then write the same checkpoint again.
 
-        If the run cannot go on without the checkpoint, this also reports the first failure.
+        That is better than a new checkpoint, whose barrier would push more rows into sinks. If the run cannot go on
+        without the checkpoint, this also reports the first failure.
         """
         writer = self._writer
         if isinstance(error, NodeError) or cut.reason == "demand" or writer is None:
-            return False  # whoever has asked for a checkpoint gets an answer at once
+            return False  # a caller that has asked for a checkpoint ("demand") gets an answer at once
         if not self.commits.are_needed:
             # After a regular checkpoint, the next one is as good as this one.
             return is_locked_or_away(error) and cut.reason != "interval"
         is_shard = self._run.graph.cluster_run is not None
-        if not is_outage(error) or (never_answered(error) and not is_shard):  # its address may be wrong
+        # A store that has never answered may have a wrong address. Only a shard waits for it all the same.
+        if not is_outage(error) or (never_answered(error) and not is_shard):
             return False
         if isinstance(error, Exception) and writer.problem is None:
             self._record_result(
@@ -493,7 +502,7 @@ class CheckpointScheduler:
     def _run_now(self, work: Coroutine[None, None, None]) -> None:
         """Run a coroutine to its end now, without an event loop. In virtual time nothing in it has to suspend."""
         was_blocking = self.commits.is_blocking
-        self.commits.is_blocking = True
+        self.commits.is_blocking = True  # it then repeats calls without sleeping, which would need a loop
         try:
             with suppress(StopIteration):
                 work.send(None)

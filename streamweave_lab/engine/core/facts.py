@@ -1,7 +1,8 @@
 """Collect what happens in the core of a run, for the code around it to act on.
 
 The core only schedules nodes, and does no I/O. So it does not log or end the run itself, but records facts: an event to
-report, refused items, a failure. Its host, which owns the event loop, fetches them with `take_facts`.
+report, refused items, a failure. Its host, which owns the event loop, fetches them with `take_facts`. A *turn* is one
+call of a node by the core. *Supervision* is the user's rule to restart a failing node, or to drop its item.
 """
 
 from __future__ import annotations
@@ -65,7 +66,7 @@ class FactCollector:
         if earlier is not None:
             earlier.count += 1
             if earlier.count <= EXAMPLES:
-                earlier.following += (failure,)
+                earlier.following += (failure,)  # the examples after the first
         else:
             self._refused[failure.node, kind] = refused = ItemsRefused(failure, dropped, kind=kind)
             self._add(refused)

@@ -19,8 +19,9 @@ from streamweave_lab.engine.core.interfaces import Turns
 from streamweave_lab.graph.node import Node
 
 _FIRST_GROUP = 8
+"""A *group* is the increments between two checks of the clock. The first group has so many."""
 _LARGEST_GROUP = 64
-"""The most increments between two checks of the clock. Each may take far longer than those before."""
+"""The limit for a group, because an increment may take far longer than those before."""
 LARGEST_BATCH = 4096
 """The most items that are sent together."""
 _TURN_SECONDS = 0.001
@@ -38,8 +39,11 @@ class _Runner(Protocol):
     ins: list[Channel]
     out_channels: list[Channel]
     marking: bool
+    """Whether the present turn handles a *mark*: a watermark or a barrier."""
     wakeup_due: bool
+    """Whether the node needs a turn even without input."""
     defers_sends: bool
+    """Whether items that the node sends are queued behind this work."""
 
     def has_room(self) -> bool: ...
 
@@ -109,7 +113,7 @@ class LongWork:
                     work.close()
 
     def _call(self, step: Callable[[], object]) -> None:
-        """Make a call. Work that it begins is done before everything that was waiting already."""
+        """Remove `step` from the front of the queue, and call it. Work that it begins goes before the rest."""
         _, *later = self._queue
         self._queue = deque()
         try:
@@ -133,7 +137,7 @@ class LongWork:
                 began, now = now, core.clock.now()
                 self._adapt(n, now - began)
                 if not room:  # if every increment sent an item, an output is full now
-                    runner.node.flush()
+                    runner.node.flush()  # moves the items that the node has emitted into its output channels
                     room = self._room()
                 # A node that is about to be restarted finishes first, so that its results are complete.
                 if (now >= until or not runner.has_room()) and not self._is_failing():

@@ -240,7 +240,7 @@ class Events:
         self.add("run.stopped", message, level="warning" if dropped else "info", cause=cause, dropped=dropped)
 
     def drained(self, losses: tuple[Loss, ...], problem: str | None = None) -> None:
-        """Add the last event of a run that was drained in time. `problem` is that of its last checkpoint."""
+        """Add the last event of a run that was drained in time. `problem` says why its last checkpoint failed."""
         dropped = by_the_end(losses)
         message = f"drained, {losses_text(losses)}"
         if problem is not None:

@@ -1,4 +1,4 @@
-"""The question behind GET /lateness and the console's advice on late items.
+"""The query to a run that answers GET /lateness, and gives the console its advice on late items.
 
 An item is *late* if it arrives after its window has closed. A source's `lag=` says how long windows wait for older
 items. The Status of a run has the figures already, so this question only picks out those of one node.
@@ -24,7 +24,7 @@ class LateQuestion(NodeQuestion[Lateness]):
 
     name = "lateness"
     answer_type = Lateness
-    is_in_status = True
+    is_in_status = True  # `without_nodes` gives the whole answer, so no worker need be asked
 
     async def answer(self, run: Execution) -> Lateness:
         """Answer from the present Status of a run in this process."""

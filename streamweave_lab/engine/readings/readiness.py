@@ -44,6 +44,7 @@ def why_not_ready(run: Execution, loop: LoopStatus, state: State) -> Iterator[Re
     if run.checkpointer is not None and state is not State.STARTING and not run.lifecycle.over:
         for outage in run.checkpointer.waits():  # a sentence for each database that keeps the run waiting
             yield Reason("outage", outage)
+    # `checkpoints` is the writer to the store. It is `lost` when it no longer has the right to write there.
     if run.checkpoints is not None and run.checkpoints.lost and not run.lifecycle.over:
         remedy = "stop it, and start it again if it should continue"
         yield Reason("lost_store", f"it has lost its place in its store, and writes no more checkpoints; {remedy}")
@@ -90,10 +91,11 @@ def stuck_edges(core: Core) -> list[str]:
     }
     if not full_since or core.halted:
         return []
+    # `current` is the node that has its turn now, and `runnable` are those that may have one.
     if core.current is not None or core.runnable or any(runner.activity is BUSY for runner in core.runners):
         return []  # a node works, or is about to
     if any(not runner.finished and (runner.held_by or runner.source.gives_marks) for runner in core.sources):
-        return []  # a source depends on another worker, which can make it move
+        return []  # a source is held back by flow control, or gets items from another worker: either can change
     if any(channel.blocked_since != since for channel, since in full_since.items()):
         return []  # it moved while this thread was reading
     if waiting_for_a_source(core).issuperset(full_since):

@@ -84,8 +84,9 @@ def run_shadow(graph: Graph, snapshots: Mapping[str, NodeSnapshot], items: int, 
         open_nodes(core, config, usable)
         core.open_sources()
         sources = [runner.node for runner in core.sources if runner.node.name in copied]
+        # A copied source sets `spent` when it will bring in no more; see `_limited_subclass`.
         for _ in range(_MAX_CLOCK_JUMPS):
-            facts += core.take_turns(clock.now(), inf)
+            facts += core.take_turns(clock.now(), inf)  # without a time limit
             if core.halted or all(vars(source).get("spent") for source in sources):
                 break
             if not core.runnable and not host.jump():
@@ -130,7 +131,7 @@ def _reason_to_leave_out(node: Node, snapshot: NodeSnapshot | None) -> str:
         return "it is async, so it may have side effects"
     if not isinstance(node, Source):
         return ""
-    if isinstance(node, AsyncSource) or type(node).seek is Source.seek:
+    if isinstance(node, AsyncSource) or type(node).seek is Source.seek:  # it has no `seek` of its own
         return "it cannot be replayed in virtual time"
     position = None if snapshot is None else snapshot.position
     try:

@@ -39,6 +39,7 @@ class Definitions:
 
         It begins with the version of Python, because each version compiles to other bytecode.
         """
+        # `global_expressions` describes the `sw.col` expressions that the code looks up by global names.
         contents_by_id = {
             subject_id: (definition.digest(self.assigned_names), definition.global_expressions)
             for subject_id, definition in self._by_subject_id.items()
@@ -53,7 +54,7 @@ class Definitions:
         return by_node
 
     def fingerprint_of(self, value: object) -> str:
-        """Return a fingerprint of the code that a value holds, without the code that this looks up by global names."""
+        """Return a fingerprint of the code that a value holds, without code that is looked up by global names."""
         return _joint_digest(self.reachable_from(value, follow_globals=False))
 
     def global_lookups(self) -> list[GlobalLookup]:

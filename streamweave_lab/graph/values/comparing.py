@@ -5,7 +5,9 @@ means the number 9 if x is a number, and "2024-03-01" means a time if x is one. 
 raises TypeError, or gives a warning through `warn_once`, which reports it once for the node that is running.
 
 In all functions, `compare` is an operator such as `operator.lt`, and `owner` is the text of the expression, for
-messages. `disambiguate_time` gives a time in the hour that the clocks repeat a fixed offset.
+messages. When the clocks go back, an hour happens twice. `disambiguate_time` replaces the zone of a time in that hour
+by a fixed offset, so that the two hours compare as different. `number_in` and `time_in` return the number or the time
+that a text shows, or None.
 """
 
 from __future__ import annotations
@@ -163,7 +165,7 @@ def _warn_never_equal(owner: object, why: str) -> None:
 
 def _to_comparable(one: Any, other: Any) -> tuple[Any, Any]:
     """Return two values in types that Python compares correctly. Raises: TypeError as `compared` says."""
-    one, other = alike(one, other)
+    one, other = alike(one, other)  # gives one type to a decimal and a float, or to a date and a time
     kinds = {kind_of_value(one), kind_of_value(other)}
     if NUMBER in kinds and (is_numeral(one) or is_numeral(other)):
         raise TypeError("a number is compared with the text of a number")
@@ -200,7 +202,7 @@ def _constants_in_type_of(value: Any, constants: frozenset[Any]) -> frozenset[An
     return frozenset(adapted)
 
 
-# The names of these two functions can be part of stored fingerprints of code, through their closures.
+# Do not rename the next two functions: checkpoints store fingerprints of code, which may include their closures' names.
 def _stand_in(constant: Any) -> Callable[[Any], Any]:
     """Return a function that takes a value, and returns the stand-in: `constant` converted to compare with it."""
     if isinstance(constant, str):
@@ -212,6 +214,7 @@ def _stand_in(constant: Any) -> Callable[[Any], Any]:
     def for_value(value: Any) -> Any:
         if isinstance(value, Decimal):
             return decimal
+        # A value that is the float32 form of the constant stands in for it, and so compares as equal.
         return value if type(value) is float and value == float32 else constant
 
     return for_value

@@ -70,6 +70,7 @@ _BESIDE_LEGEND = 90
 """The pixels of a figure's height that the legend cannot use."""
 _HINT = 'chart.figure has no points. Show the chart itself, or write chart.save("chart.html").'
 _HVPLOT_NAMES = {"xlabel": "x_axis_label", "ylabel": "y_axis_label", "xlim": "x_range", "ylim": "y_range"}
+"""Bokeh's names for options that users may know from the library hvPlot."""
 
 
 class Figure:
@@ -97,7 +98,7 @@ class Figure:
         self._document.add_root(self.plot)
         self._document.on_change(self._changed)
         self._cached_json: tuple[int, dict[str, Any]] = (-1, {})
-        """The last result of `to_json`."""
+        """The last result of `to_json`, which begins with its version; -1 before the first."""
 
     def follow(self, drawing: Drawing) -> None:
         """Give the figure the axes and the series of a drawing."""
@@ -125,7 +126,7 @@ class Figure:
         self._plan = plan
 
     def colours(self) -> list[str]:
-        """Return the colour of each series."""
+        """Return the colour of each series, or a default where the user has set something other than a text."""
         line_colours = [each[0].glyph.line_color for each in self._renderers.values()]
         return [own if isinstance(own, str) else COLOURS[place] for place, own in enumerate(line_colours)]
 
@@ -143,6 +144,7 @@ class Figure:
         return self._cached_json
 
     def _changed(self, event: Any) -> None:
+        """Count a change of the document. The hint is ignored, because `to_json` itself hides and shows it."""
         if getattr(event, "model", None) is not self._hint:
             self.version += 1
             self._on_change()
@@ -172,9 +174,8 @@ class Figure:
     def _set_axes(self, plan: Plan, drawing: Drawing) -> None:
         plot = self.plot  # `[:1]` below is the first axis or grid, if the user has not removed it
         for axis in plot.xaxis[:1]:
-            self._set_unless_user_did(
-                axis, axis_label=PlainText(text=drawing.x_label)
-            )  # else Bokeh reads $$ as mathematics
+            # Without PlainText, Bokeh would read $$ as mathematics.
+            self._set_unless_user_did(axis, axis_label=PlainText(text=drawing.x_label))
             if "Log" not in type(axis).__name__:
                 ticker, formatter = _ticks(plan)
                 self._set_unless_user_did(axis, ticker=ticker, formatter=formatter)
@@ -272,7 +273,7 @@ def _explain_bad_option(options: dict[str, Any], error: Exception) -> str:
 
 def _ticks(plan: Plan) -> tuple[Any, Any]:
     """Return the ticker and the formatter of the x axis."""
-    if plan.scale == "label":  # the page gives them the labels of each drawing
+    if plan.scale == "label":  # the browser finds the formatter by its name, and gives it each drawing's labels
         formatter = CustomJSTickFormatter(name="labels", args={"labels": []}, code='return labels[tick] ?? ""')
         return FixedTicker(name="places"), formatter
     if plan.scale == "number":

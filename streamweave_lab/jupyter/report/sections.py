@@ -17,9 +17,7 @@ from streamweave_lab.showing import duration, how_many, instant, raised_where
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import dropped_at_end, ending
 from streamweave_lab.status.explain import QUESTIONS, explain
-from streamweave_lab.status.losses import (
-    total_of,
-)
+from streamweave_lab.status.losses import total_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -48,6 +46,7 @@ def summary(status: Status, before: Sequence[ShownEnd] = ()) -> Iterator[Html]:
     times = {"Written": SYSTEM_CLOCK.wall(), "started": status.started_at, "ended": status.ended_at}
     time_texts = [f"{name} {_utc_text(at)} UTC" for name, at in times.items() if at is not None]
     if status.host == "virtual":
+        # Keep only the time of writing, because the run's own times are not real.
         time_texts[1:] = ["all times below are those of the run's virtual clock"]
     yield note(" · ".join(filter(None, [*time_texts, shards_text(status)])))
     if status.stale_seconds is not None:
@@ -59,7 +58,7 @@ def summary(status: Status, before: Sequence[ShownEnd] = ()) -> Iterator[Html]:
         yield tag("p", end.sentence, class_=tone)
     yield tag("dl", *(tag("div", tag("dt", name), tag("dd", text)) for name, text in _main_numbers(status)))
     if not end:
-        for each in explain(status).explanations:
+        for each in explain(status).explanations:  # each answers one of the QUESTIONS about the run
             if each.question != "previous" or not before:  # `before` knows more about the previous run
                 yield tag("p", tag("strong", QUESTIONS[each.question]), " ", each.sentence)
     yield from _last_bad_end(before)
@@ -75,7 +74,7 @@ def _last_bad_end(ends: Sequence[ShownEnd]) -> Iterator[Html]:
 
 
 def earlier_runs(runs: Sequence[KeptRun], left_out: int) -> Iterator[Html]:
-    """Yield how the runs before ended, and the failures of those that ended badly."""
+    """Yield how earlier runs ended, and the failures of the bad ones. `left_out` counts runs that are not shown."""
     ends = [(run, run.shown_end()) for run in reversed(runs)]
     more = f"; {how_many(left_out, 'more run')} did not fit" if left_out else ""
     yield table(
@@ -111,7 +110,7 @@ def _main_numbers(status: Status) -> Iterator[tuple[str, str]]:
         yield "Partly late", f"{partly_late:,}"
     yield "Dropped", f"{total_of(status.losses):,}"
     if status.frontier is not None:
-        yield "Frontier", instant(status.frontier)
+        yield "Frontier", instant(status.frontier)  # the event time up to which no more items are expected
     if checkpoint := status.checkpoint:
         yield (
             "Checkpoints",
@@ -272,6 +271,7 @@ def _value(setting: Setting) -> str:
 def _version_row(version: Version) -> tuple[str, ...]:
     """Return the row of one change of the settings."""
     tone = "bad" if version.outcome in ("refused", "rolled_back", "failed") else ""
+    # `restores` is the number of an earlier version whose values this change has brought back.
     outcome = f"restored {version.restores}" if version.restores and not tone else version.outcome.replace("_", " ")
     what = "\n".join([*map(str, version.changes), *version.notes])
     number = str(version.version or "")

@@ -23,7 +23,7 @@ _MAX_COPY_BYTES = 100_000
 def so_far(fold: Fold[Any, Any], accumulator: Any, bounds: tuple[float, float] | None = None) -> Held:
     """Return a fold's current result, with its item count and calculation if known.
 
-    `bounds` are those of its window.
+    `bounds` are the start and the end of the accumulator's window, if it has one.
     """
     if not fold.parts:
         return Held(_result(fold, accumulator), bounds, _item_count(fold, accumulator), _calculation(fold, accumulator))

@@ -14,6 +14,10 @@ used ("touch"), so that a checkpoint can write only those. A snapshot is a dict 
 
 A run may have several shards, each a copy of the graph for a part of the keys. When their number changes, `_dealt`
 splits the old snapshots by key.
+
+From the base classes come `_key_expiry`, which forgets idle keys (None without `expire_after`), and `holds`, the count
+of items that wait in the node. `clock` is the run's clock. `_clock` is the node's clock: the time of day, except that
+it never goes back.
 """
 
 from __future__ import annotations
@@ -48,8 +52,10 @@ class KeyedStepState(ExpiringNode, HoldingNode):
     """The values of each key, by the name of their PerKey; None before `opened`."""
     _per_key_tables: Mapping[str, KeyedTable] = MappingProxyType({})
     _keys_used: list[Any] | None = None
-    """The keys that hooks have had, and that are not yet touched in the tables; None before the first snapshot."""
-    _hooks_that_touch = ("restore",)  # other hooks reach the values only by PerKey and `kept`
+    """The keys that hooks were called for, until they are touched in the tables; None before the first snapshot."""
+    # If a user overrides one of these hooks, it may change values unnoticed, so checkpoints write all keys.
+    # Other hooks reach the values only through PerKey and the property `kept`, which both tell the tables.
+    _hooks_that_touch = ("restore",)
 
     def opened(self) -> None:
         """Start without keys and timers."""
@@ -66,7 +72,7 @@ class KeyedStepState(ExpiringNode, HoldingNode):
         self._clock = WallTime(self)
 
     def gathered(self, parts: Sequence[Any]) -> Any:
-        """Return a node whose `kept` has the keys of several shards."""
+        """Return a node with the values of all `parts`, which are this node's copies on several shards."""
         merged = super().gathered(parts)
         values = {
             name: {key: value for part in parts for key, value in part._values[name].items()}
@@ -103,7 +109,7 @@ class KeyedStepState(ExpiringNode, HoldingNode):
         if self._key_expiry:
             self._key_expiry.restore(state.get("ages"), chain(*values.values()))
         self._timers = Timers(state["timers"])
-        # Another process may have another clock. What counts is the time that has passed, unless that is negative.
+        # Convert the timeouts to this process's clock. Each keeps the time that it had left, less the downtime.
         saved_now, saved_wall = state["clock"]
         now = self._clock.now()
         downtime = max(0.0, self.clock.wall() - saved_wall)
@@ -138,11 +144,13 @@ class KeyedStepState(ExpiringNode, HoldingNode):
                 self._clock.wake_at(due)
 
     def _keep_values(self, values: dict[str, dict[Any, Any]]) -> None:
+        """Make `values` the node's state, with a new table for each PerKey."""
         self._values = values
         self._per_key_tables = {name: KeyedTable(by_key) for name, by_key in values.items()}
         self._keys_used = None
 
     def _state_tables(self) -> Sequence[Table]:
+        """Return all tables for a checkpoint, after telling them which keys were used."""
         self._touch_keys_used()
         ages = (self._key_expiry.ages,) if self._key_expiry else ()
         return (*self._per_key_tables.values(), self._timers.table, self._timeouts.table, *ages)

@@ -1,8 +1,10 @@
 """Lookup: adds to each row the columns that a fixed table has for its key.
 
-The table is indexed once, in a `LookupTable`. The base class `RowStep` calls `_new_row` for each item, or
-`_new_columns` for a batch that arrives as whole columns; `_fields_needed` and `_fields_before` tell the engine which
-columns to read.
+The table is indexed once, in a `LookupTable`: its `places` has the row's index for each key, and `added` has the cells
+of the columns to add.
+
+The base class `RowStep` calls `_new_row` for each item, or `_new_columns` for a batch that arrives as whole columns.
+`_fields_needed` and `_fields_before` tell the engine which columns to read.
 
 The only state is the count of unmatched items. If the run has several shards (copies of the graph), `gathered` adds
 their counts up for the user, and `_dealt` moves them when the number of shards changes.
@@ -56,6 +58,7 @@ class Lookup(RowStep, Divisible):
         self._table_on = self._on if table_on is None else self._key_names("table_on", table_on)
         if len(self._on) != len(self._table_on):
             raise GraphError(f"{self!r}: on= and table_on= need equally many names, not {show(on)}, {show(table_on)}")
+        # `picker` makes a function that reads these fields of an item. Its first two arguments are for error messages.
         self._key = picker(self, "on", self._on if len(self._on) > 1 else self._on[0])
         self._table = LookupTable(self, table, self._table_on)
         if clashing := [each for each in self._on if each in self._table.added]:
@@ -76,7 +79,7 @@ class Lookup(RowStep, Divisible):
 
     @property
     def unmatched(self) -> int:
-        """How many items found no row, also before a resume. Raises: NotRunningError on a drawing."""
+        """How many items found no row, also before a resume. Raises: NotRunningError outside a run."""
         if self._unmatched is None:
             raise NotRunningError(self.name, "unmatched")
         return self._unmatched
@@ -103,7 +106,7 @@ class Lookup(RowStep, Divisible):
 
     def _check_kind(self, key: Any) -> None:
         """Warn once if a key without a match is of another kind than all keys of the table."""
-        if self._has_warned or join_key(key) is None:
+        if self._has_warned or join_key(key) is None:  # None: the key is missing
             return
         reasons = [never_equal(key, example) for example in self._table.key_examples]
         if reasons and all(reasons):
@@ -119,6 +122,7 @@ class Lookup(RowStep, Divisible):
         return frozenset(self._on)
 
     def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
+        """Return which of the fields that `later` nodes need must be in this node's input."""
         return later.difference(self._table.added)
 
     def _new_columns(self, columns: Any) -> Any:
@@ -146,7 +150,8 @@ class Lookup(RowStep, Divisible):
     def restore(self, state: dict[str, int]) -> None:
         """Continue counting, and warn if the table has changed."""
         self._unmatched = state["unmatched"]
-        is_running = self._outbox is not None  # `run["name"]` of a cluster restores a node only to look at it
+        # Only a node in a run has an outbox. `run["name"]` of a cluster restores a node just to look at it.
+        is_running = self._outbox is not None
         if is_running and state["table"] != self._table.checksum:
             message = (
                 f"{self.name}: its table has changed since the checkpoint; earlier items keep the values of the old "
@@ -156,7 +161,7 @@ class Lookup(RowStep, Divisible):
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         merged = states[0] | {"unmatched": sum(state["unmatched"] for state in states)}
-        return deal.to_first(merged, None)
+        return deal.to_first(merged, empty=None)  # the other shards get no state
 
 
 def _listed(names: Sequence[str]) -> str:

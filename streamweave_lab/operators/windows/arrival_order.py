@@ -19,7 +19,7 @@ from streamweave_lab.operators.windows.window_state import WindowOptions
 
 
 def folds_by_arrival(how: object) -> list[str]:
-    """Return the names of the folds in `how` whose result depends on the order of arrival."""
+    """Return the names of the aggregates (*folds*) in a Window's `how` whose result depends on arrival order."""
     if not isinstance(how, Fold):
         return []
     folds = how.parts.values() if how.parts else [how]  # a fold with parts stands for several aggregates
@@ -43,7 +43,8 @@ class ArrivalOrder:
     """Watches the items of tumbling or sliding windows. It is false once it has warned, so callers can skip it.
 
     It keeps the newest event time of each key in each interval. An interval is a stretch of time whose items all have
-    the same windows: a tumbling window, or a cell of sliding ones. None of this is saved in checkpoints.
+    the same windows: a tumbling window, or the `cell` between two neighbouring bounds of sliding windows. None of this
+    is saved in checkpoints.
     """
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
@@ -96,15 +97,15 @@ class ArrivalOrder:
     def closes(self, time: float) -> float:
         """Return the watermark from which on an item of this time is late."""
         _, last_end = self._size.bounds(time)
-        return last_end + self._options.allowed_lateness + self._options.wait  # final=True puts the lateness in `wait`
+        # With final=True, the user's allowed lateness is in `wait` instead.
+        return last_end + self._options.allowed_lateness + self._options.wait
 
     def advance(self, frontier: float) -> None:
         """Forget the intervals whose windows are closed."""
         self.frontier = frontier
         while self._newest_by_interval:
-            start = next(
-                iter(self._newest_by_interval)
-            )  # the interval that was opened first, which is usually the earliest
+            # Take the interval that was opened first, which is usually the earliest.
+            start = next(iter(self._newest_by_interval))
             if self.closes(start) > frontier:
                 return
             del self._newest_by_interval[start]

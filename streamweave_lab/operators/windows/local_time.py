@@ -1,9 +1,10 @@
 """The starts and ends of windows that follow the clocks of a time zone, for `Tumbling(zone=…)` and `Calendar`.
 
-An instant is seconds since 1970 in UTC. The local clock shows `instant + UTC offset`, and that reading, divided by the
-length of a window, gives the window's number. The hard part is a change of the clocks. When they go back from 03:00 to
-02:00, a window of an hour or less happens twice, and a longer one grows: the day has 25 hours. When they jump over the
-start of a window, it begins at the jump.
+An instant is seconds since 1970 in UTC. A *shift* is how many seconds the local clock is ahead of UTC. That clock's
+*reading* is `instant + shift`, which, divided by the length of a window, gives the window's number.
+
+The hard part is a change of the clocks. When they go back from 03:00 to 02:00, a window of an hour or less happens
+twice, and a longer one grows: the day has 25 hours. When they jump over the start of a window, it begins at the jump.
 
 `zoneinfo` does not list when clocks change, so changes are found by bisection. That assumes at most one in two days.
 """
@@ -74,7 +75,7 @@ class LocalWindows:
     def _long_bounds(self, instant: int) -> tuple[int, int]:
         """Return the bounds of a window that begins only once, so that a repeated midnight does not split a day."""
         number, _ = self._position(instant)
-        while (end := self._first_reached(number + 1)) <= instant:
+        while (end := self._first_reached(number + 1)) <= instant:  # the clock has gone back across a start
             number += 1
         return self._first_reached(number), end
 
@@ -86,7 +87,7 @@ class LocalWindows:
         if self._utc_offset(reading - shift_before) == shift_before:  # the clock shows it before any change
             return reading - shift_before
         change = self._find_clock_change(reading - _DAY, reading + _DAY)
-        return max(change, reading - shift_after)
+        return max(change, reading - shift_after)  # the change itself, if the clock jumps over the reading
 
     def _reading_at_start(self, number: int) -> int:
         """Return what the clock shows when a window begins, in seconds since it showed 1970-01-01."""

@@ -40,7 +40,7 @@ from streamweave_lab.operators.windows.window_state import (
 class ProcessingTimeState(WindowState):
     """Has one open window or none, and a wakeup for its end."""
 
-    dealt = staticmethod(dealing.clock_windows)
+    dealt = staticmethod(dealing.clock_windows)  # divides snapshots by key, for a resume on another number of shards
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
         super().__init__(node, options)
@@ -64,6 +64,7 @@ class ProcessingTimeState(WindowState):
         initial = self.fold.initial
         self._start = start
         self._end = end
+        # Early results are sent before the window ends, for the keys that have changed. So these must be tracked.
         self._panes: Accumulators = TrackedAccumulators(initial) if self.options.early else Accumulators(initial)
         self._table = KeyedTable(self._panes, save=self.fold.save)
         """Tracks which keys were "touched" (changed), so that a checkpoint can write only those."""
@@ -79,7 +80,7 @@ class ProcessingTimeState(WindowState):
             # Not before the end of the last one: a wakeup may be slightly early, and no window may be sent twice.
             self._open(*self._bounds(max(self._wall_time.now(), self._sent_until)))
             self._set_wakeup()
-        key = touching(self._table, self.options.key)
+        key = touching(self._table, self.options.key)  # gives an item's key, and notes it in the table as changed
         step = self.fold.step
         panes = self._panes
         times = batch.times
@@ -118,7 +119,7 @@ class ProcessingTimeState(WindowState):
         return len(self._panes)
 
     def frontier_out(self, frontier: float) -> float:
-        """Return the frontier, or the latest event time in the open window, which its results will have at least."""
+        """Return the frontier to pass on. It stays at the open window's latest event time, which its results need."""
         if self._panes and self._latest_event_time > -inf:
             frontier = min(frontier, self._latest_event_time)
         self._promised = max(self._promised, frontier)
@@ -188,6 +189,7 @@ class ProcessingTimeState(WindowState):
     def _send_open_window(self) -> None:
         """Send the open window, and then free its panes in small steps."""
         panes = self._panes
+        # `counting_down` yields the panes, and takes their items off `node.holds` as it goes.
         due = self.counting_down(panes, self._start, self._end, self._time_of_results(), self._item_count)
         self._open_none()
         self.send_in_turns(chain(due, free(panes)), len(panes))

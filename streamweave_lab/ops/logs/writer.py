@@ -58,7 +58,7 @@ class Writer(Generic[T]):
         """Lost records that a loss record in the log already accounts for."""
         self._closed = False
         self.reports_failure = True
-        """Whether to say so on stderr if the next line cannot be written."""
+        """Whether to report on stderr that a record cannot be written. Only the first failure is reported."""
         self._counter_lock = threading.Lock()
         self._thread = threading.Thread(target=self._write_until_closed, name=f"streamweave log to {name}", daemon=True)
         self._thread.start()

@@ -3,6 +3,9 @@
 The chart's `Plan` names the columns: `x`, one or more `y`, and `by`, whose distinct values are the *groups*. Each group
 and `y` column is one *series*. The chart's reader calls `Points.add`; the code that thins points or makes bars reads
 them with `Points.at`. A time window may send a corrected result, whose point then replaces the earlier one.
+
+A point's *place* is its index among all points. A row's *identity* is what a corrected result has in common with the
+row that it replaces.
 """
 
 from __future__ import annotations
@@ -39,7 +42,7 @@ class PointArrays(NamedTuple):
     """The index of each among all points of the chart."""
 
     def take(self, which: Any) -> PointArrays:
-        """Return the points at these places, or where a mask is true."""
+        """Return the points at these indexes of the arrays, or where a mask is true."""
         return PointArrays(self.series[which], self.x[which], self.y[which], self.place[which])
 
 
@@ -96,7 +99,7 @@ def hashable(value: Any) -> Any:
 class Points:
     """One point for each row and each `y`, in the order of their arrival. Points are only added, or marked replaced.
 
-    The series of a point is the number of its group times the number of `y` columns, plus the place of its `y`.
+    The series of a point is the number of its group times the number of `y` columns, plus the index of its `y`.
     """
 
     def __init__(self, plan: Plan, secrets: Secrets, labels: Codes | None = None) -> None:
@@ -111,7 +114,7 @@ class Points:
         self.rows = 0
         """How many rows were added, including those that are left out."""
         self.left_out: Counter[str] = Counter()
-        """How many rows are left out because of their "series" or their "x", and how many values of "y"."""
+        """Counts by reason: rows beyond the limit of "series", rows without a usable "x", and unusable "y" values."""
         self.replaced: list[tuple[int, int]] = []
         """The index and the former series of each point that was replaced."""
         # Unlike those of numpy, these arrays grow without being copied.
@@ -152,8 +155,8 @@ class Points:
         self.rows += rows
         kept = (groups >= 0) & ~np.isnan(x)
         if lost := rows - int(np.count_nonzero(kept)):
-            unknown = int(np.count_nonzero(groups < 0))
-            self.left_out.update(series=unknown, x=lost - unknown)
+            beyond_limit = int(np.count_nonzero(groups < 0))
+            self.left_out.update(series=beyond_limit, x=lost - beyond_limit)
             groups, x, ys = groups[kept], x[kept], [y[kept] for y in ys]
         first, y = len(self), ys[0]
         if self.per_row > 1:  # from here on, the arrays have an entry for each point, and `groups` has its series
@@ -189,6 +192,7 @@ class Points:
         return numbers(column(plan.x), self._secrets)[0]
 
     def _y_of(self, column: list[Any]) -> Floats:
+        """Return a column as floats, and count the values that cannot be drawn, such as text."""
         floats, unfit = numbers(column, self._secrets)
         self.left_out["y"] += unfit
         return floats

@@ -108,20 +108,24 @@ class JSONArray(RecordSource):
         self.types = types
         self.encoding = encoding
         self.date_format = date_format
+        # A default could hide a missing field, so the reader then samples the first files before it reads any.
         self._samples_first_files = has_defaults(types)
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
+        """Yield the elements of one file in batches, always from its beginning. `name` and `start` are not used."""
         keys = self.key.split(".") if isinstance(self.key, str) else list(self.key or ())
         rows = JSONRows(self.types, content.added_columns, JSONDates(self.types, self.time, self.date_format))
         with closing(content.chunks(stop)) as chunks:
             document = _Document(chunks, content.name, self.encoding, rows)
             document.enter(keys)
+            # `_findings` holds what the source has learned about the format, and its warnings, for all files.
             rows.learn_dates(document.texts_ahead(), self._findings, content.name)
             for records in document.elements():
+                # For the run's progress: so many records were in so many bytes.
                 content.estimate_records(records.first + len(records.items), document.offset)
                 if document.first_texts:
                     sample = "\n".join(text.replace("\n", " ") for text in document.first_texts)
-                    rows.inspect(sample, self._findings, content.name)
+                    rows.inspect(sample, self._findings, content.name)  # warns of repeated or renamed keys
                     document.first_texts.clear()
                 yield records
                 document.batch_size = min(_BATCH_SIZE, content.max_records_at_once)
@@ -142,6 +146,7 @@ class _Document:
         """The texts of the first elements."""
         self._head = b""
         """The first bytes of the file, which show its encoding, or its real format if it is not JSON."""
+        # `detect_encoding` needs four bytes. Without "-sig", a byte order mark stays in the text for `enter` to skip.
         while len(self._head) < 4 and (chunk := next(chunks, b"")):
             self._head += chunk
         self._encoding = encoding or json.detect_encoding(self._head).removesuffix("-sig")
@@ -149,7 +154,7 @@ class _Document:
             self._counted(chain([self._head], chunks)), self._encoding, "surrogateescape"
         )
         self._buffer = ""
-        """The buffer of decoded text."""
+        """The decoded text around the position."""
         self._index = 0
         """The position, as an index into the buffer."""
         self._elements_read = 0
@@ -274,7 +279,7 @@ class _Document:
         except ValueError as error:
             refused = text
             with suppress(ValueError):
-                refused = _UNTYPED.item(text)
+                refused = _UNTYPED.item(text)  # valid JSON that does not fit `types` leaves as plain values
             return bad_record(refused, f"{self._name}, element {number}: {error}")
 
     def _next_element(self) -> Any:
@@ -283,7 +288,7 @@ class _Document:
         place = f"{self._name}, element {self._elements_read + 1}"
         if not self._accept(",") and self._peek() != "]":
             raise ValueError(f'{place}: a "}}" closes nothing, so the rest cannot be read; repair the file')
-        raw = text.encode("utf-8", "surrogateescape")
+        raw = text.encode("utf-8", "surrogateescape")  # bytes that could not be decoded come back, and fail below
         self._checksum = zlib.crc32(raw, self._checksum)
         try:
             text = raw.decode()

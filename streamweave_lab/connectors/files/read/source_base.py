@@ -71,11 +71,13 @@ class FileSourceBase(InSplits[T], Divisible):
     _count_at = -inf
     """When the next count may begin, by the run's clock."""
     _partition_types: PartitionTypes | None = None
+    """The types of *folder columns*, whose values come from folder names such as `month=7`."""
     _notices: Notices | None = None
+    """Tells the user of files that are left out."""
     _outputs: tuple[Path, ...] = ()
-    """The files that its graph writes."""
+    """The files that the source's graph writes."""
     _texts_in_code: frozenset[str] = frozenset()
-    """The string constants of its graph's functions."""
+    """The string constants in the functions of that graph."""
 
     def __init__(
         self,
@@ -115,10 +117,11 @@ class FileSourceBase(InSplits[T], Divisible):
         """The working directory in which the source was made, if a path is relative."""
         self._base = Path()
         """The folder at which relative paths begin. Only a worker changes it."""
-        self._has_several = self._files.is_multi_file
+        self._has_several = self._files.is_multi_file  # whether there can be more than one file
         self._files.check()
 
     def _new_reader(self, files: FileSet, splits: Splits) -> Reader:
+        """Return the reader for this format, which puts the items of `files` into `splits`."""
         raise NotImplementedError
 
     # --- Its files ---
@@ -133,13 +136,14 @@ class FileSourceBase(InSplits[T], Divisible):
             FolderRule(self._class_names, self._reads_subfolders, self._outputs),
             self.partitions,
             self.file_column,
-            self._part,
+            self._part,  # which share of the files this copy reads; None for all
             self.follow,
             keeps_logs_together=self.follow and self._follows_logs,
         )
 
     @property
     def _class_names(self) -> tuple[str, ...]:
+        """The names of this class and its bases, by which the format is recognized without importing subclasses."""
         return tuple(kind.__name__ for kind in type(self).__mro__)
 
     @property
@@ -149,20 +153,21 @@ class FileSourceBase(InSplits[T], Divisible):
     @property
     def _converts_texts(self) -> bool:
         """Whether the parser converts folder columns such as `month=7` itself, like any other cell."""
+        # Subclasses keep the user's `types=` under one of two names.
         types = getattr(self, "types", getattr(self, "_types", None))
         if "XLSX" in self._class_names:
             return types is not None
         return "CSV" in self._class_names or isinstance(types, type)
 
     def _conflicts_with(self, nodes: Sequence[Node]) -> Iterable[str]:
-        """Report no conflicts, but use this check of the whole graph to note two facts about it.
+        """Note two facts about the graph, and report no conflicts. The graph's check calls this with all its nodes.
 
         The files that the graph writes are left out of a folder, and the texts in its functions affect the types of
         folder columns. They are noted now, because a worker may get only a part of the graph.
         """
         if self._has_several:
             sinks = [node for node in nodes if isinstance(node, Sink) and isinstance(vars(node).get("path"), Path)]
-            if self._reads_subfolders:  # the file may be input too, and then its sink refuses to start
+            if self._reads_subfolders:  # a file that a sink would replace may be input; the sink then refuses to start
                 sinks = [sink for sink in sinks if getattr(sink, "mode", None) != "replace"]
             self._outputs = tuple(map(_output_of, sinks))
         if (self._has_several or self.partitions) and not self._converts_texts:
@@ -195,6 +200,7 @@ class FileSourceBase(InSplits[T], Divisible):
 
     @property
     def _quiet_seconds(self) -> float:
+        """For how long a file without new items holds back the event time of the source."""
         return _DEFAULT_IDLE_SECONDS if self.idle_after is None else self.idle_after
 
     def _is_known_to_end(self) -> bool:
@@ -247,6 +253,7 @@ class FileSourceBase(InSplits[T], Divisible):
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         """Redistribute the saved states of the old shards, and return the state of each new shard."""
+        # The state of a single file has an "offset". With a "skip", the position is only a count of items.
         is_of_one_file = any("offset" in state and "files" not in state for state in states)
         if is_of_one_file or not self._has_several or any(state.get("skip") for state in states):
             raise StateError(
@@ -265,8 +272,9 @@ class FileSourceBase(InSplits[T], Divisible):
         self._skip = skip
         self._sent_before = position - skip  # the items that the new reader will not read again
         self._has_several = files.is_multi_file
-        self._findings = Findings(state and state.get("findings"))
-        # A checkpoint of an earlier version has no types, and the state of later nodes has these columns as text.
+        self._findings = Findings(state and state.get("findings"))  # what is learned about the format, and warnings
+        # A checkpoint of an earlier version lacks "partitions". Folder columns then stay text, because the state of
+        # later nodes has them as text.
         partition_kinds = {} if state is None else state.get("partitions")
         self._partition_types = None
         if partition_kinds is not None and (self._has_several or self.partitions) and not self._converts_texts:
@@ -318,7 +326,8 @@ class FileSourceBase(InSplits[T], Divisible):
                     return
         except StopIteration as counted:
             self._counting = None
-            if counted.value is not None:
+            if counted.value is not None:  # about how many items are not read yet
+                # The items of the current merge stay in their splits until it ends, also those that were sent.
                 queued = sum(len(split.items) for split in splits.all) - splits.merge.sent
                 self.backlog = ceil(counted.value) + queued
         except Exception:  # reading meets the same error, and reports it

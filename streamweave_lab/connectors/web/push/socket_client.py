@@ -89,6 +89,7 @@ def connected(server: WebServer, greetings: Sequence[str | bytes], **options: An
 
 
 def _connect_error(server: WebServer, error: Exception) -> Exception:
+    """Return the AwayError or ServerError for a failed attempt to connect."""
     if (refusal := tls_error(error, str(server))) is not None:
         return refusal
     if isinstance(error, TimeoutError):
@@ -105,15 +106,16 @@ def error_for_close(node: Greeting, closed: ConnectionClosed, *, connected_at: f
     """Return the AwayError or ServerError for a connection that has ended.
 
     Servers use the same close codes for a wrong password and for a client that is too slow or too eager. So a refusal
-    is final only if it comes right after connecting. If an earlier connection has logged in, it must also come again
-    and again, as it does for a token that has expired. The node keeps that count, which begins at 0.
+    is final only if it comes right after connecting, and `node._refusals_left` is 0. That count begins at 0, and is
+    refilled by each connection that lasts. After such a login, only repeated refusals are final, as for an expired
+    token.
     """
     server = node.server
     is_early = SYSTEM_CLOCK.now() - connected_at < _LOGIN_SECONDS
     if not is_early:
         node._refusals_left = _MAX_REFUSALS
-    frame = closed.rcvd
-    we_closed_first = closed.rcvd_then_sent is False
+    frame = closed.rcvd  # the server's close frame
+    we_closed_first = closed.rcvd_then_sent is False  # it is None unless both sides have sent a close frame
     if frame is None or we_closed_first:
         return AwayError(f"the connection to {server} was lost", backoff=True)
     reason = "".join(filter(str.isprintable, node._hide_secrets(frame.reason)))
@@ -139,14 +141,15 @@ def listen(source: WebSocket[Any], inbox: Inbox, position: int | None) -> None:
         connected_at = SYSTEM_CLOCK.now()
         inbox.on_close(connection.close)  # closing is quick only because this thread goes on receiving
         gap = None if position is None else f"what {server} has sent between two connections is missing, if anything"
-        inbox.put([Arrival(position or 0, gap=gap)])
-        for number in count((position or 0) + 1):
+        inbox.put([Arrival(position or 0, gap=gap)])  # no message: it only sets the position, and reports the gap
+        for number in count((position or 0) + 1):  # a message's number is both its position and its id
             try:
                 payload = _next_message(connection, server)
             except ConnectionClosed as closed:
                 we_closed_first = not closed.rcvd_then_sent
                 if we_closed_first and closed.sent and closed.sent.code == CloseCode.MESSAGE_TOO_BIG:
-                    inbox.put([Arrival(number, b"", SYSTEM_CLOCK.wall(), str(server), number, is_too_large=True)])
+                    now = SYSTEM_CLOCK.wall()
+                    inbox.put([Arrival(number, b"", now, topic=str(server), id=number, is_too_large=True)])
                 raise error_for_close(source, closed, connected_at=connected_at) from None
             inbox.put([Arrival(number, payload, SYSTEM_CLOCK.wall(), server.address, number)])
 

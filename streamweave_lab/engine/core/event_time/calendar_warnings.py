@@ -38,7 +38,7 @@ class _Windows(NamedTuple):
     name: str
     size: Tumbling | Sliding
     starts: Tumbling
-    """Windows that reach from each start of these windows to the next."""
+    """Tumbling windows with the same starts: `size` itself, or for sliding windows one of the length `every`."""
     zone_before: tzinfo | None
     """The zone of a window node upstream, whose results this node gets."""
 
@@ -50,12 +50,14 @@ class CalendarWarnings:
         downstream = list(_windows_after(source.name, edges))
         self._from_thursday = [each for each in downstream if _begins_on_thursday(each)]
         self._in_utc = [each for each in downstream if _depends_on_zone(each)]
+        # The source's `time` is the name of a field, perhaps with a zone, or else a function. For a function, the
+        # source's `zone=` is known only if that zone changes its clocks.
         named = named_time_of(source.time)
         self._zone = changing_zone_of(source.time) if named is None else named.zone
         self._reads_zone_from_items = self._zone is None
         """Whether the source names no zone, so that it must be read from the items."""
         self._zone_read_at = inf
-        """The event time of the item from which it was last read."""
+        """The event time of the item from which the zone was last read; infinity before the first."""
 
     def __bool__(self) -> bool:
         return bool(self._from_thursday or self._in_utc)
@@ -94,6 +96,7 @@ def _windows_after(source: str, edges: Sequence[Edge]) -> Iterator[_Windows]:
 
 def _size_of(node: Node) -> Tumbling | Sliding | None:
     """Return the size of a Window or a WindowJoin. Other nodes have intervals too, but their results show none."""
+    # `cut_short_at_end` marks nodes with open results, such as windows. A node's rule for late items has its size.
     rule = late_rule_of(node) if node.cut_short_at_end else None
     return rule.size if rule is not None and isinstance(rule.size, Tumbling | Sliding) else None
 
@@ -115,6 +118,7 @@ def _depends_on_zone(windows: _Windows) -> bool:
     """Return whether windows lack a zone, line up with days, and are long enough for a zone to move them."""
     step = windows.starts.seconds
     lines_up = step % DAY == 0 or DAY % step == 0
+    # Zones differ by multiples of ZONE_GRAIN, 15 minutes. So they cannot move windows whose step divides that.
     return windows.starts.zone is None and lines_up and ZONE_GRAIN % step != 0
 
 
@@ -140,7 +144,7 @@ def _zone_in(item: Any, time: float) -> tzinfo | None:
 
 
 def _offset_that_matters(starts: Tumbling, zone: tzinfo, times: Sequence[float]) -> float:
-    """Return how far the zone is ahead of UTC at a time whose window it would change; 0 if it changes none."""
+    """Return the zone's offset from UTC in seconds, if it moves one of `times` into another window; else 0."""
     with suppress(ValueError, OverflowError, OSError):  # a time that no datetime can hold
         offsets_line_up = all(_offset(zone, time) % starts.seconds == 0 for time in (times[0], times[-1]))
         no_clock_change_matters = zone is UTC or starts.seconds <= _HOUR or abs(times[-1] - times[0]) < _SEASON

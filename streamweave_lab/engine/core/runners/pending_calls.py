@@ -1,8 +1,11 @@
 """Watch the calls that a node is waiting for: end those that pass its `timeout=`, and report those that hang.
 
-A runner that awaits calls, or has threads or processes make them, owns one `CallWatch`. A call hangs when it has taken
-much longer than is usual for its node, or goes on long after its timeout. That is only reported; the call is left
-alone. To know what is usual, the watch remembers the recent periods of slow calls.
+A *runner* is the engine's driver of one node. If it awaits calls, or has threads or processes make them, it owns one
+`CallWatch`. The watch reads the runner's counts of calls that have ended (`done`) and that go on (`in_flight`).
+
+A call hangs when it has taken much longer than is usual for its node, and at least HANGS_SECONDS, or when it goes on
+long after its timeout. That is only reported; the call is left alone. To know what is usual, the watch remembers the
+recent periods of slow calls.
 """
 
 from __future__ import annotations
@@ -28,7 +31,10 @@ _FORGET_CALLS = 1000
 _FORGET_SECONDS = 3600.0
 """A slow call is forgotten when both so many calls and so many seconds have passed."""
 MOST_ABANDONED = 100
-"""So many calls of a node may go on after their timeout. A further one is not replaced, and counts as hanging."""
+"""A runner starts new calls in the place of at most so many that go on after their timeout.
+
+A further one keeps its place, and counts as hanging.
+"""
 _TICK = 1e-6
 """The event loop may call up to one tick of the clock too early."""
 
@@ -119,7 +125,7 @@ class CallWatch:
         """Learn from a call that took more than SLOW_SECONDS, and is no longer under way."""
         now, periods = self._core.clock.now(), self._slow_periods
         self._slow_calls += items
-        if not periods or began >= periods[-1].ended:
+        if not periods or began >= periods[-1].ended:  # the call does not overlap the last period
             periods.append(_SlowPeriod(now - began, now, self._runner.done))
         elif now - began > periods[-1].seconds:
             periods[-1] = periods[-1]._replace(seconds=now - began)
@@ -157,7 +163,9 @@ class CallWatch:
             return
         due = [when for when in (self._end_overdue(now), self._find_hang(now)) if when is not None]
         if self.hang is None and self._runner.in_flight:
-            due.append(inf)  # a call may begin in another thread, which cannot set the timer
+            # Keep the timer running, because a call may begin in another thread, which cannot set it. The `min` below
+            # turns infinity into the usual interval.
+            due.append(inf)
         if due:
             self._check_at(min(*due, now + (self.timeout or HANGS_SECONDS)))
 

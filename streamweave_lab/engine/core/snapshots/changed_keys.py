@@ -56,12 +56,14 @@ class _Log:
         self.is_broken = False
         """Whether some changes could not be saved, so that later ones are useless."""
         self._base_keys = keys
+        """How many keys the base has."""
         self._base_bytes = 0
         """The size of the base; 0 until it is packed."""
 
     def should_be_replaced(self, tables: Sequence[Table]) -> bool:
         """Return whether to begin a new log: the changes outweigh the base, or most keys are gone or new."""
         keys = sum(map(len, tables))
+        # A table that does not note its changes is written whole, so its keys count as new.
         tracked_keys = sum(len(table) for table in tables if table.notes_changes)
         has_grown = self._base_bytes > 0 and self._cost() > 2 * self._base_bytes
         are_most_gone = 2 * keys < self._base_keys
@@ -92,6 +94,7 @@ class LoggedState:
     frames: deque[Frame]
     """The frames that this state adds to the log. Packing takes them away."""
     pieces: Pieces | None = None
+    """The log up to and including this state; None until it is packed. Its `new` pieces are not in the store yet."""
 
     def encoded(self, whole: dict[str, Any], version: int) -> EncodedState:
         """Return the node's checkpoint entry `whole` for the store, with this as its "state".
@@ -143,6 +146,7 @@ class StateLog:
         if not isinstance(node, HasTables) or node.pickled_state:
             return False
         follows_commits = isinstance(node, Committing) or hasattr(node, "after_commit")
+        # In these hooks, a user's own code could change a table without noting the key.
         return not follows_commits and users_hook(node, ("snapshot", *node._hooks_that_touch)) is None
 
     def taking(self) -> Generator[None, None, Any]:
@@ -200,7 +204,7 @@ def _add_table(log: _Log, table: Table, frames: deque[Frame]) -> Generator[None,
 
 
 def _checked(changes: Iterable[Change]) -> Iterator[Change]:
-    """Yield the changes. Raises: _UnequalKeyError."""
+    """Yield the changes. Raises: _UnequalKeyError if a key differs from itself after encoding and decoding."""
     for kind, keys in changes:
         if not _PLAIN_KEYS.issuperset(map(type, keys)) and decode(encode(keys)) != keys:
             raise _UnequalKeyError
@@ -215,13 +219,13 @@ def _encode_changes(table: Table, number: int, changes: Iterable[Change], frames
         while done < len(keys):
             frame_keys = [*keys[done : done + keys_per_frame]]
             values = [] if kind == "remove" else table.values_of(frame_keys)
-            if table.save is not None:
+            if table.save is not None:  # it turns a value into plain data
                 for at in range(0, len(values), SAVED_AT_ONCE):  # a user's `save` may be slow, also for light values
                     values[at : at + SAVED_AT_ONCE] = map(table.save, values[at : at + SAVED_AT_ONCE])
                     yield
             if is_lighter((frame_keys, values), _FRAME_WEIGHT):
                 frames.append(Frame(kind, number, encode([frame_keys, values])))
-                keys_per_frame = max(keys_per_frame, len(frame_keys) + 1 + len(frame_keys) // 4)
+                keys_per_frame = max(keys_per_frame, len(frame_keys) + 1 + len(frame_keys) // 4)  # a quarter more
             elif len(frame_keys) > 1:  # too heavy, so try again with fewer keys
                 keys_per_frame = len(frame_keys) // 2
                 yield

@@ -46,7 +46,7 @@ class Stacks:
         """The slices that have got items after a window with them was merged. The caller must add these."""
 
     def merging(self, window: int) -> Generator[None, None, list[tuple[Any, Entry]]]:
-        """Return the keys of a window in the order in which they arrived, each with its Entry. Do not change these."""
+        """Return the keys of the window with this number, in arrival order, each with its Entry. Do not change them."""
         grid, front, back = self._slices.grid, self._front, self._back
         low = window * grid.stride
         high = low + grid.width  # the window has the slices from `low` to before `high`

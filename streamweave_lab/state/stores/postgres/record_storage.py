@@ -55,7 +55,7 @@ class PostgresRecordStorage:
             db.execute("DELETE FROM streamweave_record WHERE page = ?", (name,))
 
     def free_bytes(self) -> None:
-        """Return None: the server does not tell."""
+        """Return None, because the server does not tell how much space is free."""
 
     def close(self) -> None:
         """Close the connection."""
