@@ -1,8 +1,9 @@
 """MemoryLog: stands in for the store when all shards run in one process, as in `run_to_end(shards=…)`.
 
-A shard commits the snapshots of its nodes together with its *blocks*, numbered groups of items for other shards. A
-block stays here until a commit of its receiver says that it was read. `commit` serves the shards' writers, and `new`
-their `Receive` nodes. On real workers, `ShardLog` and `BlockReader` do the same in a database.
+A shard is a copy of the graph that handles a part of the keys. With `commit`, it saves the snapshots of its nodes
+together with its *blocks*: numbered groups of items that it sends along an edge to other shards. A receiving shard
+fetches blocks with `new`, and they stay here until its own commit says that they were read. On real workers, `ShardLog`
+and `BlockReader` do the same in a database.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ class MemoryLog:
 
     def __init__(self) -> None:
         self.epochs: dict[int, int] = {}
-        """By shard: how often it was taken over. Only a commit with the present epoch is accepted."""
+        """By shard: its epoch, the number of calls of `take_over`. Only a commit with the present epoch is accepted."""
         self.newest: dict[int, tuple[int, dict[str, NodeSnapshot]]] = {}
         """By shard: the number of its newest checkpoint, and the snapshots in it."""
         self.run = 1
@@ -73,18 +74,22 @@ class MemoryLog:
         last_number, _ = self.newest.get(shard, (0, {}))
         number = last_number + 1
         self.newest[shard] = number, dict(cut.snapshots)
-        for edge, receiver, block in commit.blocks:  # receivers take the entries as they are, so the bytes can go
+        for edge, receiver, block in commit.blocks:  # in one process, receivers need no encoded `data`
             self._blocks.setdefault((edge, shard), {}).setdefault(receiver, []).append(block._replace(data=b""))
-        for edge in commit.stopped:
+        for edge in commit.stopped:  # the edges on which this shard needs no more items
             self._stopped.setdefault((self.run, edge), set()).add(shard)
         for edge, sender, last_read in commit.read:
             self._blocks.setdefault((edge, sender), {})[shard] = self._blocks_after(edge, sender, shard, last_read)
         self.announce()
+        # `cut.epoch` is the number of the barrier, and not the epoch of the shard.
         info = Info(id=number, taken_at=0.0, bytes=0, reason=cut.reason, epoch=cut.epoch)
         return info, self.readings(shard, commit.watched)
 
     def readings(self, shard: int, watched: Collection[str]) -> dict[str, Reading]:
-        """Return how far others have read what a shard has sent, and what all have sent on the `watched` edges."""
+        """Return by edge the `reading` of a shard, with the numbers of the unread blocks that it has sent.
+
+        On the `watched` edges, the unread blocks of all other senders are listed too.
+        """
         own_edges = {edge for edge, sender in self._blocks if sender == shard}
         stopped_edges = {edge for run, edge in self._stopped if run == self.run}
         reading_by_edge = {}
@@ -105,7 +110,7 @@ class MemoryLog:
         ]
 
     def reading(self, edge: str, sender: int) -> Reading:
-        """Return how far the receivers of an edge have come with what `sender` has sent."""
+        """Return how many items of `sender` are unread on an edge, and which receivers need no more items."""
         stopped = frozenset(self._stopped.get((self.run, edge), ()))
         unread = [
             pending for receiver, pending in self._blocks.get((edge, sender), {}).items() if receiver not in stopped

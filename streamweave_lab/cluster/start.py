@@ -64,7 +64,7 @@ def start_on_workers(
     if checkpoint_every is not None and not checkpoint_every > 0:
         raise StateError(f"checkpoint_every must be more than 0 seconds, not {checkpoint_every}")
     renew_for_shards(graph)  # shards must not begin with what an earlier run has left in the nodes
-    log = ShardLog(_temporary_store() if store is None else store, graph.name)
+    log = ShardLog(_temporary_store() if store is None else store, graph.name)  # the graph's tables in the store
     # The Beginning finds the state to resume from, and makes it fit the shards.
     beginning = Beginning(log, resume, shards, allow_changed=allow_changed, is_kept=store is not None)
     plan = _plan_shards(graph, beginning, shards)
@@ -79,14 +79,17 @@ def start_on_workers(
     )
     pool = OwnWorkers(workers or 1) if scheduler is None else DaskWorkers(*scheduler)
     coordinator = Coordinator(job, pool, beginning)
+    # Important events become warnings if nothing else shows them.
     coordinator.events.observe(partial(warn_if_unwatched, graph.name))
     run = ClusterRun(coordinator, background_loop(), has_store=store is not None)
+    # The run's history; 0 keeps none.
     coordinator.keep_record(run.loop, limit=0 if store is None else record_bytes(record))
     run._outlives_process = cluster is not None
     run._earlier = registry.enter(run)  # the run of the same name that this one will replace, if any
     hook_kernel()  # a notebook's kernel lists its runs, and ends them when it shuts down
     show_failure_if_unseen(run)
-    # An empty context: context variables name who has caused an action, and the caller has only caused the start.
+    # Context variables name who has caused an action. Use an empty context, so that the caller is not named for all
+    # that the run does later.
     Context().run(asyncio.run_coroutine_threadsafe, run._live(), run.loop)
     with suppress(RuntimeError):  # no event loop is running here
         _keep_awake(asyncio.get_running_loop(), run)
@@ -104,7 +107,7 @@ def planned_shards(graph: Graph, store: Any, resume: ResumeChoice, shards: int |
 
 
 def _plan_shards(graph: Graph, beginning: Beginning, shards: int | None) -> SpreadPlan:
-    """Divide the graph, and check that the stored state fits. If the store is busy, the coordinator does it later."""
+    """Divide the graph so that the stored state fits. If the store is busy, the coordinator corrects that later."""
     try:
         with without_waiting():
             return plan_spread(graph, beginning.shards_for(graph))
@@ -116,7 +119,7 @@ def _plan_shards(graph: Graph, beginning: Beginning, shards: int | None) -> Spre
 
 def _keep_awake(loop: asyncio.AbstractEventLoop, run: ClusterRun) -> None:
     """Wake the caller's loop regularly, because a kernel whose loop sleeps cannot interrupt `await run.done()`."""
-    if not run.settled:
+    if not run.settled:  # it has not ended
         loop.call_later(BEAT_SECONDS, _keep_awake, loop, run)
 
 

@@ -50,7 +50,7 @@ class Lifecycle:
         """Held while the state changes together with the events about it, so that other threads see both or neither."""
 
     def move(self, to: State, verb: str) -> None:
-        """Change the state to `to`. Raises: IllegalMoveError if `verb` is not possible now."""
+        """Change the state. Raises: IllegalMoveError, which names the user's action `verb`, such as "drain"."""
         if to not in _MOVES[self.state]:
             raise IllegalMoveError(self._graph, verb, self.state.value)
         self.state = to
@@ -75,7 +75,7 @@ class PendingBarrier:
 
 
 def busy_nodes(runners: Sequence[NodeRunner]) -> tuple[str, ...]:
-    """Return the names of those of these nodes that have work; if none has, of all of them.
+    """Return the names of the busy ones among these nodes, or of all if none is busy. A runner wraps one node.
 
     Use this to name the nodes that hold something up. The others only wait for room, or for items from the busy ones.
     """

@@ -76,7 +76,7 @@ class Queue(Source[T]):
         self._lane = Lane()
         """The items for the run that has this copy. Its runner sets this."""
         self._wake: Callable[[], None] | None = None
-        """Makes that run poll again, from any thread. None in virtual time, where no put can come."""
+        """Makes that run poll again, from any thread. None under a simulated clock, where no put can come."""
         self._saved: list[T] = []
         """The items that belong to the checkpoint that is being taken, or was just restored."""
 
@@ -107,7 +107,7 @@ class Queue(Source[T]):
 
     @property
     def backlog(self) -> int:  # type: ignore[override] # the engine only reads it
-        """The same number as `holds`."""
+        """The same number as `holds`: waiting items are both kept by the node and not read yet."""
         return self.holds
 
     def poll(self, limit: int) -> Poll[T]:
@@ -116,11 +116,11 @@ class Queue(Source[T]):
             if items := self._inbox.take(self._lane, limit):
                 self.position += len(items)
                 return items
-            if self._lane.refusal:
+            if self._lane.refusal:  # the lane accepts no more items
                 return END
             if self._wake is None:
                 raise GraphError(f"{self!r} would never end: call its close() before run_to_end(), or use start()")
-            self._lane.wake = self._wake
+            self._lane.wake = self._wake  # the next put calls this
             return Wait(_IDLE_POLL_SECONDS)
 
     def snapshot(self) -> Any:
@@ -139,6 +139,7 @@ class Queue(Source[T]):
         return False
 
     def _engine_runner(self, core: Turns, index: int) -> QueueRunner:
+        """Return the object with which the engine drives this source, in place of the usual SourceRunner."""
         return QueueRunner(core, index, self)
 
 
@@ -165,7 +166,7 @@ class QueueRunner(SourceRunner):
         with queue._inbox.lock:
             items_left = 0
             if could_not_start:
-                queue._inbox.take(queue._lane, len(queue._saved))  # restored ones are still in the checkpoint
+                queue._inbox.take(queue._lane, len(queue._saved))  # discard restored items: they stay saved
                 items_left = len(queue._lane.items)
             queue._inbox.leave(queue._lane, hand_back=could_not_start)
             has_no_run = queue._inbox.newest.run is None
@@ -183,10 +184,10 @@ class QueueRunner(SourceRunner):
                 if barrier.last:
                     queue._inbox.refuse(queue._lane, "its run takes in nothing new")
                 items = list(queue._lane.items)
-            is_drain = barrier.last and not barrier.suspend
+            is_drain = barrier.last and not barrier.suspend  # a suspend ends the run too, but saves the items
             if is_drain or not _can_be_saved(items):
                 queue.position += len(items)
-                self.deliver(queue._inbox.take(queue._lane, len(items)))
+                self.deliver(queue._inbox.take(queue._lane, len(items)))  # sends them
                 items = []
             queue._saved = items
         super().inject(barrier)
@@ -211,7 +212,10 @@ class QueueRunner(SourceRunner):
 def join_queues(
     sources: Sequence[SourceRunner], run: str, loop: asyncio.AbstractEventLoop | None, *, replaces: bool
 ) -> list[QueueRunner]:
-    """Connect a new run to its queues. Raises: GraphError if one feeds a run that this one does not replace."""
+    """Connect the new run with the name `run` to its queues. If it `replaces`, it takes over from a run of that name.
+
+    Raises: GraphError if a queue feeds a run that this one does not replace.
+    """
     runners = [each for each in sources if isinstance(each, QueueRunner)]
     for runner in runners:
         other = runner.source._inbox.newest.run  # the name of the run that it feeds now

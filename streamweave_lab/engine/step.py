@@ -7,6 +7,10 @@ the run expects no more items).
 
 A paced source, such as a replay at a given speed, goes by the "held clock", which stands still during a pause. A step
 moves that clock forward to the source's next item. `Pause` describes the pause itself for the Status.
+
+The *core* is the scheduler of the nodes. It drives each node through a *runner*, and keeps sets of nodes as masks, with
+one `bit` for each. `mark_changed` makes it find out anew whether these nodes can take a turn. On workers, the graph
+runs as several copies, the *shards*; a source that `gives_marks` brings in the items of other shards.
 """
 
 from __future__ import annotations
@@ -46,7 +50,7 @@ class SourceGate(TurnGate):
         self._usual_limit = source.limit
         self._allowed_items = 0
         """How many items the source may bring in its next turn; 0 while the gate is shut."""
-        source.requested_wait = None
+        source.requested_wait = None  # forget the wait that it has asked for before this step
 
     def open(self, limit: int | None) -> None:
         """Let the source bring in one batch of at most `limit` items; with None, a batch of its usual size."""
@@ -88,10 +92,10 @@ _PATIENCE = 0.05
 """Seconds. A step waits for a source that wants to be polled again within this time, and gives up on others."""
 
 _SHORTEST_JUMP = 1e-6
-"""Seconds. A shorter jump may be lost in rounding."""
+"""Seconds. A shorter jump of the held clock may be lost in rounding."""
 
 _BETWEEN_JUMPS = 0.001
-"""Seconds. One jump of a held clock reaches the next item. A source without one must not keep the loop busy."""
+"""Seconds between repeated jumps of the held clock, so that a source without a next item does not hog the loop."""
 
 
 @dataclass(frozen=True)
@@ -116,20 +120,20 @@ class Pause:
     def __init__(self, core: Core) -> None:
         self._core = core
         self._began = core.clock.now()
-        self._backlogs = {state.node.name: read_count(state.source, "backlog") for state in core.sources}
+        self._backlogs = {runner.node.name: read_count(runner.source, "backlog") for runner in core.sources}
         self.sources = tuple(self._backlogs)
 
     def status(self) -> PauseStatus:
         """Return how long the pause has lasted, by how much backlogs have grown, and which sources hold items."""
         grown: dict[str, int] = {}
-        for state in self._core.sources:
-            before, now = self._backlogs[state.node.name], read_count(state.source, "backlog")
+        for runner in self._core.sources:
+            before, now = self._backlogs[runner.node.name], read_count(runner.source, "backlog")
             if before is not None and now is not None and now > before:
-                grown[state.node.name] = now - before
+                grown[runner.node.name] = now - before
         held = tuple(
-            state.node.name
-            for state in self._core.sources
-            if isinstance(state, AsyncSourceRunner) and not state.ended and state.has_input()
+            runner.node.name
+            for runner in self._core.sources
+            if isinstance(runner, AsyncSourceRunner) and not runner.ended and runner.has_input()
         )
         return document(PauseStatus, seconds=self._core.clock.now() - self._began, grown=grown, held=held)
 
@@ -171,9 +175,9 @@ class Stepper:
         self._wakes_at_end = False
         """Whether the run has been asked to call `wake` when it ends."""
 
-    # --- The Host ---
+    # --- As the core's Host ---
 
-    occupied = 1  # only the stepper gives turns
+    occupied = 1  # always busy, so that no new work runs at once: only the step gives turns
 
     def wake(self) -> None:
         """Wake the step that waits: there is work, or the run has ended."""
@@ -201,18 +205,19 @@ class Stepper:
                 run.on_end(self.wake)
                 self._wakes_at_end = True
             received_before = {channel.name: channel.received for channel in run.core.channels}
-            sent_before = {state.node.name: state.items_out["out"] for state in run.core.sources}
+            sent_before = {runner.node.name: runner.items_out["out"] for runner in run.core.sources}
             with self._in_charge() as gates, run.peeks.recording_step():
                 ended_by = await self._flow(gates, target)
-            brought = _increases(sent_before, {state.node.name: state.items_out["out"] for state in run.core.sources})
+            sent_after = {runner.node.name: runner.items_out["out"] for runner in run.core.sources}
+            brought = _increases(sent_before, sent_after)
             flowed = _increases(received_before, {channel.name: channel.received for channel in run.core.channels})
             return Stepped(sum(brought.values()), run.core.progress.time, brought, flowed, ended_by)
 
     @asynccontextmanager
     async def without_new_items(self, run: Execution, *, of_shards: bool = False) -> AsyncIterator[None]:
-        """Give a shard of a cluster run turns during this block, even if it is paused, but no items from outside.
+        """Let the nodes work during this block, even if the run is paused, while its own sources bring in nothing.
 
-        With `of_shards` it is the items from other shards that have to wait.
+        With `of_shards`, the items from other shards have to wait instead.
         """
         async with self._one_at_a_time:
             core = run.core
@@ -264,7 +269,7 @@ class Stepper:
         if self._run.graph.cluster_run is None:
             return self._core.progress.time
         timed = [source for source in self._core.sources if _moves_event_time(source)]
-        return min((source.promised for source in timed), default=None)
+        return min((source.promised for source in timed), default=None)  # `promised` is its last watermark
 
     async def _bring_in(self, gates: list[SourceGate], target: StepTarget, brought: int) -> tuple[int, str | None]:
         """Let the first source that has items bring some in. Return how many, or why there were none."""
@@ -281,6 +286,7 @@ class Stepper:
                 if gate.runner.errors > errors_before and clock.now() < self._deadline:
                     return 0, None  # the item had no event time, and the next one may have
             on_real_clock = [gate.runner for gate in candidates if not gate.runner.source.pauses]
+            # No source has items. Wait for one that soon may, or jump to the next paced item, or give up.
             next_poll_at = min((runner.wait_until or inf for runner in on_real_clock), default=inf)
             if next_poll_at <= give_up_at:
                 await asyncio.sleep(max(0.0, next_poll_at - clock.now()))
@@ -334,17 +340,19 @@ class Stepper:
         """Give turns until no node can move and nothing is in flight. Return what interrupted that, if anything."""
         core = self._core
         while (why := self._interrupted()) is None:
-            if core.runnable or core.facts:
+            if core.runnable or core.facts:  # a node can take a turn, or the run has to act on what has happened
                 now = core.clock.now()
+                # Give turns for one slice of time. `guarded` lets a notebook interrupt them; "" blames no node.
                 guarded(core, "", self._run.take_turns, now, now + SLICE_SECONDS)
-                for _ in range(KERNEL_ITERATIONS_BETWEEN):
+                for _ in range(KERNEL_ITERATIONS_BETWEEN):  # enough for a kernel to answer one request
                     await asyncio.sleep(0)
                 continue
-            in_flight = [state for state in core.runners if state.activity is BUSY]  # busy, but without a turn to take
+            # These are busy, but have no turn to take.
+            in_flight = [runner for runner in core.runners if runner.activity is BUSY]
             if not in_flight:
                 return None
             if core.clock.now() >= self._deadline:
-                names = ", ".join(state.node.name for state in in_flight)
+                names = ", ".join(runner.node.name for runner in in_flight)
                 return f"the time is up, and {names} has items in flight"
             self._has_work.clear()
             with suppress(TimeoutError):

@@ -1,7 +1,8 @@
 """Outbox: the interface through which a running node calls the engine.
 
 Nodes know nothing else of the engine. When a run starts, it gives each node an Outbox as `node._outbox`. The *frontier*
-of a node is the event time up to which it expects no more items; an item behind it may be *late*.
+of a node is the event time up to which it expects no more items; an item behind it may be *late*. A *watermark*
+is the message that tells the next node how far that frontier has come.
 """
 
 from __future__ import annotations
@@ -14,16 +15,16 @@ class Outbox(Protocol):
     """The engine's side of one node. The methods of `Node` with the same names call these."""
 
     rows_behind: bool
-    """Whether some incoming event times may be a `BehindTime`, which flags an item that was behind the watermark.
+    """Whether some incoming event times may be a `BehindTime`, the time of an item that came behind the watermark.
 
-    A node that decides by that flag whether items are late (`judges_rows`) need not look for it otherwise.
+    Some windows tell late items by that class. While this is false, they can skip the test.
     """
 
     def send(self, port: str, items: list[Any], times: list[float] | None) -> None:
         """Send items on an output port."""
 
     def reject(self, item: Any, error: BaseException, time: float | None) -> None:
-        """Send an item to the `error` port or, if that is not connected, leave it to supervision."""
+        """Send an item to the `error` port or, if that is not connected, apply the node's policy for failures."""
 
     def late(self, items: list[Any], times: list[float]) -> None:
         """Count late items, and send them to the `late` port if that is connected."""
@@ -38,7 +39,7 @@ class Outbox(Protocol):
         """Call the node's `woken` at `when`, in seconds of its clock."""
 
     def stop_input(self) -> None:
-        """End the sources that no other node needs."""
+        """Note that this node needs no more items, and end the sources that no other node needs."""
 
     def release_frontier(self, time: float, send_before: Callable[[], None]) -> None:
         """Move the node's outgoing frontier to `time` now, in the middle of a batch.

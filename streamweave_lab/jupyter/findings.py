@@ -41,7 +41,7 @@ def lag_findings(status: Status) -> list[str]:
 
 
 def server_findings(status: Status) -> list[tuple[str, bool]]:
-    """Return a sentence for each node with a server, and whether that is away. Those that are away come first."""
+    """Return a sentence for each node with a server, and whether that is away (unreachable). Those come first."""
     found = []
     for node in status.nodes:
         if node.server is not None:
@@ -64,7 +64,7 @@ def guarantee_findings(status: Status) -> list[str]:
 
 
 def edit_findings(status: Status) -> dict[str, str]:
-    """Return for each node whose code was edited the sentence of `explain`, which has the remedy."""
+    """Return for each node whose code was edited since the start a sentence that says what to do about it."""
     if not any(node.edited for node in status.nodes):
         return {}
     return {node: f"{each.sentence}." for each in explain(status).of("edited") for node in each.facts["nodes"]}
@@ -73,7 +73,7 @@ def edit_findings(status: Status) -> dict[str, str]:
 def marks(status: Status) -> dict[str, str]:
     """Return the nodes that `findings` are about, each with the words that mark it, such as "bottleneck"."""
     found: dict[str, str] = {}
-    if waiting := waiting_in(status):
+    if waiting := waiting_in(status):  # a barrier waits; `ahead` names the node that holds it up
         found[waiting.ahead.node] = f"needs {duration(waiting.ahead.seconds)}"
     if status.bottleneck_node is not None:
         found[status.bottleneck_node] = "bottleneck"
@@ -95,7 +95,7 @@ def enough_seconds(ahead: WorkAhead) -> int:
 
 def drain_warning(status: Status, timeout: float) -> str | None:
     """Return why a drain that begins now would drop items after `timeout` seconds; None if that is not expected."""
-    ahead = status.to_drain
+    ahead = status.to_drain  # the work that a drain would have to wait for
     if ahead is None or ahead.seconds <= timeout or status.state not in ("running", "paused"):
         return None
     return (

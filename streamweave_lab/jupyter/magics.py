@@ -1,7 +1,7 @@
 """The IPython magic %weave: look at the runs of a kernel and control them from a cell.
 
 A line is parsed into a `Command` and carried out. The result is an object that the cell shows: a `Table`, or for a verb
-such as `drain` an `Asked`, which can be awaited. The file has these three parts, in the order magic, parser, results.
+such as `drain` an `Asked`, which can be awaited. The file has three parts: the magic, the parser, and these results.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ class WeaveMagics(Magics):
 def _carry_out(command: Command) -> Asked | Explained | Table:
     if command.verb == "runs":
         here = runs()
-        elsewhere = {name: run.status() for name, run in attached(here).items()}
+        elsewhere = {name: run.status() for name, run in attached(here).items()}  # runs of other processes
         return runs_table([run.status() for run in here.values()], elsewhere)
     run = _find_run(command)
     if command.verb == "status":
@@ -120,7 +120,8 @@ def _reason_to_refuse(verb: str, run: LocalRun | AttachedRun) -> str | None:
     state = run.status().state
     if state in ENDED:
         return f"it has {state}; start it again with graph.start()"
-    if isinstance(run, BaseRun):
+    if isinstance(run, BaseRun):  # a run of this kernel; of an attached one, too little is known
+        # Only a LocalRun may have nowhere to put a checkpoint: a run on workers has at least a temporary store.
         needs_store = verb in ("savepoint", "suspend") or (verb == "checkpoint" and isinstance(run, LocalRun))
         if needs_store and not run._has_store:
             return "it was started without a store; pass store= to graph.start()"
@@ -218,6 +219,7 @@ def complete(before_cursor: str, runs: Collection[str]) -> tuple[str, list[str]]
 
 
 def _next_words(done: list[str], runs: Collection[str]) -> list[str]:
+    """Return the words that may follow the complete words `done`: a verb, then one run's name and --timeout."""
     if not done:
         return list(VERBS)
     verb, *rest = done
@@ -281,7 +283,7 @@ class Asked:
 
 
 class Table:
-    """Some sentences, one a line, and below them a table of text. Rows whose first cell is in `bold` stand out."""
+    """Sentences, one per line, and below them a table of text. Rows whose first cell is in `bold` stand out."""
 
     def __init__(
         self, sentence: str, headings: Sequence[str], rows: Sequence[Sequence[str]], bold: Collection[str] = ()
@@ -361,4 +363,5 @@ def runs_table(here: Sequence[Status], elsewhere: Mapping[str, Status] | None = 
 
 
 def _last_state(status: Status) -> str:
+    """Return the state of an attached run, with its age if the run no longer answers."""
     return status.state if status.stale_seconds is None else f"{status.state}, {status.stale_seconds:.0f} s ago"

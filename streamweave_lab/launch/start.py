@@ -37,7 +37,7 @@ def start(
     record: bool | int | str,
 ) -> LocalRun | ClusterRun:
     """Start the graph, and return its run at once. `workers`, `cluster` or `shards` puts it on worker processes."""
-    store = given_store(store)
+    store = given_store(store)  # a path or URL becomes a store
     if workers is None and cluster is None and shards is None:
         from streamweave_lab.engine.starting.start import start as start_on_one_loop
 
@@ -48,7 +48,7 @@ def start(
             "allow_changed": allow_changed,
             "at_end": at_end,
             "record": record,
-            "find_resume": find_resume,
+            "find_resume": find_resume,  # the engine cannot itself read state that workers have saved
         }
         return start_on_one_loop(graph, config, host=host, replace=replace, checkpoint_arguments=checkpoint_options)
 

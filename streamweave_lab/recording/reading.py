@@ -46,6 +46,7 @@ from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.run_end import RunEnd
 
 _EVENTS_IN_STATUS = 200
+"""The most events that one Status lists."""
 _READ_ATTEMPTS = 3
 _IMPORT_SECONDS = 10.0
 """For so long after its start note, a process on another machine counts as alive without a lease. It is importing."""
@@ -66,7 +67,8 @@ class RecordedRun:
 
     @cached_property
     def events(self) -> tuple[EventStatus, ...]:
-        """Its events, oldest first. Of those that may come every second, there is one for every few seconds."""
+        """Its events, oldest first. Frequent ones, such as checkpoints, are thinned to one every few seconds."""
+        # None for an entry that cannot be read.
         found = (entry.value(EventStatus) for entry in self._entries if entry.kind in (EVENT, ROUTINE))
         return tuple(sorted(filter(None, found), key=lambda event: event.at))
 
@@ -107,6 +109,7 @@ class Record:
 
     graph: str
     where: str
+    """The place of the record, for messages."""
     runs: tuple[RecordedRun, ...]
     problems: tuple[str, ...] = ()
     """A sentence for each kind of damage. All that could be read is in `runs`."""
@@ -149,9 +152,10 @@ def _choose_indices(times: Sequence[float], since: float | None, until: float | 
         return within
     first = times[within[0]]
     last = times[within[-1]]
+    # Take evenly spaced times, and for each the first index at or after it.
     wanted = (first + (last - first) * step / (at_most - 1) for step in range(at_most - 1))
-    nearest = {within[min(bisect_left(within, at, key=times.__getitem__), len(within) - 1)] for at in wanted}
-    return sorted(nearest | {within[-1]})
+    chosen = {within[min(bisect_left(within, at, key=times.__getitem__), len(within) - 1)] for at in wanted}
+    return sorted(chosen | {within[-1]})
 
 
 def _events_for_status(events: Sequence[EventStatus]) -> tuple[EventStatus, ...]:
@@ -252,9 +256,9 @@ def read_from_storage(storage: RecordStorage, graph: str | None) -> Record:
     if not runs:
         raise StateError(f"the record in {storage} cannot be read: {'; '.join(problems) or 'it is empty'}")
     recorded_names = (run.end.graph for run in runs if run.end.graph)
-    file_name = next(iter(segments)).key
+    file_name = next(iter(segments)).key  # the graph's name as it is written in file names
     name = graph or next(recorded_names, file_name)
-    since = runs[-1].end.heard_at or 0.0
+    since = runs[-1].end.heard_at or 0.0  # when the last run ended, or last wrote
     starts = (_as_killed(start) for start in starts_in(storage, name).values() if (start.started_at or 0.0) > since)
     return Record(name, str(storage), tuple(runs), tuple(problems), tuple(starts))
 
@@ -265,7 +269,7 @@ def _read_segments(storage: RecordStorage, graph: str | None) -> dict[Segment, b
     for _ in range(_READ_ATTEMPTS):  # the writer may thin segments meanwhile, which gives them other names
         segments = _list_segments(storage, graph)
         for segment in segments:
-            if read.get(segment) is None:
+            if read.get(segment) is None:  # not read yet, or it was gone at the last attempt
                 read[segment] = storage.read(segment.name) if segment.version == VERSION else b""
         if all(read[segment] is not None for segment in segments):
             break
@@ -276,7 +280,7 @@ def _list_segments(storage: RecordStorage, graph: str | None) -> list[Segment]:
     """Return the segments of `graph`, or of the only graph. Raises: StateError naming the graphs that there are."""
     sizes = storage.sizes()
     segments = list(segments_in(sizes, graph))
-    if len({segment.key for segment in segments}) == 1:
+    if len({segment.key for segment in segments}) == 1:  # a segment's key names its graph
         return segments
     newest = {segment.key: segment for segment in segments_in(sizes)}
     names = ", ".join(repr(_read_graph_name(storage, segment)) for segment in newest.values())
@@ -320,7 +324,7 @@ def _is_holder(end: RunEnd, holder: str | None) -> bool:
 def _is_still_starting(start: RunEnd, holder: str | None) -> bool:
     """Return whether a process that has not said how its start ended is alive. At first it has no lease."""
     host, _, pid = start.process.rpartition(":")
-    if start.how != "killed":
+    if start.how != "killed":  # it has said how it ended
         return False
     if holder is not None:
         return True
@@ -345,6 +349,6 @@ def _store_at(place: str) -> Store:
 
     if place and "://" not in place and not (path := Path(place).expanduser()).exists():
         gone = SqliteStore(path)
-        if Path(str(gone.record_shelf())).is_dir():
+        if Path(str(gone.record_shelf())).is_dir():  # the folder of its record
             return gone
     return as_store(place, must_exist=True)

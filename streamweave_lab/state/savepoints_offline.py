@@ -24,12 +24,12 @@ def save_newest(store: Store, graph: str, name: str) -> Savepoint:
         if newest is None:
             raise StateError(f"the store has no checkpoint of graph {graph!r} to make a savepoint of")
         if newest.reason == RESTORED:  # that reason marks only checkpoints that were copied from a savepoint
-            newest = replace(newest, reason="demand")
+            newest = replace(newest, reason="demand")  # the reason of a checkpoint that the user has asked for
         return write_savepoint(store, name, newest)
 
 
 def held_to_save(store: Store, graph: str, name: str) -> GraphLease:
-    """Take the lease on a graph, to save its state under `name`. Raises: StateError."""
+    """Check the savepoint's `name`, and return the graph's lease, a context manager. Raises: StateError."""
     return _take_lease(store, graph, f"ask that run with `streamweave-lab savepoint {check_name(name)}`")
 
 
@@ -44,11 +44,12 @@ def restore_savepoint(store: Store, graph: str, name: str, *, allow_changed: boo
         savepoint = read_savepoint(store, graph, name)
         newest_shard_id = 0
         if isinstance(store, TransactionalStore):  # only such a store can serve workers
-            _, newest_shard_id = store._newest_ids(graph)
+            _, newest_shard_id = store._newest_ids(graph)  # of the newest checkpoint from workers; 0 for none
         was_taken_on_workers = shards_of(savepoint) > 0
         has_run_on_workers_since = newest_shard_id > savepoint.id  # ids grow over the whole store
         if was_taken_on_workers or has_run_on_workers_since:
             raise StateError(f"{graph} has run on workers, so only a start can go back; give it --resume {name} once")
+        # A "return" is an earlier rollback to a savepoint. `undone` is a return that has discarded this work.
         if not allow_changed and (undone := given_up_by(returns_of(store, graph), savepoint)):
             raise StateError(
                 f"savepoint {name!r} of {graph!r} belongs to work that was given up by going back to savepoint "

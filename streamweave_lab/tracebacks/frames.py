@@ -42,7 +42,7 @@ class _Owner(Enum):
 def without_own_frames(error: E) -> E:
     """Remove this package's frames from an error and its causes. An error that may be a bug of ours keeps them."""
     seen: set[int] = set()
-    # Each error comes with the understandable error that it has caused, if there is one.
+    # Pairs of an error and its `effect`: the error that it has caused, if that one is understandable; else None.
     to_visit: list[tuple[BaseException, BaseException | None]] = [(error, None)]
     while to_visit:
         current, effect = to_visit.pop()

@@ -1,6 +1,7 @@
 """Keep the shards of a graph running on their workers, and in the state that the user has asked for.
 
-The coordinator runs in the user's process, behind `ClusterRun`. `live` is its whole life:
+A *shard* is a copy of the graph that handles a part of the keys, and saves its state in a shared store with each
+*commit*. The coordinator runs in the user's process, behind `ClusterRun`. `live` is its whole life:
 
 1. Connect to the workers, take the store's lease, and have every shard open its nodes (`_prepare`).
 2. Repeat one *round*: send the `Orders` (the wanted state) to every worker, note the answers in the `Roster`, and
@@ -8,8 +9,7 @@ The coordinator runs in the user's process, behind `ClusterRun`. `live` is its w
 3. Once all shards are prepared, switch the store to this run and let them begin (`_begin`).
 4. When all have ended, release the store and make the last Status (`_end`).
 
-Nothing important is only here. If this process dies, the shards continue, and the next coordinator resumes from their
-commits.
+If this process dies, the shards continue, and the next coordinator resumes from their commits.
 """
 
 from __future__ import annotations
@@ -81,8 +81,9 @@ class Coordinator:
         """The graph's tables in the store."""
         self.config = job.config
         self.reloads = Reloads()
+        """The version of the configuration, and the results of its changes."""
         self.secrets = Secrets()
-        self.secrets.learn(job.config, job.plan.graph)
+        self.secrets.learn(job.config, job.plan.graph)  # so that events can mask them
         self.lifecycle = Lifecycle(self.name)
         self.lifecycle.move(State.STARTING, "start")
         self.events = Events(self.name, SYSTEM_CLOCK, job.plan.graph.redact, self.secrets, self.lifecycle.lock)
@@ -111,16 +112,17 @@ class Coordinator:
         self._meter = ProgressMeter()
         self.recording: Recording | None = None
         self.status = self._status()
-        watch_cells()
+        watch_cells()  # in a notebook, notice when a cell edits the code of a node
 
     def _set_job(self, job: Job) -> None:
+        """Adopt a job: the plan of the shards, the configuration and the store. Workers get it packed."""
         self._unpacked_job = job
         self.plan = job.plan
         self.job = pack_job(job)
         self.heartbeats = Heartbeats(self.workers, self.job, self.events, self._note_answer)
         self.fixed_shards = fixed_shards(job.plan)
         """The shards that must not be moved to another worker."""
-        self._advice = job.plan.advice()
+        self._advice = job.plan.advice()  # shown in the Status
 
     # --- For the methods of ClusterRun ---
 
@@ -202,9 +204,9 @@ class Coordinator:
             self._set_job(replace(self._unpacked_job, plan=plan_spread(self.plan.graph, shards)))
 
     async def try_out(self, *, is_on_workers_machine: bool, shares_store: bool) -> None:
-        """Raise what would refuse this run, so that an earlier run is not ended in vain."""
+        """Raise the error on which this start would fail, so that an earlier run is not ended in vain."""
         if not shares_store:  # else the earlier run itself holds the store
-            held_error = await self._call_store(self.log.store.held, self.name)
+            held_error = await self._call_store(self.log.store.held, self.name)  # None if nobody has the lease
             if held_error is not None:
                 raise held_error
         await self._call_store(self._beginning.try_out, self.plan, self.config, is_on_workers_machine, is_slow=True)
@@ -213,6 +215,7 @@ class Coordinator:
         """Check the workers before anything in the store is changed."""
         await self.workers.connect()
         self.heartbeats.update(await self.workers.addresses())
+        # Workers load the graph, unless that would disturb an earlier run.
         await self.heartbeats.admit_all(has_store=False)
         if not self.available_workers():
             paused = ", ".join(each.name for each in self.heartbeats.members.values() if each.is_paused)
@@ -226,13 +229,14 @@ class Coordinator:
         await self._call_store(self._take_store)
         if self.recording is not None:
             self.recording.open()
+        # Now that this run has the lease, the other workers load it too.
         await self.heartbeats.admit_all(has_store=True)
         self.run_number = await self._call_store(self.log.next_run)
         if await self._call_store(self._beginning.fits, self.plan) and not await self._workers_find_damage():
             await self._call_store(self._beginning.keep_in_place)
         else:  # the stored state must be divided anew, or taken from a backup
             await self._call_store(self._beginning.move, self.plan, is_slow=bool(self._beginning.resume))
-        for number in sorted(frozenset[int]().union(*self.plan.places.values())):
+        for number in sorted(frozenset[int]().union(*self.plan.places.values())):  # each shard that runs a node
             self.roster.shards[number] = shard = KnownShard(number)
             await repairs.start_shard(self, shard)
         self.order()  # no change, but it makes the next rounds quick
@@ -255,7 +259,7 @@ class Coordinator:
     async def _begin(self) -> None:
         """Switch the store to this run and let the shards begin, now that all are prepared."""
         beginning = self._beginning
-        # Save old state that a new start may discard by mistake. First, because this process may die in the next step.
+        # Save old state that a new start may discard by mistake. Do it first: this process may die in the next step.
         if warning := await self._call_store(beginning.leave_behind, self.plan.graph):
             self.events.add("run.began_anew", warning, level="warning")
         for event, message, level, node in beginning.warnings():
@@ -305,11 +309,13 @@ class Coordinator:
         self.publish()
 
     async def _round(self) -> None:
+        """Send the orders to all workers, react to their answers, and wait until the next round is due."""
         self._orders_changed.clear()
         if self._lease is not None and self._lease.is_lost:
             other = self._lease.lost_to or "an unknown process"
             raise StateError(f"a newer run of {self.name!r} has taken over its store, so this one has ended: {other}")
-        if SYSTEM_CLOCK.now() - self.last_round_at > RESTART_SECONDS:  # we stood still: no worker is to blame
+        # If this process itself has stood still, forget the unanswered heartbeats, so that no worker counts as silent.
+        if SYSTEM_CLOCK.now() - self.last_round_at > RESTART_SECONDS:
             for member in self.heartbeats.members.values():
                 member.asked_at = None
         for name in [name for name, chore in self._chores.items() if chore.done()]:
@@ -317,6 +323,8 @@ class Coordinator:
         if "connect" not in self._chores:
             await self._update_workers()
         seconds_left = max(0.0, self._deadline - SYSTEM_CLOCK.now())
+        # `credits` limit the items in flight between shards. `reaches` say how far in event time each shard has read
+        # the sources that are divided among shards.
         orders = replace(
             self.orders, credits=credits_by_edge(self.plan, self.status), reaches=self.roster.reaches(self.plan.parts)
         )
@@ -333,7 +341,7 @@ class Coordinator:
         self._warn_of_late_drain()
         self._wake_waiters()
         if not self._is_over():
-            # Rounds are quick after new orders, because somebody waits for their effect.
+            # Rounds are quick after new orders, because somebody waits for their effect. Then they slow down.
             longest = _IDLE_ROUND_SECONDS if self.roster.is_idle() else _ROUND_SECONDS
             pause = min(longest, _QUICK_ROUND_SECONDS + (self.last_round_at - self._ordered_at) / 10)
             with suppress(TimeoutError):
@@ -359,6 +367,7 @@ class Coordinator:
                 self.begin_chore("backups", partial(backups.back_up_regularly, self.log, self.run_number, self.events))
 
     def _warn_of_late_drain(self) -> None:
+        """Warn once if a drain will run out of time, and so drop items."""
         if (
             not self._has_warned_of_late_drain
             and (waiting := waiting_in(self.status)) is not None
@@ -373,6 +382,7 @@ class Coordinator:
         return not awaited or SYSTEM_CLOCK.now() > self._deadline + MARGIN_SECONDS
 
     async def _end(self) -> None:
+        """Have the workers free the job, release the store, and publish the last Status."""
         for chore in self._chores.values():
             chore.cancel()
         status = self._status()
@@ -381,7 +391,7 @@ class Coordinator:
         self._store_thread.submit(self._end_in_store)
         try:
             await asyncio.gather(*forget_calls, return_exceptions=True)
-            self.heartbeats.update(())
+            self.heartbeats.update(())  # forget all workers
             await self.workers.close()
         finally:  # not sooner: a run that takes the store before the end is recorded would think this one was killed
             leaving = asyncio.wrap_future(self._store_thread.submit(self._leave_store))
@@ -404,6 +414,7 @@ class Coordinator:
                 self._lease.leave()
 
     def _end_in_store(self) -> None:
+        """Record the end of the run, remove state that a failed start has staged, and back up new commits."""
         if self._lease is not None:
             with suppress(StateError):
                 self.log.end(self.run_number)
@@ -412,6 +423,7 @@ class Coordinator:
                     backups.keep_if_new(self.log, self.run_number)
 
     def _wake_waiters(self) -> None:
+        """Note that a round is over, and have the callers of `until` test their conditions."""
         self.last_round_at = SYSTEM_CLOCK.now()
         self._round_over.set()
         self._round_over.clear()
@@ -428,17 +440,19 @@ class Coordinator:
         return [each.address for each in members if each.is_admitted and each.silent_seconds < MISSING_SECONDS]
 
     def _note_answer(self, member: Member, answer: WorkerAnswer) -> None:
+        """Take the events and the states of the shards from a worker's answer to a heartbeat."""
         for event in answer.events:
             self.events.adopt(event)
         for number, shard in answer.shards.items():
             self.roster.take(number, member, shard)
 
     async def _update_workers(self) -> None:
+        """Ask Dask's scheduler which workers there are, and report those that have gone."""
         try:
             gone = self.heartbeats.update(await self.workers.addresses())
         except UnreachableError as error:
             self.events.add("scheduler.lost", f"{error}; connecting again", level="error")
-            self.heartbeats.update(())
+            self.heartbeats.update(())  # forget all workers
             self.begin_chore("connect", self._connect_again)
             return
         for member in gone:

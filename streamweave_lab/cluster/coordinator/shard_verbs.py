@@ -1,5 +1,8 @@
 """Carry out `checkpoint`, `step`, `tap` and questions about nodes on all shards of a run, and join their reports.
 
+A *shard* is a copy of the graph on a worker. Its *commit* is a checkpoint that also hands its output to other shards.
+A *tap* collects items as they leave a port, and a *peek* is a question that asks for such passing items.
+
 `ClusterRun` calls the functions in the first part of this file, in the coordinator's process. They use
 `cluster.ask(shard, function, *arguments)`, which calls a function of the last part in the shard's worker, with the
 shard's `LocalRun` as first argument. It returns None if the shard does not run there or does not answer in time.
@@ -32,7 +35,7 @@ _COMMIT_SECONDS = 60.0
 _TAP_SECONDS = 1.0
 """Shards are tapped for this long at a time, so that no tap stays behind on a shard without items."""
 _PEEK_SECONDS = 2.0
-"""How long a peek waits for a silent shard. It is so short that the other shards do not forget the reader."""
+"""How long a peek waits for a silent shard. In a longer wait, the other shards would forget who is peeking."""
 _READ_SECONDS = 0.1
 """The time that a paused shard gets to read what other shards have committed."""
 
@@ -40,7 +43,7 @@ _READ_SECONDS = 0.1
 async def checkpoint(cluster: Coordinator) -> Checkpointed:
     """Have every shard commit now."""
     began = SYSTEM_CLOCK.now()
-    shards = cluster.roster.working()
+    shards = cluster.roster.working()  # all that have not ended; `answering()` also leaves out the missing ones
     reports = await asyncio.gather(*(cluster.ask(each, _checkpoint, seconds=_COMMIT_SECONDS) for each in shards))
     committed_reports = [report for report in reports if report is not None and report.committed]
     problems = [
@@ -59,7 +62,10 @@ async def checkpoint(cluster: Coordinator) -> Checkpointed:
 
 
 async def step(cluster: Coordinator, items: int | None, until: float | None, timeout: float) -> Stepped:
-    """Let sources bring in items, and then have the paused shards commit until the items have passed them all."""
+    """Let sources bring in items, and then have the paused shards commit until the items have passed them all.
+
+    The sources bring in so many `items`, or else items `until` an event time.
+    """
     target = StepTarget(items, until)
     before = await _fresh_status(cluster)
     deadline = SYSTEM_CLOCK.now() + timeout
@@ -68,7 +74,7 @@ async def step(cluster: Coordinator, items: int | None, until: float | None, tim
     # The shard whose sources have sent the fewest items comes first, so that repeated steps take turns.
     for shard in sorted(cluster.roster.answering(), key=_items_from_sources):
         has_open_source = _items_from_sources(shard) < inf
-        if has_open_source and not target.is_reached(sources.total(), None):
+        if has_open_source and not target.is_reached(sources.total(), frontier=None):
             items_left = items - sources.total() if items else items
             report = await cluster.ask(shard, _step, items_left, until, timeout, seconds=timeout + MARGIN_SECONDS)
             if report is not None:
@@ -93,8 +99,9 @@ async def tap(cluster: Coordinator, pattern: str, n: int, seconds: float | None,
     """Return up to `n` items of each matching port, from any shard.
 
     Without `seconds`, the tap ends as soon as one port has `n` items; with it, when all have or the time is up.
+    `every` thins the items: one of so many is kept.
     """
-    tapped = dict.fromkeys(ports_to_tap(cluster.plan.graph, pattern, n, seconds, every), TappedPort((), (), 0))
+    tapped = dict.fromkeys(ports_to_tap(cluster.plan.graph, pattern, n, seconds, every), TappedPort((), (), passed=0))
     began = SYSTEM_CLOCK.now()
     deadline = inf if seconds is None else began + seconds
 
@@ -148,9 +155,9 @@ async def _answers_by_shard(
 async def _ask_all_shards_of_node(cluster: Coordinator, question: NodeQuestion[T]) -> T:
     """Return the answer of the shards that run the node. One that has ended says only what its last Status tells.
 
-    Raises: ValueError if a shard does not answer, because a part would pass for the whole.
+    Raises: ValueError if a shard does not answer, because a partial answer would look like a complete one.
     """
-    numbers = cluster.plan.places[question.node]
+    numbers = cluster.plan.places[question.node]  # the shards that run the node
     known = cluster.roster.shards
 
     def have_started() -> bool:
@@ -160,12 +167,12 @@ async def _ask_all_shards_of_node(cluster: Coordinator, question: NodeQuestion[T
     shards = [each for each in cluster.roster.answering() if each.number in numbers and not cluster.lifecycle.over]
     parts = await _answers_by_shard(cluster, shards, question, question.duration() + MARGIN_SECONDS)
     if cluster.lifecycle.over and len(parts) < len(numbers):
-        return question.without_nodes(cluster.status)
+        return question.without_nodes(cluster.status)  # answers from the last Status alone
     for number in sorted(set(numbers) - parts.keys()):
         shard = known.get(number)
         if shard is None or shard.status is None or not shard.has_ended:
             raise ValueError(f"shard {number} does not answer now; ask again when run.status().shards has it running")
-        with suppress(ValueError):  # it holds nothing in a worker any more
+        with suppress(ValueError):  # the last Status of this ended shard may not have the answer
             parts[number] = question.without_nodes(shard.status)
     if not parts:
         raise ValueError(f"node {question.node!r} has ended on all its shards, and cannot be asked any more")
@@ -199,7 +206,7 @@ async def _step(run: LocalRun, items: int | None, until: float | None, timeout: 
 
 
 async def _tap(run: LocalRun, ports: list[str], n: int, seconds: float, every: int) -> Any:
-    return await tap_ports(run.execution, "", ports, n, seconds, every)
+    return await tap_ports(run.execution, pattern="", ports=ports, n=n, seconds=seconds, every=every)
 
 
 async def _answer(run: LocalRun, question: Question[T]) -> T | ValueError:
@@ -214,6 +221,7 @@ async def pass_on(run: LocalRun, timeout: float) -> bool:
     assert run.checkpointer is not None  # noqa: S101 - a shard has a store
     if run.lifecycle.state is not State.PAUSED:
         return False
+    # `recording_step` keeps the last items of each port for peeks. `without_new_items` lets the paused nodes work.
     with suppress(TimeoutError), run.execution.peeks.recording_step():
         async with asyncio.timeout(timeout), run.stepper.without_new_items(run.execution):
             await asyncio.sleep(_READ_SECONDS)

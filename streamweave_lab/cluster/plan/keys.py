@@ -1,5 +1,7 @@
 """Decide which shard a key belongs to: the same on every machine, in every process and in every release.
 
+A shard is a copy of the graph that handles a part of the keys.
+
 A key becomes a text (`text_of`), the SipHash of that text chooses one of 64 groups (`group_of`), and the group modulo
 the number of shards is the shard. Python's `hash` of a text would differ between processes. Stored state is divided by
 this rule, so none of the steps may change.
@@ -78,8 +80,9 @@ def text_of(key: Any) -> str:
 
 
 def _text_of_object(key: Any) -> str:
+    """Continue `text_of` for the rarer types."""
     if isinstance(key, datetime) and key.utcoffset() is not None:
-        return str(key.timestamp())
+        return str(key.timestamp())  # the same instant in two zones is one key
     if isinstance(key, date) or (isinstance(key, time) and key.utcoffset() is None):
         return key.isoformat()
     if isinstance(key, timedelta):
@@ -100,7 +103,7 @@ def _text_of_object(key: Any) -> str:
 def _compares_fields(cls: type) -> bool:
     """Return whether a dataclass has the `__eq__` that Python generates."""
     code = getattr(vars(cls).get("__eq__"), "__code__", None)
-    return code is not None and code.co_qualname.startswith("__create_fn__")
+    return code is not None and code.co_qualname.startswith("__create_fn__")  # `dataclasses` generates it in there
 
 
 def _quoted(part: Any) -> str:
@@ -111,6 +114,7 @@ def _quoted(part: Any) -> str:
 def siphash(data: bytes) -> int:
     """Return SipHash-1-3 of `data` with two zero keys."""
     v0, v1, v2, v3 = 0x736F6D6570736575, 0x646F72616E646F6D, 0x6C7967656E657261, 0x7465646279746573
+    # Pad with zeros to whole words of 8 bytes, of which the last byte is the length.
     padded = data + bytes(7 - len(data) % 8) + bytes([len(data) & 0xFF])
     for start in range(0, len(padded), 8):
         word = int.from_bytes(padded[start : start + 8], "little")
@@ -141,6 +145,7 @@ def _rotate_left(value: int, bits: int) -> int:
 
 
 def _slow_digest(_key: int, data: bytes) -> bytes:
+    """Return `siphash` as bytes, with the signature of `_imp.source_hash`."""
     return siphash(data).to_bytes(8, "little")
 
 

@@ -8,6 +8,9 @@ saved state, but must not replace it before it knows that the new run can begin:
 3. The starting process calls `switch`, in the transaction that begins the new run.
 
 So a crash leaves either the old state or the new one. `log` knows the store and the graph's name.
+
+The staged state is stored as a *copy*: one checkpoint for each shard, and a *head*. The head lists these shards, and
+has the *blocks*, which are the items that were on their way between shards.
 """
 
 from __future__ import annotations
@@ -56,15 +59,15 @@ def first_state(log: ShardLog, run: int, shard: int, resume: bool) -> FirstState
     """Return what a shard of the run with the number `run` opens; None if that run has begun. Raises: StateError."""
     name = shard_name(log.graph, shard)
     with log.store.reading() as db:
-        record = log.record_in(db)
+        record = log.record_in(db)  # describes the newest run that has begun
         if record is not None and record.run >= run:
             return None
-        if id_of_copy(log, db, _STAGED) is not None:
+        if id_of_copy(log, db, _STAGED) is not None:  # without a shard, this looks for the head
             if id_of_copy(log, db, _STAGED, shard) is None:
                 return FirstState(None, is_staged=True)
             staged = read_part(log, db, _STAGED, shard)
             return FirstState(replace(staged, graph=name), is_staged=True)
-        last_id = log.commits_in(db).get(shard) if resume else None
+        last_id = log.commits_in(db).get(shard) if resume else None  # the id of its newest checkpoint
         last_commit = None if last_id is None else log.store.read_in(db, name, last_id)
         return FirstState(last_commit, is_staged=False)
 
@@ -80,7 +83,7 @@ def resume_of_shard(
         return None
     # The start has compared the nodes already, and a new node has no state on a shard until its first commit there.
     resume = resume_from(last, graph, allow_changed=True)
-    snapshots = resume.kept
+    snapshots = resume.kept  # by node
     check_made_with(graph, snapshots, allow_changed=allow_changed)  # refuses other arguments, such as another key
     # AWAKE is the time until which a node is known to have run. The idle time must not count as downtime.
     idle_seconds = max(0.0, (confirmed_at or 0.0) - last.taken_at)
@@ -90,13 +93,15 @@ def resume_of_shard(
     is_migrated = any(snapshot.version != graph[name].state_version for name, snapshot in snapshots.items())
     has_other_arguments = any(changes(graph, snapshots))
     is_changed = is_migrated or has_other_arguments or bool(changed_nodes(last, graph))
-    return replace(resume, secured=not is_changed)  # a changed shard saves a checkpoint before its first item
+    # A shard that is not `secured` saves a checkpoint before its first item.
+    return replace(resume, secured=not is_changed)
 
 
 def switch(log: ShardLog, db: Database) -> None:
     """Make the staged state that of the shards, in the transaction that has just cleared their commits and blocks."""
     store, graph = log.store, log.graph
     head = Head.of(read_part(log, db, _STAGED))
+    # The shards' checkpoints so far. The prefix may also match those of another graph, so check each name.
     old_ids = tuple(id_ for id_, name in stored_under(db, f"{graph}.shard-") if graph_in(name) == graph)
     for shard in head.commits:
         staged_id = id_of_copy(log, db, _STAGED, shard)

@@ -1,5 +1,7 @@
 """Driver: the base of `AtOnce` and `AfterCommit`, the two ways in which a `DestinationSink` writes its rows.
 
+`AtOnce` writes rows as they come, and `AfterCommit` writes them once a checkpoint with them is committed.
+
 The sink passes its hooks on to its driver. The driver turns items into numbered rows, keeps these until they are
 written, and calls the *destination*, which is the object that talks to the file, table or server. After an error that
 "may pass", such as a lost connection, it tries again later. A run makes these calls, in this order:
@@ -68,6 +70,7 @@ class Driver(ABC):
         self._destination = destination
         self._size = size
         self._waiting = WaitingRows(destination, lambda *failure: sink.reject(*failure))
+        """The unwritten `rows`, numbered from `first` to before `end`, and the `held` items that are no rows yet."""
         self._outage = self._link.outage if self._link else Outage("sink", sink.name, show_error, sink.tell)
         """Counts failed attempts, chooses the pauses between them, and shows the user why the sink waits."""
 
@@ -97,7 +100,7 @@ class Driver(ABC):
         self._wake_time = inf
         """When the sink's timer is due; infinity if none is set."""
         self._retry_held_at = -inf
-        """When to try again with items that could not become rows."""
+        """When to try again to make rows of the held items."""
         self.is_resumed = False
         self._is_started = False
         self._is_closed = False
@@ -113,7 +116,7 @@ class Driver(ABC):
 
     def follow_others(self) -> None:
         """Add to the rows that other shards or runs have written: the destination must not be prepared anew."""
-        self._waiting.is_begun = True
+        self._waiting.is_begun = True  # as if a write had succeeded already
 
     def check(self) -> None:
         """Raise an exception if the sink cannot start. This changes nothing. From any thread, unless `is_quick`."""
@@ -138,7 +141,7 @@ class Driver(ABC):
         """Number the rows from 0 under a new name, so that none is skipped after a return to an old checkpoint."""
 
     def _restore(self, state: dict[str, Any]) -> None:
-        if "first" not in state:  # not a `Pending`, but the state of a sink that writes at once
+        if "first" not in state:  # `AtOnce` has saved it, so it lacks the fields of a `Pending` (unwritten rows)
             raise StateError(f"{self._sink!r}: its state was saved on one event loop; resume it there")
         self._waiting.restore(Pending(**state))
         self._secured_end = self._waiting.end
@@ -171,7 +174,7 @@ class Driver(ABC):
             raise
 
     def _make_rows(self, add: Callable[[], None]) -> None:
-        """Call `add`, which turns items into rows. If it cannot reach a server, such as a schema registry, wait."""
+        """Call `add`, which turns items into rows. If a server such as a schema registry is away, try again later."""
         try:
             add()
         except AwayError as error:
@@ -179,7 +182,8 @@ class Driver(ABC):
                 self._retry_until_done(self._waiting.add_held)
                 return
             now = self._sink.clock.now()
-            self._retry_held_at = now + self._outage.failed(error, now, is_virtual=self._is_virtual)
+            pause = self._outage.failed(error, now, is_virtual=self._is_virtual)
+            self._retry_held_at = now + pause
             self._wake_at(self._retry_held_at)
 
     def _retry_held_items(self, now: float) -> None:
@@ -188,7 +192,7 @@ class Driver(ABC):
             return
         self._make_rows(self._waiting.add_held)
         if not self.holds_items:
-            self._outage.passed(now)
+            self._outage.passed(now)  # the outage is over
 
     def woken(self, now: float) -> None:
         """Continue, because a timer is due or the sink's thread has finished something."""
@@ -306,6 +310,7 @@ class Driver(ABC):
         self.work()
 
     def _write_to_destination(self, pending: Pending) -> Written:
+        """Write the `pending` rows. The result says which of them the destination has refused."""
         return checked_answer(self._destination, pending, self._destination.write(pending))
 
     def _write(self, pending: Pending) -> Written:
@@ -347,7 +352,7 @@ class Driver(ABC):
         while self._results:
             result = self._results.popleft()
             if result.row_count:
-                self._size.note(result.row_count, result.seconds)
+                self._size.note(result.row_count, result.seconds)  # learns the pace, to size the next write
             for warning in result.written.warnings:
                 self._sink.tell("sink.file_changed", warning, "warning")
             try:
@@ -361,7 +366,7 @@ class Driver(ABC):
         return self._thread.submit(work).result() if self.writes_in_thread else work()
 
     def _call_and_close_again(self, call: Callable[[], T]) -> T:
-        """Make a call. One that comes after `close`, as the last commit does, connects again; so close once more."""
+        """Make a call. After `close`, a call such as the last commit connects again, so close once more."""
         try:
             return call()
         finally:

@@ -1,7 +1,7 @@
 """Describe the splits of a source for the Status, the document that consoles and metrics read.
 
 A split is one timeline of a source, such as a file or a partition. There may be thousands, so the description counts
-them by state (see `SplitState`), and lists only the few that matter most, in this order:
+them by state, and lists only the few that matter most, in this order:
 
 1. the *holder*: the slowest split, which holds back the event time of the source;
 2. the splits with the largest backlogs;
@@ -10,6 +10,13 @@ them by state (see `SplitState`), and lists only the few that matter most, in th
 
 A split's *key* is the event time at which it stands, and a split is *due* if it has items or is being read. Items that
 the source has just sent stay in their split's buffer for a while; `just_sent` counts them, to correct for that.
+
+These are the states:
+
+- "reading": it sends items; "unopened": it is due, and has sent none yet;
+- "ahead": it has items, but they are too far ahead in event time to be sent;
+- "quiet": it is empty, and still holds event time back; "idle": it is empty, and no longer does;
+- "new": it has just appeared; "ended": it has sent all its items.
 
 All this may run in another thread while the source works. So it copies each collection before it iterates over it.
 """
@@ -35,7 +42,7 @@ if TYPE_CHECKING:
     _ByState = dict[SplitState, set[Split]]
 
 _HOLDING_STATES: dict[SplitState, int] = {"quiet": 0, "new": 1, "reading": 2, "ahead": 2, "unopened": 3}
-"""The states that hold event time back. Of two splits with the same key, the lower number will stay there longer."""
+"""The states that hold event time back. At equal keys, a split with a lower number comes first: it stays longer."""
 
 
 def describe_splits(
@@ -52,7 +59,7 @@ def describe_splits(
     `is_over` says that the source has ended. `wall` is the present wall time; None leaves out the ages of backlogs.
     """
     all_splits = splits.all.copy()
-    just_sent = splits.merge.taken_by_split()
+    just_sent = splits.merge.taken_by_split()  # how many items of each split
     due = splits._due.intersection(all_splits)
     # An ended split whose last items were just sent is no longer due.
     due -= {split for split, count in just_sent.items() if split.has_ended and count >= len(split.items)}
@@ -73,6 +80,7 @@ def describe_splits(
         holder = listing[0][0].name
     listing += islice(_idle_and_ended(all_splits, by_state), MOST_LISTED - len(listing))
     backlogs = {} if wall is None else _known_backlogs(all_splits.keys() - by_state["ended"], just_sent, wall)
+    # The largest backlogs come right after the holder.
     listing = _insert_at(0 if holder is None else 1, _largest_backlogs(backlogs, by_state), listing)
 
     facts = tuple(
@@ -98,7 +106,7 @@ def _group_by_state(
     # A busy split is empty between two reads, and should still be shown as reading, unless it has become idle.
     not_idle = empty if splits.timing is None else empty & splits.quiet  # `quiet`: empty, but not idle yet
     between_reads = not_idle.intersection(recent_senders)
-    between_reads.update(filter(attrgetter("backlog"), empty))
+    between_reads.update(filter(attrgetter("backlog"), empty))  # items wait for these on the server
     silent = empty - between_reads
     quiet = silent & splits.quiet
 
@@ -126,6 +134,7 @@ def _keys_of_slowest(
     next_in_turn = due.intersection(map(split_of_entry, nsmallest(MOST_LISTED, heap)))
     keys = {split: _key_after(split, just_sent.get(split, 0)) for split in being_merged | next_in_turn}
     for state in ("quiet", "reading"):
+        # An empty split stands at `newest`, the key of the last item that it has sent. `rank` breaks ties.
         slowest = nsmallest(MOST_LISTED, by_state[state] - due, key=attrgetter("newest", "rank"))
         keys |= {split: split.key for split in slowest}
     return keys
@@ -138,6 +147,8 @@ def _key_after(split: Split, sent_count: int) -> float:
 
 
 def _slowest_first(by_state: _ByState, keys: Mapping[Split, float]) -> _Listing:
+    """Return the first few of the splits in `keys`, each with its state."""
+
     def sort_key(entry: tuple[Split, SplitState]) -> tuple[float, int, int]:
         split, state = entry
         return keys[split], _HOLDING_STATES[state], split.rank
@@ -186,6 +197,7 @@ def _insert_at(index: int, entries: _Listing, listing: _Listing) -> _Listing:
 
 
 def _facts_of(split: Split, state: SplitState, sent_count: int, watermark: float, backlog: Lag | None) -> SplitFacts:
+    """Describe one listed split. A watermark of minus infinity means that it has none yet."""
     if backlog is None:
         items, seconds = _waiting_items(split, sent_count), None
     else:

@@ -87,7 +87,7 @@ class Split:
 
         # What was sent.
         self.sent = 0
-        """The number of items."""
+        """How many items were sent."""
         self.first: float | None = None
         """The split's first event time; None until it is read."""
         self.newest = -inf
@@ -95,6 +95,7 @@ class Split:
 
         # The buffer. `items`, `keys` and `times` are parallel lists.
         self.items: list[Any] | MixedItems = []
+        """A MixedItems acts as a list, and can hold a `Columns` without making rows of it."""
         self.keys: list[float] = []
         self.times: list[float] | None = None
         """The event times; None while they are the same as the keys."""
@@ -104,6 +105,7 @@ class Split:
         """(start, number of items, written_at) for each `put` that still has items in the buffer."""
         self._sent_of_oldest_chunk = 0
         self._key_before_forget = -inf
+        """The key of the next item when `forget` last emptied the buffer."""
 
     @property
     def key(self) -> float:
@@ -151,7 +153,7 @@ class Split:
         """
         if not items:
             return
-        if not self.items:
+        if not self.items:  # an empty buffer begins anew as a plain list
             self.items = []
             self.times = None
             self.is_clean = True
@@ -161,7 +163,7 @@ class Split:
         if not stays_columns:
             items = items if isinstance(items, list) else list(items)
             if self._timing is not None:
-                if self.first is None or not self.keys:
+                if self.first is None or not self.keys:  # measure one item whenever the buffer begins to fill
                     self.item_bytes = _estimate_bytes(items[-1])
                 self._add_keys_of_rows(self._timing, items, has_refused=has_refused)
         self._chunks.append((start, len(items), written_at))
@@ -174,7 +176,7 @@ class Split:
         if self._timing is not None:
             previous_key = self.keys[-1] if self.keys else self.newest
             keys_and_times = self._columns.keys_and_times(columns, previous_key)
-            if keys_and_times is None:
+            if keys_and_times is None:  # the event times cannot be found on columns
                 return False
             if self.first is None:
                 self.item_bytes = _estimate_bytes(columns[-1])
@@ -184,6 +186,7 @@ class Split:
         return True
 
     def _add_keys_of_rows(self, timing: Timing, items: list[Any], *, has_refused: bool) -> None:
+        """Find the event times of these items, and extend `keys` and `times`."""
         if has_refused:
             times_of_valid, errors = timing([item for item in items if type(item) is not Refused])
             remaining = iter(times_of_valid)
@@ -195,10 +198,10 @@ class Split:
             times = [-inf if time is None else time for time in times]
             self.is_clean = False
         previous_key = self.keys[-1] if self.keys else self.newest
-        if previous_key == times[0] == -inf:  # at the split's beginning, they go with the first item that has a time
+        if previous_key == times[0] == -inf:  # a split begins without a time: use its first time as the key
             previous_key = next((time for time in times if time > -inf), -inf)
         if times[0] < previous_key or sorted(times) != times:
-            keys = list(accumulate(times, max, initial=previous_key))[1:]
+            keys = list(accumulate(times, max, initial=previous_key))[1:]  # the running maximum
         else:
             keys = times
         self._add_keys(keys, times)

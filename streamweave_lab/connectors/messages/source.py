@@ -102,18 +102,19 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
 
     def closed(self) -> None:
         """Close the reader, and warn if messages were received that never entered the graph and will not come again."""
-        was_open = self._steps is not None  # the base class's reading generator
+        was_open = self._steps is not None  # the base class has this generator only while it reads
         super().closed()
-        is_in_run = self._outbox is not None
+        is_in_run = self._outbox is not None  # only a run gives a node an outbox
         if was_open and is_in_run and self._loses_unread():
-            # Each split has a buffer of decoded `items`, and a `backlog` that its reader has not returned yet.
+            # `_places` has the base class's record of each split. A split has a buffer of decoded `items`, and a
+            # `backlog` that its reader has not returned yet.
             splits = (place.split for place in self._places.values())
             if lost := sum(len(split.items) + (split.backlog or 0) for split in splits):
                 problem = f"{how_many(lost, 'message')} had arrived and not entered the graph when the run ended"
                 self.tell("source.gap", f"{self.name}: {problem}; its server does not send messages again", "warning")
 
     def committed(self, state: dict[str, Any]) -> None:
-        """Let the reader acknowledge, unless its server is away: that must not hold up checkpoints or a suspend."""
+        """Let the reader acknowledge the messages of a checkpoint, unless its server is away and would hold us up."""
         if not self._is_away:
             super().committed(state)
 
@@ -122,7 +123,7 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
         return self._decoder.items(payloads, origin)
 
     def _items_of_values(self, values: Sequence[Any], origin: OriginOf) -> list[Any]:
-        """Do the same for values of JSON that are parsed already."""
+        """Do what `_items` does, for values of JSON that are parsed already."""
         return self._decoder.items_of_values(values, origin)
 
     def _refused(self, raw: Any, error: Exception, origin: Origin) -> Any:
@@ -136,7 +137,7 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
     def _reader(self) -> Any:
         """Return the present reader, for example to list the splits with its connection. Only in its thread."""
         assert self._calls is not None  # noqa: S101 - the source is open
-        return self._calls.reader()
+        return self._calls.reader()  # `_calls` makes the calls of the reader in its thread
 
     def _limit_for(self, split_count: int) -> int:
         """Return how many messages to ask of each split in one read: fewer if they are large."""
@@ -163,9 +164,8 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
 
     def _note_back(self) -> None:
         """End an outage, because the server has answered."""
-        if (
-            not self._decoder.is_format_server_away
-        ):  # an answer of the broker does not end the outage of a schema registry
+        # An answer of the broker does not end the outage of a server that `format=` needs, such as a schema registry.
+        if not self._decoder.is_format_server_away:
             super()._note_back()
 
     def _may_refuse(self) -> bool:
@@ -195,5 +195,6 @@ class MessageSource(Served[S], SplitSource[T], Generic[T, S]):
     def _note_gap(self, sentence: str) -> None:
         """Fail or warn, as `on_gap` says, because the reader has found that messages are missing."""
         if self.on_gap == "fail":
+            # Raises GapError.
             super()._note_gap(f'{sentence}; to go on without what is missing, give on_gap="continue"')
         self.tell("source.gap", f"{self.name}: {sentence}", "warning")

@@ -69,12 +69,13 @@ def entry_of(item: Any) -> Fields:
             json_names.append(name)
         # A name must be text. Bytes will do too, but not beside JSON values, whose names are listed as text.
         if not isinstance(name, str) and (type(name) is not bytes or json_names):
-            break
+            break  # the entry lacks a field now, so the item is written whole below
         entry += (name.encode() if isinstance(name, str) else name, text)
 
     has_all_fields = 0 < len(entry) == 2 * len(value_by_name)
     # The item's own field "_item" or "_json" must not be taken for ours when the entry is read.
     clashes_with_item = len(value_by_name) == 1 and "_item" in value_by_name
+    # Its "_json" does harm if we add ours too, or if its value looks like a list of the other names.
     clashes_with_json = has_all_fields and "_json" in value_by_name and (json_names or _json_names(*_layout_of(entry)))
     if not has_all_fields or clashes_with_item or clashes_with_json:
         return [_ITEM, to_json_line(item).encode()]
@@ -92,7 +93,7 @@ def field_value(fields: Fields, name: bytes) -> bytes:
 
 
 def as_dict(fields: Fields) -> dict[str | bytes, Any]:
-    """Return an entry for the port `error`. A name that is repeated has the list of its values."""
+    """Return an entry as a dict, to be sent on the port `error`. A repeated name has the list of its values."""
     values = defaultdict(list)
     for name, value in zip(fields[::2], fields[1::2], strict=True):
         values[_text_or_bytes(name)].append(_text_or_bytes(value))
@@ -133,10 +134,10 @@ class EntryValues:
         names, json_list = _layout_of(entries[0])
         width = len(entries[0])
         flat = list(chain.from_iterable(entries))
-        if flat[::2] != [*names] * len(entries):
+        if flat[::2] != [*names] * len(entries):  # the names differ
             return None
         columns = [flat[index::width] for index in range(1, width, 2)]
-        if json_list is not None and set(columns[-1]) != {json_list}:
+        if json_list is not None and set(columns[-1]) != {json_list}:  # the values of `_json` differ
             return None
         items = self._converter_for(names, json_list).convert(columns)
         if self._used_texts is None or json_list:  # our sink's entries say themselves what is not text
@@ -186,7 +187,7 @@ class _LayoutConverter:
 
     def convert(self, columns: list[list[bytes]]) -> list[Any]:
         """Return the items, given a list of values for each field."""
-        column_by_name = dict(zip(self._names, columns, strict=False))
+        column_by_name = dict(zip(self._names, columns, strict=False))  # leaves out the column of `_json`
         if self._types is not None and not self._json_fields:
             return self._convert_as_cells(column_by_name)
         decoded_columns = [
@@ -198,7 +199,8 @@ class _LayoutConverter:
             try:
                 return list(map(self._typed_rows.convert, items))
             except ValueError:
-                # The source retries a failed batch entry by entry, so none is read another way for its neighbour.
+                # Only a single entry falls back to cells, so that a bad entry does not change how the others are
+                # read. The source retries a failed batch entry by entry.
                 if self._is_whole_item or len(items) > 1:
                     raise
                 return self._convert_as_cells(column_by_name)  # its texts may stand for numbers
@@ -215,7 +217,7 @@ class _LayoutConverter:
         used_indexes = {column.index for column in cell_types.columns}
         text_columns = []
         for index, (name, column) in enumerate(column_by_name.items()):
-            if index not in used_indexes:
+            if index not in used_indexes:  # the items do not get this field, so it need not be UTF-8
                 text_columns.append([""] * len(column))
                 continue
             cells = column
@@ -237,6 +239,7 @@ class _LayoutConverter:
             wanted = [field.column for field in fields_of(self._types) if field.required]
             raise ValueError(f"it has the fields {show(names)}, and types= needs each of {wanted} once") from None
         # A file's first rows decide the type of each column. A stream has none, so let each cell be judged by itself.
+        # `restore` takes [kind, decimal mark, whether the day comes first] for each column; None is unknown.
         cell_types.restore({index: [BY_CELL, None, None] for index in range(len(names))})
         return cell_types
 

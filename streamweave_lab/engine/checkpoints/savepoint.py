@@ -32,11 +32,12 @@ async def save(run: LocalRun, checkpointer: CheckpointScheduler, name: str) -> S
     call_store = partial(_call_without_blocking, is_virtual=checkpointer.commits.is_virtual)
     check_name(name)
     _check_running_or_paused(run)
-    await call_store(partial(check_free, writer.store, run.name, name))
+    await call_store(partial(check_free, writer.store, run.name, name))  # raises if the name is taken
     _check_running_or_paused(run)  # it may have ended meanwhile
     # A checkpoint has to pass through the graph. So a paused run works for that long, but reads no new items.
     is_paused = run.lifecycle.state is State.PAUSED
     async with run.stepper.without_new_items(run.execution) if is_paused else nullcontext():
+        # "demand" is the reason that is stored with it. If a node hangs, the report is a failed one.
         report = await checkpoint_unless_hanging(run.execution, checkpointer.take("demand"))
     if not report.committed or report.id is None:
         raise StateError(f"savepoint {name!r} of {run.name} was not saved: {report.problem}")
@@ -52,7 +53,7 @@ def _check_running_or_paused(run: LocalRun) -> None:
 
 
 def _copy_newest(store: Store, graph: str, name: str, at_least: int) -> Savepoint:
-    """Copy the newest checkpoint to a savepoint. Its id must be `at_least` that of the one just taken."""
+    """Copy the newest checkpoint to a savepoint. `at_least` is the id of the checkpoint that was just taken."""
     newest = store.latest(graph)  # not read by its id, because the store deletes old checkpoints as new ones come
     if newest is None or newest.id < at_least:
         raise StateError(f"savepoint {name!r} of {graph} was not saved: checkpoint {at_least} is damaged; try again")

@@ -1,6 +1,6 @@
 """DataWarnings: what one node of a run does about doubtful data that its expressions meet.
 
-Expressions such as `sw.col("temp")` call this object of the node whose turn it is, for two things:
+Each node has one such object. Expressions such as `sw.col("temp")` call that of the running node, for two things:
 
 - `warn` reports an ambiguous value, once for each message.
 - `excuses` decides about a row that lacks a field. The field may be optional, or its name may be misspelt. If the graph
@@ -26,7 +26,7 @@ _PATIENCE_SECONDS = 5.0
 _MANY_ROWS = 1000
 """So many rows without a field suggest that later rows will not have it either."""
 _MANY_ROWS_ON_A_SHARD = 10
-"""How many rows of a shard must have lacked a field at the end, for other shards to be unlikely to have it."""
+"""A shard (a copy of the graph with a part of the rows) warns at its end if so many rows have lacked a field."""
 
 
 @dataclass
@@ -74,14 +74,15 @@ class DataWarnings:
         the field is inside another field, where the graph knows nothing about it.
         """
         graph, node = self._runner.core.graph, self._runner.node
-        if node.hears_marks:  # this node only forwards the row to another shard, where the real node decides
+        if node.hears_marks:  # only set on a node that forwards rows to another shard, where the real node decides
             return True
         if not is_nested and name not in self._presence:
+            # On a shard, `_whole` is the undivided graph; elsewhere it is None.
             self._presence[name] = presence_of(graph._whole or graph, node.name, name)
         presence = Presence.UNKNOWN if is_nested else self._presence[name]
         if presence is Presence.UNKNOWN and name not in self._settled:
             self._note_absence(name, row, was_found)
-        return presence is not Presence.IN_ALL_OR_NONE
+        return presence is not Presence.IN_ALL_OR_NONE  # if all rows have the same fields, the name is wrong
 
     def input_ended(self) -> None:
         """Warn of the fields that no row has had.

@@ -51,7 +51,7 @@ class Host(Protocol):
     """The owner of the event loop, who calls the core's `take_turns`."""
 
     occupied: int
-    """Nonzero while the host is busy. When it is 0, call `run_now` to run new work immediately."""
+    """Nonzero while the host is busy. Only while it is 0 can `run_now` run new work immediately."""
 
     def wake(self) -> None:
         """Give the core a turn soon, because there is work or there are facts to return."""
@@ -76,6 +76,7 @@ class NodeSnapshot:
     position: int | None = None
     """How many items a source had brought in."""
     pickled: bool = False
+    """Whether the state may be stored with pickle."""
 
     def as_whole(self) -> dict[str, Any]:
         """Return the value that a checkpoint has for the node."""
@@ -161,49 +162,49 @@ class Admitting(Protocol):
     """The part of admission, which limits the items in flight, that sources use."""
 
     due: float
-    """When the sources next get new credit. A source sets it to minus infinity to ask for that at once."""
+    """When the sources next get credit, the right to send more items. A source sets -inf to ask for it at once."""
 
 
 class Turns(Protocol):
-    """The members of the core that runners use. `Core` and its base classes document each one."""
+    """The members of the core that runners use. Where they refer to a node by a number, that is its index."""
 
     graph: Graph
     clock: Clock
-    held_clock: HeldClock
+    held_clock: HeldClock  # stands still while the run is paused
     host: Host
-    batch_size: int | None
-    granularity: float | None
-    row_granularity: float | None
-    sources_open: bool
+    batch_size: int | None  # None if batches adapt their size
+    granularity: float | None  # windows that need watermarks end at multiples of so many seconds
+    row_granularity: float | None  # the same for the `row_judging_windows`
+    sources_open: bool  # whether the sources have begun
     paused_at: float | None
-    newest_snapshots: dict[str, NodeSnapshot]
-    grid: Grid | None
-    progress: Frontier[int]
-    failed_frames: FailedFrames
-    clean_ups: CleanUps
+    newest_snapshots: dict[str, NodeSnapshot]  # by node: where it restarts after a failure
+    grid: Grid | None  # the multiples of `granularity`
+    progress: Frontier[int]  # the event time that all sinks have reached
+    failed_frames: FailedFrames  # clears the variables of the frames that called a failed function
+    clean_ups: CleanUps  # the tasks that were told to end and have not ended
     runners: list[Any]
-    row_judging_windows: list[Any]
-    failing: list[Any]
-    current: Any
+    row_judging_windows: list[Any]  # these need no watermark to tell whether a row is late
+    failing: list[Any]  # the nodes that have failed in this turn
+    current: Any  # the runner whose turn it is
     turn_began: float
-    observers: int
-    epoch: int
+    observers: int  # how many taps, profiles and drills are under way
+    epoch: int  # of the newest barrier that the sources have sent
     paused: bool
-    halted: bool
-    needs_final_snapshots: bool
-    awaited: Barrier
-    missing: set[int]
+    halted: bool  # whether the run has failed or was stopped
+    needs_final_snapshots: bool  # whether nodes take a snapshot when they end
+    awaited: Barrier  # the newest barrier that does not end the run
+    missing: set[int]  # the nodes that have not met `awaited`
 
     # Sets of nodes, with one bit for each.
-    changed: int
-    runnable: int
-    restarting: int
-    deferrable: int
-    deferred: int
+    changed: int  # their activity must be assessed again
+    runnable: int  # they may take a turn
+    restarting: int  # they get no turn until they are restarted
+    deferrable: int  # sinks that get no turn for a mere watermark while other nodes have work
+    deferred: int  # those of them for which a watermark waits
 
     @property
     def restarts(self) -> Supervising:
-        """Supervision."""
+        """Supervision, which restarts failed nodes."""
 
     @property
     def admission(self) -> Admitting:

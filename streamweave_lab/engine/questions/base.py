@@ -75,7 +75,7 @@ class Question(ABC, Generic[A]):
     async def answer(self, run: Execution) -> A:
         """Answer on the loop of a run or of a shard; after the run's end, on any loop.
 
-        The answer is redacted here, so that only what is shown leaves the process. Raises: ValueError to refuse.
+        Hide sensitive values here, so that they never leave the process. Raises: ValueError to refuse.
         """
 
     def combined(self, parts: Mapping[int, A]) -> A:
@@ -102,7 +102,7 @@ class NodeQuestion(Question[A]):
         return f"there is no node {node[:80]!r}; GET /status lists the nodes"
 
     def without_nodes(self, status: Status) -> A:
-        """Raises: ValueError, unless a subclass finds its answer in the Status."""
+        """Raise ValueError. A subclass that finds its answer in the Status overrides this."""
         raise ValueError(f"run {status.graph!r} has ended, and its node {self.node!r} cannot be asked any more")
 
 

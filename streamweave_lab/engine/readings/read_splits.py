@@ -33,7 +33,7 @@ def read_splits(run: Execution) -> dict[str, SplitsStatus]:
         if facts is None:
             continue
         source = runner.source
-        listed = {split.name: _split_status(split, run.secrets) for split in facts.listed}  # of many, only some
+        listed = {split.name: _split_status(split, run.secrets) for split in facts.listed}  # the most important
         counts_for_event_time = source.time is not None and not runner.finished and not runner.idle
         holder = listed.get(facts.holder) if facts.holder is not None and counts_for_event_time else None
         idle_after = source._quiet_seconds  # after which a silent split stops holding event time back; inf for never
@@ -50,7 +50,7 @@ def read_splits(run: Execution) -> dict[str, SplitsStatus]:
 
 
 def newest_of(runner: NodeRunner) -> float:
-    """Return the newest event time that a node has seen. For a source with splits, `newest` is that of the slowest."""
+    """Return the newest event time that a node has seen. With splits, `runner.newest` would be the slowest split's."""
     return runner.newest_sent if isinstance(runner, SplitsRunner) else runner.newest
 
 

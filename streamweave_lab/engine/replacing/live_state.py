@@ -1,6 +1,7 @@
 """Take the state of an active run of this process, so that a newer run can resume from it without a store.
 
-A *snapshot* is the state of one node, and a Cut has the snapshots of all nodes. There are three steps:
+A *snapshot* is the state of one node, and a Cut has the snapshots of all nodes. The engine drives each node
+through a *runner*. There are three steps:
 
 1. `state_now` copies the state while the run goes on, to try whether the new graph can resume from it.
 2. `suspend_into` suspends the run, and leaves its last snapshots in memory.
@@ -41,6 +42,7 @@ from streamweave_lab.operators.values.copies import at_once, copying_snapshot
 from streamweave_lab.state.store import EncodedState
 
 EARLIER = "the earlier run"
+"""How messages call the run that is replaced."""
 _OUTPUT_PLACE = "place"
 """The key in the `marks` (the engine's notes) of a sink's snapshot for the file or table to which it has written."""
 
@@ -50,7 +52,7 @@ _MAX_DEPTH = 20
 
 
 def check_sources(graph: Graph, earlier: Container[str]) -> None:
-    """Raise StateError if a source of `graph` cannot continue where the `earlier` one of its name stops."""
+    """Raise StateError if a source cannot continue where its namesake stops. `earlier` has the old run's names."""
     for source in graph:
         if isinstance(source, Source) and source.name in earlier and (why := source._why_no_hand_over()):
             raise StateError(
@@ -79,10 +81,11 @@ def state_now(run: LocalRun) -> Cut:
 
 
 def _copy_node_state(runner: NodeRunner) -> Any:
+    """Return a copy of a node's state, or a stand-in for the trial if the node must not be asked now."""
     if isinstance(runner, DestinationRunner):
-        return {}  # asking it would begin a commit
-    if runner.long_work:
-        return None  # its state is in the middle of a change
+        return {}  # asking a sink of files or tables for its snapshot would begin a commit
+    if runner.long_work:  # it is in the middle of work that takes several turns, and changes its state
+        return None
     return at_once(copying_snapshot(runner.node))  # a deep copy, made in one go instead of over several turns
 
 
@@ -98,16 +101,17 @@ def suspend_into(holder: HandedOverState, run: LocalRun) -> dict[str, int]:
             snapshots[runner.node.name] = capture(runner)
 
     def keep_last_snapshots() -> None:
-        if execution.is_handed_over:
+        if execution.is_handed_over:  # the run has ended by this suspend, and not by a failure or a stop
             for runner in core.runners:
                 snapshots[runner.node.name].marks[FINISHED] = _has_finished(runner)
                 _note_output_place(runner, snapshots[runner.node.name])
+            # `succession` knows the run that continues from this one.
             holder.keep(Cut(run.name, core.epoch, "suspend", snapshots, run.config), execution.succession)
 
     core.needs_final_snapshots = True
     execution.events.replaced_by = f"replaced by a newer run of {run.name!r}"
     run.on_end(keep_last_snapshots)
-    Suspend(execution, inf, at_once=True)  # it becomes the execution's `requested_end`
+    Suspend(execution, inf, at_once=True)  # making this object begins the suspend; inf is its time limit
     return {runner.node.name: runner.source.position for runner in core.sources}
 
 
@@ -117,7 +121,7 @@ def _note_output_place(runner: NodeRunner, snapshot: NodeSnapshot) -> None:
 
 
 def _writes_elsewhere(node: Node, kept: NodeSnapshot) -> bool:
-    """Return whether a cell has given a sink another file or table. There it must begin as its `mode` says."""
+    """Return whether the new graph gives a sink another file or table. There it must begin without its old state."""
     if not isinstance(node, DestinationSink):  # the base of the sinks that write files and tables
         return False
     earlier_place = kept.marks.get(_OUTPUT_PLACE)
@@ -132,7 +136,7 @@ def _has_finished(runner: NodeRunner) -> bool:
 def resume_from_memory(cut: Cut, graph: Graph, config: Config | None, *, allow_changed: bool) -> Resume:
     """Return how `graph` resumes from the snapshots of an earlier run. Raises: StateError, as with a store.
 
-    State with objects is encoded and decoded, so that they get the present version of classes that a cell redefined.
+    State with objects is encoded and decoded, so that the objects get the classes that a notebook has redefined.
     """
     nodes = {name: _encoded_or_live(name, each, graph.nodes.get(name)) for name, each in cut.snapshots.items()}
     checkpoint = cut.as_checkpoint(nodes)
@@ -159,7 +163,8 @@ def _encoded_or_live(name: str, kept: NodeSnapshot, node: Node | None) -> Encode
     live = _LiveState(kept.version, "live", b"", whole=kept.as_whole())  # of the format "live", without bytes
     if node is None:  # its state is dropped
         return live
-    # Encoding takes ten times as long as the rest. A user's hook gets its own copy, because it may take that apart.
+    # Encoding takes ten times as long as the rest. But a user's `restore` or `migrate` gets a decoded copy, because
+    # it may change what it is given.
     if users_hook(node, ("restore", "migrate")) is None and is_plain(kept.state):
         return live
     try:
@@ -176,7 +181,7 @@ def is_plain(state: object) -> bool:
         containers = kinds - _SIMPLE_TYPES
         if not all(kind in _CONTAINER_TYPES or _is_our_tuple(kind) for kind in containers):
             return False
-        if type in kinds or containers - {tuple}:
+        if type in kinds or containers - {tuple}:  # with only scalars and tuples, save that work
             # Do not descend into classes, and descend into each container only once, because it may contain itself.
             level = list({id(each): each for each in level if type(each) in containers}.values())
         level = gc.get_referents(*level)  # the contents of all containers, in one fast call

@@ -4,6 +4,10 @@ A start on one event loop calls `CheckpointOptions.resumed`. That asks a functio
 state, because worker processes may have saved it, which the engine knows nothing about. For an ordinary checkpoint or
 savepoint (a named checkpoint that is never pruned), that function calls `resume_in_place` here. The result is a
 `Resume`: the decoded snapshot of each node, and the sentences that the run reports. Nothing here changes the store.
+
+A run on workers has one checkpoint for each *shard* (copy of the graph). A `WholeState` holds all of them as its
+`parts`. A *state of one loop* was saved without workers, and so has only one, `state.first`. Its `passed_over` has a
+sentence for each newer checkpoint that was skipped because it is damaged.
 """
 
 from __future__ import annotations
@@ -116,7 +120,7 @@ class CheckpointOptions:
 
 def _check_resume_choice(resume: object) -> None:
     """Raise StateError unless `resume` is a valid ResumeChoice, or None."""
-    if isinstance(resume, str):
+    if isinstance(resume, str):  # a text that is no valid name of a savepoint gets the error below
         try:
             check_name(resume)
             return
@@ -133,12 +137,13 @@ def _check_resume_choice(resume: object) -> None:
 
 
 def resume_in_place(options: CheckpointOptions, state: WholeState, graph: Graph, config: Config | None) -> Resume:
-    """Return how `graph` continues from a state of one loop that needs no move. Raises: StateError."""
+    """Return how `graph` continues from a state of one loop, after which no workers have run. Raises: StateError."""
     store, checkpoint, allow_changed = options.store, state.first, options.allow_changed
     if store is not None:
         state = _as_savepoint_if_restored(store, state)
     if store is not None and state.savepoint is not None:
         resume = _decoded_resume(state, graph, allow_changed=allow_changed, origin=state.label)
+        # Going back to a savepoint gives up the work that was done since. Nothing is undone yet: this is the plan.
         way_back = plan_way_back(store, graph, state.savepoint_name, checkpoint, allow_changed=allow_changed)
         return replace(resume, differs=config_differs(checkpoint, config, label=state.label), way_back=way_back)
 
@@ -166,7 +171,7 @@ def _as_savepoint_if_restored(store: Store, state: WholeState) -> WholeState:
 
 
 def _has_later_commit(store: Store | None, graph: Graph, checkpoint: Checkpoint) -> bool:
-    """Return whether the store has a later checkpoint, at whose commit a node may have acted on the outside."""
+    """Return whether there is a later checkpoint, and a node that acts at each commit, as by writing its rows."""
     if store is None or not any(needs_commits(node, has_store=True) for node in graph):
         return False
     return any(info.id > checkpoint.id for info in store.list(graph.name))
@@ -259,7 +264,7 @@ def fitting_snapshots(state: WholeState, graph: Graph, *, allow_changed: bool) -
 
 def check_same_graph(state: WholeState, graph: str) -> None:
     """Raise StateError if the user has passed a checkpoint of another graph. A store returns only those of `graph`."""
-    if not state.head.shards and state.first.graph != graph:
+    if not state.head.shards and state.first.graph != graph:  # a state of one loop has 0 shards
         raise StateError(f"{state.label} is of graph {state.first.graph!r}, not of {graph!r}")
 
 
@@ -304,6 +309,7 @@ def decoded_snapshot(checkpoint: Checkpoint, name: str, node: Node | None) -> No
         values: dict[str, Any] = stored.value(pickled=pickled)
     except StateError as error:
         raise StateError(f"{name}: {error}") from error
-    # Marks are what the engine saves beside the state. Those of earlier releases lack one, which gets a default.
+    # Marks are what the engine saves beside the state. Earlier releases did not save until when the node has run,
+    # so that mark gets a default.
     marks = with_active_until_mark(values["marks"], node, checkpoint.taken_at)
     return NodeSnapshot(stored.version, values["state"], marks, values["position"], pickled)

@@ -37,7 +37,7 @@ class ChangedAttributes:
     by_items: frozenset[str]
     """The attributes that the methods which process items set, or change in place."""
     used: frozenset[str]
-    """All names that the methods which process items mention. They may call methods of such attributes."""
+    """All names that the methods which process items mention. Any call on such an attribute might change it."""
 
 
 _CACHE: WeakKeyDictionary[type, ChangedAttributes] = WeakKeyDictionary()
@@ -55,7 +55,7 @@ def changed_attributes(kind: type) -> ChangedAttributes:
         for name, member in as_defined(base).items()
         if name not in _CONSTRUCTORS
     ]
-    all_methods = NameUses(member for _, member in members)
+    all_methods = NameUses(member for _, member in members)  # their code, with inner functions and what decorators wrap
     item_methods = NameUses(member for name, member in members if name not in _LIFECYCLE_HOOKS)
     changed = _CACHE[kind] = ChangedAttributes(
         by_any_method=_names_changed_by(all_methods),
@@ -70,10 +70,11 @@ def _names_changed_by(methods: NameUses) -> frozenset[str]:
 
 
 def _names_changed_in(code: CodeType) -> Iterator[str]:
+    """Yield the names of the attributes that this code sets, or changes in place."""
     instructions = [
         instruction
         for instruction in dis.get_instructions(code)
-        if instruction.opname not in ("EXTENDED_ARG", "PUSH_NULL")
+        if instruction.opname not in ("EXTENDED_ARG", "PUSH_NULL")  # these would shift the look back for `heappush`
     ]
     # Source positions link a change to the attribute that it changes: `self.seen.add` and `self.cards[name] = …` begin
     # at the same line and column as the `self.seen` and `self.cards` in them.

@@ -40,7 +40,7 @@ def classes_in(values: list[Any]) -> set[type]:
     """Return the user's classes of the objects in `values`. Of large data, the inner parts are only sampled."""
     classes: set[type] = set()
     seen_ids: set[int] = set()
-    for _ in range(_MAX_DEPTH):
+    for _ in range(_MAX_DEPTH):  # each pass looks at one level of nesting
         kinds = set(map(type, values))
         user_kinds = {kind for kind in kinds if origin_of(name_of(kind)[0]) == "user"}
         kinds_to_enter = {kind for kind in kinds if kind in user_kinds or _is_container(kind)}
@@ -73,6 +73,7 @@ def has_other_versions(cls: type) -> bool:
 
 def classes_used_by(nodes: Iterable[Node]) -> set[type]:
     """Return the user's classes that the code of these nodes names, and those of the data that this code can see."""
+    # A Definition describes its `subject`: a node, or a function or class that the node's code uses.
     used = {each for definitions in Definitions(nodes).used.values() for each in definitions}
     classes = {each.subject for each in used if isinstance(each.subject, type)}
     data = {id(value): value for each in used for value in _data_of(each)}

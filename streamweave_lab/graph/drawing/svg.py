@@ -79,7 +79,7 @@ class EdgeLook:
 
 @dataclass(frozen=True)
 class GraphLook:
-    """How to draw a run: the looks of nodes by name, and of edges by their two ports. Others look as in a drawing."""
+    """How to draw a run: the looks of nodes by name, and of edges by their two ports. Others get the plain look."""
 
     nodes: Mapping[str, NodeLook] = field(default_factory=dict)
     edges: Mapping[tuple[str, str], EdgeLook] = field(default_factory=dict)
@@ -129,6 +129,7 @@ def text_width(text: str, size: float, bold: bool = False) -> float:
 
 
 def _character_width(c: str) -> float:
+    """Return the width of a character as a share of the font size."""
     if c in "fijlrt.,:;|!'()[] -":
         return 0.38
     if c in "mwMW@%—…" or ord(c) > 0x2E7F:  # wide letters, and East Asian ones
@@ -140,6 +141,7 @@ def _layout_link(edge: EdgeShape, caption: str) -> Link:
     """Return an edge for the layout, with room for the labels of its ports and for its caption."""
     (source, out), (target, into) = split_port(edge.source), split_port(edge.target)
     weight = 0.001 if out in _SPECIAL_LINES else 1.0  # the layout keeps the main edges straight
+    # The room for labels at the source, in the last bend, and at the target. The usual ports have no labels.
     before = 0.0 if out == "out" else _label_width(out) + 10
     within = _label_width(caption) + 36 if caption else 0.0
     after = 0.0 if into == "in" else _label_width(into) + 16
@@ -149,10 +151,9 @@ def _layout_link(edge: EdgeShape, caption: str) -> Link:
 def _layout_box(node: NodeShape, look: NodeLook) -> Box:
     """Return a node for the layout, large enough for its texts."""
     caption = text_width(_shorten(look.caption, MAX_CAPTION), SMALL_SIZE) + (26 if look.tone in _SIGNS else 0)
-    width = (
-        max(text_width(_shorten(node.name), NAME_SIZE, bold=True), text_width(_shorten(node.kind), SMALL_SIZE), caption)
-        + 32
-    )
+    name = text_width(_shorten(node.name), NAME_SIZE, bold=True)
+    kind = text_width(_shorten(node.kind), SMALL_SIZE)
+    width = max(name, kind, caption) + 32
     return Box(node.name, max(width, 84.0), 62.0 if look.caption else 46.0)
 
 
@@ -187,6 +188,7 @@ def _draw_queue(route: tuple[Point, ...], fill: float) -> str:
     colour = _queue_colour(fill)
     share = f"{min(fill, 1.0):.3g}"
     path = _curve(tuple(reversed(route)))
+    # The path counts as 1 long, so one dash of the length `share` and a gap of 2 draw just that share of it.
     return (
         f'<path d="{path}" fill="none" stroke="{colour}" stroke-opacity="0.55" stroke-width="7" '
         f'pathLength="1" stroke-dasharray="{share} 2"/>'

@@ -38,11 +38,11 @@ An item with a higher count may be kept by somebody. The number is measured, bec
 """
 
 _MAX_COPIED_ENTRIES = 1000
-"""How many entries a dict or set inside an item may have to be copied: a larger one is probably a constant table."""
+"""A dict or set inside an item is not copied if it has more entries: it is probably a constant table."""
 
 
 def container_attributes(attributes: dict[str, Any], ignored: Container[str]) -> tuple[str, ...]:
-    """Return the names of attributes that keep a container, or None and so perhaps a container later."""
+    """Return the names of the attributes that hold a container, or that are None and may get one later."""
     return tuple(
         name
         for name, value in attributes.items()

@@ -37,8 +37,8 @@ def cast_value(value: Any, to: str) -> Any:
 
 def _to_int(value: Any) -> int:
     if isinstance(value, float):
-        return round(value)  # as in DuckDB, half a float goes to the even number, and half a decimal away from zero
-    return int(rounded(_to_decimal(value), 0))
+        return round(value)  # as in DuckDB, the float 2.5 becomes 2 (even), but the decimal 2.5 below becomes 3
+    return int(rounded(_to_decimal(value), digits=0))
 
 
 def _to_float(value: Any) -> float:
@@ -46,7 +46,7 @@ def _to_float(value: Any) -> float:
 
 
 def _to_decimal(value: Any) -> Decimal:
-    if isinstance(value, Decimal) or is_numeral(value):
+    if isinstance(value, Decimal) or is_numeral(value):  # the text of a number
         return Decimal(value)
     number = _require_number(value)
     return Decimal(int(number)) if isinstance(number, Integral) else decimal_as_written(float(number))
@@ -74,6 +74,7 @@ def _to_datetime(value: Any) -> Any:
 
 
 def _parse_datetime(value: Any) -> datetime:
+    """Return the time of a date, of ISO text, or of digits such as 20240301, as text or as a number."""
     if isinstance(value, date):
         return value if isinstance(value, datetime) else datetime.combine(value, time())
     if not isinstance(value, str) and _require_number(value) % 1:
@@ -87,6 +88,7 @@ def _parse_datetime(value: Any) -> datetime:
 
 
 def _require_number(value: Any) -> Any:
+    """Return a number or a truth value as it is. Raises: ValueError for anything else."""
     if kind_of_value(value) not in (NUMBER, TRUTH):
         raise ValueError("it is not a number")
     return value

@@ -48,9 +48,9 @@ def write_report(run: Run, path: str | os.PathLike[str]) -> Path:
 def report_of(reading: Reading, feed: Feed | None = None) -> bytes:
     """Return a report as HTML in UTF-8. With a `feed`, it also has charts over time, and the runs before."""
     status, feed = reading.status, feed or Feed()
-    earlier = feed.earlier
+    earlier = feed.earlier  # the runs before this one; `feed.left_out` counts those that are not kept
     charts, scripts = _charts(status, tuple(feed.history), earlier)
-    ends = [run.shown_end() for run in earlier]
+    ends = [run.shown_end() for run in earlier]  # how each has ended
     parts: dict[str, Iterable[Html]] = {}
     if earlier:
         parts["Runs"] = sections.earlier_runs(earlier, feed.left_out)
@@ -58,13 +58,13 @@ def report_of(reading: Reading, feed: Feed | None = None) -> bytes:
         "Graph": sections.graph(status),
         "Failures": sections.failures(status),
         "Charts": charts,
-        "Account": sections.account(status),
+        "Account": sections.account(status),  # the numbers of every node, edge and shard
         "Settings": sections.settings(reading),
         "Events": sections.events(status),
     }
     links = tag("nav", *(tag("a", name, href=f"#{name.lower()}") for name in parts))
     main = tag("main", *(tag("section", tag("h2", name), *part, id=name.lower()) for name, part in parts.items()))
-    # The browser runs only these scripts, and fetches nothing.
+    # The Content-Security-Policy lets the browser run only the scripts with these hashes, and fetch nothing.
     allowed = " ".join(f"'sha256-{b64encode(sha256(script.encode()).digest()).decode()}'" for script in scripts)
     policy = f"default-src 'none'; img-src data:; style-src 'unsafe-inline'; script-src {allowed}"
     style = files(__package__).joinpath("report.css").read_text(encoding="utf-8")

@@ -1,11 +1,17 @@
 """IntervalJoin and WindowJoin: pairs of items of two streams that have the same key and belong together in time.
 
 Both keep items until the frontier, the event time before which no more items are expected, shows that no partner can
-come. `HoldingNode` tracks the frontier as `_reached`, calls `_advance_to`, and counts kept items in `holds`.
-`JoiningNode` provides `_flat_rows` for `flat=True`, and `_join_keys`, whose `settled` gives each key the form in which
-equal values match; the loops skip that call for the types that need no conversion.
+come. The base classes supply the rest:
 
-`_dealt` redistributes snapshots by key when a run resumes on another number of shards (copies of the graph).
+- `HoldingNode` follows the frontier in the steps of `_every`, a size of windows. At each step it sets `_reached` and
+  calls `_advance_to`. Its `_on_time` sends late items away, and its `_check_room` raises if `holds`, the number of kept
+  items, is at its limit.
+- `JoiningNode` has `_flat_rows`, which makes the rows for `flat=True` and is else None. It also has `_join_keys`, whose
+  `settled` gives a key the form in which equal values match. Keys of its `plain` types have that form already.
+- `Divisible` calls `_dealt` to divide snapshots by key when a run resumes on another number of shards (copies of the
+  graph).
+- `HasTables` asks `_state_tables` for the containers whose changes checkpoints track, and `WithStateViews` asks
+  `_state_views` for what to show a user who inspects the state.
 """
 
 from __future__ import annotations
@@ -67,7 +73,7 @@ class _Join(JoiningNode, HoldingNode, Outlet[P], HasTables, Divisible, WithState
         right_key = picker(self, "right_key", right_key, needed=True)
         self._keys: dict[str, Callable[[Any], Any]] = {"left": left_key, "right": right_key}
         arguments = {side: KeyArgument(f"{side}_key", key) for side, key in self._keys.items()}
-        self._set_inputs(arguments, {"left": "", "right": "_right"}, flat=flat)
+        self._set_inputs(arguments, suffixes={"left": "", "right": "_right"}, flat=flat)
 
     def _send_pairs(self, pairs: list[tuple[Any, Any]], times: list[float]) -> None:
         self.send("out", pairs if self._flat_rows is None else self._flat_rows.rows(pairs), times)
@@ -76,7 +82,7 @@ class _Join(JoiningNode, HoldingNode, Outlet[P], HasTables, Divisible, WithState
         if not items:
             return
         if self._flat_rows is not None:
-            items = self._flat_rows.alone(port, items)
+            items = self._flat_rows.alone(port, items)  # with None in the other side's columns
         self.send(f"{port}_only", items, times)
 
     def made_with(self) -> dict[str, object]:
@@ -179,7 +185,7 @@ class IntervalJoin(_Join[L, R, P]):
     def on_batch(self, port: str, batch: Batch) -> None:
         """Pair each item with those of the other side, and keep it for those that are still to come."""
         if self._flat_rows:
-            batch = self._flat_rows.with_fields(port, batch)
+            batch = self._flat_rows.with_fields(port, batch)  # rejects the items without named fields
         key_of = self._keys[port]
         plain_key_types = self._join_keys.plain[port]
         before, after = self._bounds[port]
@@ -189,7 +195,7 @@ class IntervalJoin(_Join[L, R, P]):
         times: list[float] = []
         own_matched: list[int] = []
         other_matched: list[int] = []
-        # Note, for the next checkpoint, all numbers that this batch may use.
+        # A checkpoint saves only changed rows. Mark all numbers that this batch may use as changed.
         own_buffer.row_table.touch(range(self._number, self._number + len(batch.items)))
         for item, time in self._on_time(batch):
             try:
@@ -202,7 +208,7 @@ class IntervalJoin(_Join[L, R, P]):
                 self.reject(item, error, time)
                 continue
             for partner_time, number in other_buffer.between(key, time, before, after):
-                partner = other_buffer.rows[number][2]
+                partner = other_buffer.rows[number][2]  # a row is (time, key, item)
                 pairs.append((item, partner) if port == "left" else (partner, item))
                 times.append(max(time, partner_time))
                 other_matched.append(number)
@@ -322,7 +328,7 @@ class WindowJoin(_Join[L, R, P]):
     Raises: GraphError if `size` is neither a Tumbling nor a Calendar, or `hold` is less than 1.
     """
 
-    cut_short_at_end = True
+    cut_short_at_end = True  # the end of the input closes windows that are still open
 
     @overload
     def __init__(
@@ -394,7 +400,7 @@ class WindowJoin(_Join[L, R, P]):
             self.holds += 1
 
     def frontier_out(self, frontier: float) -> float:
-        """Return the frontier. Results of open windows come after it."""
+        """Pass the frontier on unchanged, because the results of open windows have later event times."""
         return frontier
 
     def _advance_to(self, reached: float) -> None:

@@ -1,6 +1,6 @@
 """Read a large dictionary a few entries at a time, while its node goes on changing it.
 
-State views use this to show a running node's state. Python's iterator raises RuntimeError once its dictionary changes
+This serves to show the state of a running node. Python's iterator raises RuntimeError once its dictionary changes
 size, and there are two ways around that: `slices_of` copies the keys first and misses none, while `sample_of` copies
 few at a time and gives up at the first change. Both look each value up when they yield it.
 """
@@ -13,7 +13,7 @@ from itertools import islice
 from typing import Any
 
 SLICE = 64
-"""How many entries are yielded at a time. Even large values can be measured in groups of this size."""
+"""How many entries are yielded at a time. Measuring so many values is quick, even if they are large."""
 
 KEYS_AT_ONCE = 20_000
 """Copying so many keys takes about a millisecond."""
@@ -39,7 +39,7 @@ def slices_of(by_key: dict[Any, Any], *, backwards: bool = False) -> Iterator[Pa
 
 
 def sample_of(by_key: dict[Any, Any]) -> Iterator[Pairs]:
-    """Yield the first entries, and the others until a key is added or removed. No step takes long."""
+    """Yield the entries in short lists, and end early if a key is added or removed. No step takes long."""
     remaining = iter(dict.keys(by_key))
     with suppress(RuntimeError):  # it has changed
         while keys := [*islice(remaining, KEYS_AT_ONCE)]:

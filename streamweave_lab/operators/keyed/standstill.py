@@ -17,7 +17,7 @@ FIRST_ITEMS_SECONDS = 2.0
 
 
 class Standstill(NamedTuple):
-    """The times of day between which a run was down or paused. If it resumes from a savepoint, `since` is that time.
+    """The wall times between which a run was down or paused. After a savepoint, `since` is when that was taken.
 
     The backlog is assumed to be read at least as quickly as it had come. So a deadline need not move further than the
     length of the standstill, and one that is far enough in the future stays as it is.
@@ -28,15 +28,15 @@ class Standstill(NamedTuple):
 
     @property
     def horizon(self) -> float:
-        """The time of day from which deadlines need not be postponed."""
+        """The wall time from which on `put_off` leaves deadlines as they are."""
         return self.put_off(self.until)
 
     def put_off(self, due: float) -> float:
-        """Return the new time of day for the deadline `due`. Deadlines keep their order."""
+        """Return the new wall time for the deadline `due`. Deadlines keep their order."""
         length = self.until - self.since
         seconds_left = max(0.0, due - self.since)  # when the standstill began
         backlog_seconds = min(seconds_left, length)
-        startup_seconds = min(length, FIRST_ITEMS_SECONDS)
+        startup_seconds = min(length, FIRST_ITEMS_SECONDS)  # a brief standstill adds only a brief margin
         return max(due, self.until + backlog_seconds + startup_seconds)
 
 

@@ -23,10 +23,9 @@ Row = dict[str, Any]
 class RowStep(Step[Any, dict[str, Any]], TakesColumns):
     """Sends a new dict for every item, with the item's event time."""
 
-    keeps_times = True
-    _sends_columns = True
-
-    spread = "anywhere"
+    keeps_times = True  # each row leaves at once, with the event time of its item
+    _sends_columns = True  # if it gets columns, it also sends columns
+    spread = "anywhere"  # it keeps no state, so any worker may process any item
 
     def _new_row(self, item: Any) -> Row:
         """Return the new row for an item. The item itself must not be changed."""
@@ -37,6 +36,7 @@ class RowStep(Step[Any, dict[str, Any]], TakesColumns):
         raise NotImplementedError
 
     def _take_columns(self, columns: Any, times: Any) -> None:
+        """Process a batch that has come as columns. The engine calls this in place of `on_batch`."""
         self.send("out", self._new_columns(columns), times)
 
     def on_batch(self, port: str, batch: Batch) -> None:
@@ -71,7 +71,7 @@ def row_of(item: Any) -> Row:
     is_message = isinstance(item, tuple) and hasattr(item, "_inner")
     if is_message:
         warn_of_hidden_fields(item)  # warns if the payload has a field with the name of one of the Message's own
-        payload_fields = _fields(item._inner()) or {}
+        payload_fields = _fields(item._inner()) or {}  # `_inner()` is the payload
         return payload_fields | row
     return row
 

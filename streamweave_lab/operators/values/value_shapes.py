@@ -31,7 +31,7 @@ SCALARS: frozenset[type] = frozenset(
 
 DICTS: frozenset[type] = frozenset((dict, defaultdict, OrderedDict, Counter))
 
-# Exceptions are here because a copy would call their `__init__` with other arguments.
+# Exceptions count as immutable, because copying one calls its `__init__`, often with the wrong arguments.
 _IMMUTABLE_BASES = (*SCALARS, Enum, Fraction, PurePath, BaseException, dt.tzinfo, type)
 _COPY_HOOKS = ("__new__", "__deepcopy__", "__reduce__", "__reduce_ex__", "__getstate__", "__setstate__")
 """A class that overrides one of these may have its own rules for copying."""
@@ -91,6 +91,7 @@ def shape_of(kind: Any) -> Shape | None:
         return _object_shape(kind, _empty_like)
     own_hooks = {name for name in _COPY_HOOKS if getattr(kind, name, None) is not getattr(object, name, None)}
     dataclass_params = getattr(kind, "__dataclass_params__", None)
+    # The other hooks do not count for a dataclass, because a frozen one with slots has a generated `__getstate__`.
     if dataclass_params and own_hooks.isdisjoint(("__new__", "__deepcopy__")):
         return _object_shape(kind, _empty_like, is_frozen=dataclass_params.frozen)
     if not own_hooks and _is_ordinary_class(kind):
@@ -100,7 +101,7 @@ def shape_of(kind: Any) -> Shape | None:
 
 def _is_ordinary_class(kind: type) -> bool:
     """Return whether a class and its bases are written in Python, with a `__dict__` and without a finalizer."""
-    is_pure_python = all("__module__" in vars(base) for base in kind.__mro__[:-1])
+    is_pure_python = all("__module__" in vars(base) for base in kind.__mro__[:-1])  # all but `object`
     has_dict = bool(kind.__dictoffset__)
     return is_pure_python and has_dict and not hasattr(kind, "__del__")
 

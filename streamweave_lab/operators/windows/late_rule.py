@@ -21,7 +21,7 @@ from streamweave_lab.operators.windows.sizes import Session, Sliding, Tumbling
 
 @dataclass(frozen=True)
 class LateRule:
-    """The rule of windows of a size. Joins and other nodes that advance in steps have that of tumbling windows."""
+    """The rule for windows of this `size`. Joins and other nodes that advance in equal steps use a Tumbling size."""
 
     size: Tumbling | Sliding | Session
     allowed_lateness: float = 0.0
@@ -49,8 +49,8 @@ class LateRule:
         if isinstance(size, Session):
             # Sessions are closed only when the watermark passes a multiple of the gap.
             _, next_multiple = self._multiples.bounds(plus(time, self.allowed_lateness))
-            return next_multiple, time
-        _, first_end = size.ends_around(time)
+            return next_multiple, time  # an empty span: the caller asks again for each item
+        _, first_end = size.ends_around(time)  # the first end of a window after `time`
         # A cell is an interval whose instants all belong to the same sliding windows.
         same_until = size.cell(time)[1] if isinstance(size, Sliding) else first_end
         return first_end + self.allowed_lateness, same_until
@@ -63,7 +63,7 @@ class LateRule:
 
 def late_rule_of(node: Node) -> LateRule | None:
     """Return the rule of a node; None if no item can be late there."""
-    rule = getattr(node, "_late_rule", None) if node.window_granularity else None  # None without event time
+    rule = getattr(node, "_late_rule", None) if node.window_granularity else None  # only if it uses watermarks
     return rule if isinstance(rule, LateRule) else None
 
 

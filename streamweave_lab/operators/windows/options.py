@@ -52,7 +52,7 @@ def checked_lateness(node: Node, size: Size, allowed_lateness: Duration) -> floa
 
 
 def checked_early(node: Node, early: Duration | None, final: bool | None) -> float | None:
-    """Return `early` in seconds. Raises: GraphError, also if `final` is wrong or rules early results out."""
+    """Return `early`, the seconds between preliminary results. Raises: GraphError, also if `final` does not fit."""
     if final is not None and not isinstance(final, bool):
         raise GraphError(f"{node!r}: final must be True or False, not {show(final, 80)}")
     if early is None:
@@ -68,7 +68,7 @@ def checked_early(node: Node, early: Duration | None, final: bool | None) -> flo
 
 
 def checked_empty_for(node: Node, size: Size, empty_for: Duration | None) -> float | None:
-    """Return `empty_for` in seconds. Raises: GraphError."""
+    """Return `empty_for`, for how long a key still gets results for empty windows, in seconds. Raises: GraphError."""
     if empty_for is None:
         return None
     if not isinstance(size, Tumbling | Sliding):
@@ -79,8 +79,8 @@ def checked_empty_for(node: Node, size: Size, empty_for: Duration | None) -> flo
 def granularity_of(size: Size, allowed_lateness: float) -> float | None:
     """Return the spacing, in seconds, of the event times at which a window ends or stops accepting late items.
 
-    Sources send a watermark exactly at each such time, so that results do not depend on the size of batches. The result
-    is None for sizes that do not go by event time.
+    Sources send a watermark (a promise that no earlier item follows) exactly at each such time, so that results do not
+    depend on the size of batches. The result is None for sizes that do not go by event time.
     """
     if not isinstance(size, Tumbling | Sliding):
         return size.gap if isinstance(size, Session) else None
@@ -89,10 +89,10 @@ def granularity_of(size: Size, allowed_lateness: float) -> float | None:
     # every 10 s. DailyMarks is a float that also lists the times of day, in whole seconds, that matter.
     if allowed_lateness and allowed_lateness % 1 == 0:
         if isinstance(grain, DailyMarks):
-            return grain.and_later(int(allowed_lateness))
+            return grain.and_later(int(allowed_lateness))  # adds the times of day that are so much later
         if grain % DAY == 0 and allowed_lateness % DAY:
             return DailyMarks(grain).and_later(int(allowed_lateness))
-    return granularity(grain, allowed_lateness)
+    return granularity(grain, allowed_lateness)  # their greatest common divisor
 
 
 def is_same_size(one: str, other: str) -> bool:

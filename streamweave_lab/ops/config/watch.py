@@ -98,10 +98,10 @@ class Watch:
     # --- In the thread ---
 
     def _watch(self) -> None:
-        self._reload_if_changed()  # remember what the files hold before they change
+        self._reload_if_changed()  # the first call remembers what the files hold
         while not self._stopped.is_set():
             folders = [folder for folder in dict.fromkeys(path.parent for path in self.files) if folder.is_dir()]
-            if not folders:
+            if not folders:  # nothing can be watched, so poll until a folder is back
                 self._stopped.wait(_DEBOUNCE_SECONDS)
                 self._reload_if_changed()
                 continue
@@ -109,7 +109,7 @@ class Watch:
                 for _ in self._notifications(folders):
                     self._reload_if_changed()
                     if not all(folder.is_dir() for folder in folders):
-                        break
+                        break  # begin again with the folders that are left
             except (OSError, RuntimeError):  # a folder was removed, or the system has no more watches
                 self._stopped.wait(_CHECK_SECONDS)
                 self._reload_if_changed()
@@ -136,13 +136,13 @@ class Watch:
 
     def _reload_if_changed(self) -> None:
         with (
-            acting(f"file {self.files[0].name}"),
+            acting(f"file {self.files[0].name}"),  # the run's events name this as the cause of the reload
             suppress(IllegalMoveError, CancelledError, RuntimeError),  # the run has ended
         ):
             if not self._has_change():
                 return
             content = wait_until_complete(self.files, self._last_read, SYSTEM_CLOCK, self._stopped.wait)
-            if content is None or not self._can_reload():
+            if content is None or not self._can_reload():  # None if watching has ended meanwhile
                 return
             if not same_texts(self._last_read, content) or self._has_become_valid():
                 self._last_read = content
@@ -153,7 +153,7 @@ class Watch:
         if not self._can_reload():
             return False
         content = read_contents(self.files, self._last_read)
-        if self._last_read is None and self._run_matches_files():
+        if self._last_read is None and self._run_matches_files():  # the first look, and the run is up to date
             self._last_read = content
             return False
         if not same_texts(self._last_read, content):

@@ -51,9 +51,8 @@ class OpenSink(Protocol):
 def open_sink(sink: Sink) -> OpenSink:
     """Return the sink, ready to be written to. Raises: TypeError for another type; OSError if a file cannot be opened.
 
-    Standard output and error are written through their file descriptors, without Python's buffer.
-    If a thread waited for their buffer while nobody reads the pipe,
-    it would hold the buffer's lock, and the interpreter would abort at its end (`_enter_buffered_busy`).
+    Standard output and error are written through their file descriptors, without Python's buffer. Otherwise a thread
+    that writes to a pipe which nobody reads would keep the buffer's lock, and the interpreter would abort at its end.
     """
     if isinstance(sink, str | os.PathLike):
         return FileSink(Path(sink))

@@ -54,13 +54,17 @@ FACTORIES: dict[str, Any] = {cls.__name__: cls for cls in (list, dict, set, int,
 
 
 class Writer:
-    """Translates one value. `table` lists the classes of the objects in it."""
+    """Translates one value. `table` lists the classes of the objects in it.
+
+    `any_class` also accepts classes that a reader could not find by their names.
+    """
 
     def __init__(self, *, any_class: bool = False) -> None:
         self._any_class = any_class
         self.table: list[list[Any]] = []
         self._table_indexes: dict[tuple[type, tuple[str, ...]], int] = {}
         self._splitters: dict[type, Splitter] = {}
+        """By class: the function that returns the names and the values of an object's fields."""
 
     def packable(self, value: Any) -> Any:
         """Return the value as types that MessagePack knows and extension types. Raises: NotStorableError."""
@@ -72,6 +76,7 @@ class Writer:
         return Ext(code, self._array(parts))
 
     def _object(self, value: Any) -> Ext:
+        """Return an object as the values of its fields, followed by the number of its entry in `table`."""
         cls = type(value)
         if cls not in self._splitters:
             self._splitters[cls] = splitter_for(value, any_class=self._any_class)
@@ -98,7 +103,7 @@ class Writer:
         return _encode_in_chunks([self.packable(item) for item in items], _ARRAY) if encoded is None else encoded
 
     def dict(self, value: dict[Any, Any]) -> Any:
-        """Return a dict; if it has keys other than scalars and tuples of scalars, as pairs."""
+        """Return a dict as a map, or as a flat list of keys and values unless its keys are scalars or flat tuples."""
         if (scalars := _encode_if_all(value, _maps_to_scalars, _MAP)) is not None:
             return Raw(scalars)
         if (tuples := _encode_if_all(value, _maps_to_tuples, _MAP)) is not None:
@@ -192,7 +197,7 @@ _WRITERS: dict[type, Callable[[Writer, Any], Any]] = {
 
 _ARRAY = 0xDC
 _MAP = 0xDE
-"""MessagePack's type bytes for up to 65,535 entries. Longer arrays and maps have the next number."""
+"""MessagePack's type bytes for up to 65,535 entries. For longer arrays and maps, the byte is one higher."""
 
 
 def _encode_in_chunks(value: Any, type_byte: int) -> bytes:
@@ -282,7 +287,7 @@ def _maps_to_tuples(value: dict[Any, Any]) -> bool:
 
 
 class Reader:
-    """Translates one value back, whose classes are listed in `table`."""
+    """Translates one value back. `table` lists its classes, which are found by name unless they are in `classes`."""
 
     def __init__(self, table: list[Any], classes: Iterable[type] = ()) -> None:
         self._table = table
@@ -300,9 +305,9 @@ class Reader:
             return int.from_bytes(data, "big", signed=True)
         if code == Code.STR:
             return bytes(data).decode("utf-8", "surrogatepass")
-        if code == Code.TUPLE_VALUES:
+        if code == Code.TUPLE_VALUES:  # a dict whose values are all tuples
             return _TUPLE_VALUES.decode(data)
-        if code == Code.TUPLES:
+        if code == Code.TUPLES:  # a list of tuples
             return _TUPLES.decode(data)
         parts = self._parts.decode(data)
         return self._object(parts) if code == Code.OBJECT else _READERS[code](parts)

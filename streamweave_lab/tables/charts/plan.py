@@ -54,6 +54,7 @@ class Plan:
     kind: str
     x: str | None
     scale: Scale
+    """The scale of `x`."""
     y: tuple[str, ...]
     by: tuple[str, ...]
     offset: timedelta | None = None
@@ -117,7 +118,7 @@ def choose_plan(arguments: PlotArguments, rows: list[Values], *, history: bool, 
     y = arguments.y or sample.likely_y((x, *(arguments.by or ())), scores)
     if arguments.kind:
         kind = arguments.kind
-    elif scale == "label" or not (history or arguments.x):
+    elif scale == "label" or not (history or arguments.x):  # labels, or the current value of each key
         kind = "bar"
     else:
         kind = "line"
@@ -126,7 +127,7 @@ def choose_plan(arguments: PlotArguments, rows: list[Values], *, history: bool, 
         scale = "label"  # such numbers are keys or ids, so their bars stand side by side
     if scale == "label" and kind != "bar":
         raise MisfitError(f"x={x!r} has neither numbers nor times; choose another column, or kind='bar'")
-    sample.check_numbers("y", y, needed=scale != "label")
+    sample.check_numbers("y", y, needed=scale != "label")  # bars over labels can count rows instead
     by = _choose_by(arguments, sample, x, kind) if arguments.by is None else arguments.by
     if arguments.kind is None and kind == "line" and x:  # a line that went back and forth could not be read
         is_ordered = scale == "time" or x in ("start", "end") or sample.rises(x, by)
@@ -163,6 +164,7 @@ def _choose_x(arguments: PlotArguments, sample: _Sample, history: bool) -> str |
     # The current value of each key is drawn, so x is a column that names the rows.
     if list(sample.scales)[:2] == ["key", "rank"]:
         return "key"
+    # A label names the rows if it differs in each. With `by`, it may repeat.
     naming = [name for name in labels if sample.count_distinct(name) == len(sample.rows) or arguments.by]
     if "key" in sample.scales and "key" not in taken:  # a field that equals the key has a better name
         return next((name for name in naming if name != "key" and sample.are_equal(name, "key")), "key")
@@ -176,6 +178,7 @@ def _choose_by(arguments: PlotArguments, sample: _Sample, x: str | None, kind: s
         return ("rank",)
     if x in ("start", "end") and {"start", "end"} <= set(names):
         keys = names[: names.index("start")]
+        # Of several key columns, leave out those that differ in every row: each series would be one point.
         return tuple(name for name in keys if sample.count_distinct(name) < len(sample.rows) or len(keys) == 1)
     if arguments.x is None and kind != "bar":
         max_series = min(MOST_SERIES, len(sample.rows) // 2)  # a series should have at least two points
@@ -223,7 +226,7 @@ class _Sample:
             taken = (*taken, *names[: names.index("start")], "start", "end")
         candidates = self.columns_with("number", (*taken, "key", "rank"))
         for name in candidates:
-            if scores and self.values[name] == scores:
+            if scores and self.values[name] == scores:  # the column by which a TopK ranks
                 return (name,)
         # Empty columns come last, and integers after fractions, because they are often ids or counts.
         candidates.sort(key=lambda name: (not self.values[name], self.has_only_integers(name)))
@@ -233,6 +236,7 @@ class _Sample:
         return all(isinstance(value, Integral) for value in self.values[name])
 
     def count_distinct(self, name: str) -> int:
+        """Count the different values of a column. They are compared as text (`show`), as some cannot be hashed."""
         return len({value if type(value) is str else show(value) for value in self.values[name]})
 
     def are_equal(self, name: str, other: str) -> bool:
@@ -256,10 +260,11 @@ def _scale(name: str, values: list[Any]) -> Scale:
     values = values[:: len(values) // 50 + 1]  # at most 50, evenly spread
     counts = {"number": 0, "time": 0, "label": 0}
     for value in values:
-        plain = is_number(value) or isinstance(value, timedelta)
-        if (not plain or name.lower() in _TIME_NAMES) and time_of(value) is not None:
+        is_quantity = is_number(value) or isinstance(value, timedelta)
+        if (not is_quantity or name.lower() in _TIME_NAMES) and time_of(value) is not None:
             counts["time"] += 1
         else:
-            counts["number" if plain or isinstance(value, EventTime) else "label"] += 1
+            # An EventTime is a float of seconds. One that is too small for a date counts as a number.
+            counts["number" if is_quantity or isinstance(value, EventTime) else "label"] += 1
     scales: tuple[Scale, ...] = ("number", "time", "label")
     return max(scales, key=counts.__getitem__)

@@ -22,8 +22,9 @@ _COMPRESSED_SUFFIXES = (".gz", ".bz2", ".xz", ".zst", ".zip")
 def unread_items(tracks: Sequence[Track], listed: Iterable[Entry]) -> float:
     """Estimate how many items have not been parsed yet. `listed` is a fresh listing, or empty if none was needed."""
     entry_by_inode = {entry.inode: entry for entry in listed}
+    # `pop` leaves only the files that have no track yet. A track that is not in the listing keeps its last entry.
     unread = sum(_unread_bytes(track, entry_by_inode.pop(track.entry.inode, track.entry)) for track in tracks)
-    unread += sum(map(_text_bytes, entry_by_inode.values()))  # the files that have no track yet
+    unread += sum(map(_text_bytes, entry_by_inode.values()))
     if not unread:
         return 0.0
     texts = [track.text for track in tracks if track.text is not None]
@@ -40,9 +41,9 @@ def _unread_bytes(track: Track, entry: Entry) -> int:
         entry = track.entry
     if entry.size < track.entry.size:  # it was truncated; a copy of the old content has its own entry
         return entry.size
-    if track.is_read:  # only new bytes count, since an unfinished last line is no backlog
+    if track.is_read:  # up to its last entry; so an unfinished last line does not count as backlog
         return entry.size - track.entry.size
-    return max(1, _text_bytes(entry) - track.text.parsed_bytes)
+    return max(1, _text_bytes(entry) - track.text.parsed_bytes)  # some is left, even if the guessed size is too low
 
 
 def _text_bytes(entry: Entry) -> int:

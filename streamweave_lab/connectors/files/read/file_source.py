@@ -2,7 +2,8 @@
 
 A subclass only supplies the parser of its format. For each run, this class chooses the reader that feeds the parsers: a
 PipeReader for a pipe, a Follower with `follow=True`, and otherwise a ListReader, which reads each file once. The base
-class has everything that does not depend on text: finding the files, checkpoints and shards.
+class has everything that does not depend on text: finding the files, checkpoints and shards. Its `_places` are the
+paths and URLs that the user gave, and its `_files` finds the files there.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ class FileSource(FileSourceBase[T], Generic[T]):
 
     error: Out[Failure[str | bytes]]
     state_version = 3
-    _follows_logs = True
+    _follows_logs = True  # `follow` also reads what is appended to a file, through rotations
 
     def __init__(
         self,
@@ -99,12 +100,15 @@ class FileSource(FileSourceBase[T], Generic[T]):
         raise NotImplementedError
 
     def _new_reader(self, files: FileSet, splits: Splits) -> Reader:
+        """Return the reader for one run. It puts the items of each file into one of the `splits` (buffers)."""
+
         def new_text(file: File, shown: str | None = None) -> TextFile:
+            """Return what decodes and parses one file. `shown` is its name in messages, if that is not its path."""
             parser = self._new_parser()
-            parser.findings = self._findings
-            parser.added = files.columns_of(file)
+            parser.findings = self._findings  # what the files so far have shown, such as the types of columns
+            parser.added = files.columns_of(file)  # extra columns from the file's path, such as `year=2024`
             text = TextFile(shown or str(file.place), parser, self.encoding)
-            # A subclass that can send columns, such as CSV, shows the user why it sends rows instead.
+            # CSV and others can send whole columns, which is faster. Keep the reason why a file goes row by row.
             text.on_row_fallback = partial(setattr, self, "_columns_problem")
             return text
 
@@ -126,8 +130,8 @@ class FileSource(FileSourceBase[T], Generic[T]):
         Raises: StateError if the file that was being read is gone or replaced. For a URL or a large compressed file
         that takes long to see, so a later `poll` raises it.
         """
-        position, skip = state["position"], state.get("skip", 0)
-        if "tracks" in state and not self.follow:  # a Follower saved it
+        position, skip = state["position"], state.get("skip", 0)  # the first `skip` items of the reader are dropped
+        if "tracks" in state and not self.follow:  # a Follower has saved it, so convert it
             state = state_without_follow(self, state, self._places[0].name) | {"position": position, "skip": skip}
         self._begin(position, skip, state)
 

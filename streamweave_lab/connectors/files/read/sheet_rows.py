@@ -6,6 +6,8 @@ the subclass `Exact` of str marks a text that came from a stored number or date.
 
 With `types=`, all cells are converted from those texts. Without it, cells stay as they are stored, except for texts in
 the columns that the graph calculates with.
+
+A sheet may begin with a row of *units*, such as "kg", and end with a row of *totals*. Neither becomes an item.
 """
 
 from __future__ import annotations
@@ -55,8 +57,9 @@ class SheetRows:
         self._margin = margin
         self._findings = findings
         self._is_typed = types is not None
-        uses = replace(uses, is_table=False)  # a workbook has types, so a text is meant unless its use shows otherwise
-        converted = added if self._is_typed else {}
+        # `is_table` would convert the texts of all columns. But a workbook has types, so its texts are meant as texts.
+        uses = replace(uses, is_table=False)
+        converted = added if self._is_typed else {}  # without types, `_item` adds these columns itself
         self._types = RowTypes(types, names, spelling, added=converted, others=findings, given=given_types, uses=uses)
         self._added = {name: value for name, value in added.items() if name not in names}
         self._index_by_needed_name = {name: index for index, name in enumerate(names) if uses.needs_values(name)}
@@ -64,13 +67,16 @@ class SheetRows:
         self._time_columns = {name for name in self._index_by_needed_name if Use.TIME in uses.of(name)}
         self._has_date_format = bool(spelling.date_format)
         self._totals: Totals | None = None
+        """Recognises a row of totals; None if none is looked for."""
         self._totals_row: bool | None = None
+        """The user's option: whether the last row has totals. None means to detect that."""
 
     def _texts(self, row: list[Any]) -> list[str]:
         return texts_of(row[self._margin :], len(self._names))
 
     def begins_with_units(self, rows: list[NumberedRow], units_row: bool | None) -> bool:
-        """Return whether the first of these rows has units, and is left out. `units_row` is the option `units_row`."""
+        """Return whether the first of these rows has units, and is left out. `units_row=None` means to detect it."""
+        # `has_values`: some column may be more than text. Only then can units or totals be told from data.
         if not (rows and (units_row or self._types.has_values)):
             return False
         return self._findings.leaves_out_units(units_row, [self._texts(row) for _, row in rows], f"row {rows[0][0]}")
@@ -114,7 +120,7 @@ class SheetRows:
     def _parse_needed_cells(self, item: dict[str, Any]) -> dict[str, Any]:
         """Parse the text cells in the columns where the graph needs values. Other cells stay as they are stored."""
         if to_parse := [name for name in self._index_by_needed_name if self._needs_parsing(name, item[name])]:
-            cells = [""] * len(self._names)
+            cells = [""] * len(self._names)  # `convert` takes a whole row
             for name in to_parse:
                 cells[self._index_by_needed_name[name]] = _text(item[name])
             values = self._types.convert(cells)

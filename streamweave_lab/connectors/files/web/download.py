@@ -58,6 +58,7 @@ class Download:
         self._client = client
         self._address = address
         self._retries = retries
+        """Waits between tries. Its `wait_after` raises DownloadError when an outage has lasted too long."""
         # Ask for compression only if the user does: a body that is compressed for each request anew has no ranges.
         user_wants_gzip = "gzip" in client.headers.get("accept-encoding", "")
         self._own_headers = {"accept-encoding": "gzip" if user_wants_gzip else "identity"}
@@ -71,6 +72,7 @@ class Download:
         self.accept = client.headers.get("accept", "")
         """The types of content that the user has asked for."""
         self._version = self._version_of(answer)
+        # If the user has set a Range header, the part that it names is the whole download.
         self._validator = None if "range" in client.headers else _validator(answer.headers)
         """The value for the header If-Range; None if the download cannot continue by ranges."""
 
@@ -87,7 +89,7 @@ class Download:
     def chunks(self) -> Generator[bytes, None, None]:
         """Yield the file once, without its Content-Encoding. Raises: DownloadError; OSError; InterruptedError.
 
-        Where no range continues it, it is fetched again, and must begin with the bytes that were yielded.
+        If a broken download cannot continue by a range, it starts over, and must repeat the bytes that were yielded.
         """
         yielded_bytes = 0
         digest = sha256()
@@ -95,7 +97,7 @@ class Download:
             try:
                 answer = self._unread_answer or self._get({})
                 self._unread_answer = None
-                with closing(answer), closing(self._read_body(answer, 0)) as body:
+                with closing(answer), closing(self._read_body(answer, offset=0)) as body:
                     if self._version.contradicts(self._version_of(answer)):
                         raise DownloadError(_FILE_HAS_CHANGED)
                     for block in _skip_verified(_decompress(body, answer.headers), yielded_bytes, digest.digest()):
@@ -147,7 +149,7 @@ class Download:
                             yield data[at : at + CHUNK_BYTES]
                 except OutageError as error:
                     outage = error
-            if offset == size or (size is None and outage is None):
+            if offset == size or (size is None and outage is None):  # complete; without a size, a clean end must do
                 return
             # A server may send a shorter range than was asked for. That is no failure, so ask for the next at once.
             is_short_range = outage is None and answer.status == HTTPStatus.PARTIAL_CONTENT and offset > start_offset
@@ -178,7 +180,7 @@ class Download:
         headers = answer.headers
         size = headers.get("Content-Length", "")
         if answer.status == HTTPStatus.PARTIAL_CONTENT and "range" not in self._client.headers:
-            size = headers.get("Content-Range", "").rpartition("/")[2]
+            size = headers.get("Content-Range", "").rpartition("/")[2]  # "bytes 5-9/10" ends with the whole size
         etag = headers.get("ETag")
         modified = None if etag else headers.get("Last-Modified")  # it differs between the mirrors of one file
         return _Version(etag and etag.removeprefix("W/"), modified, int(size) if size.isdecimal() else None)

@@ -37,8 +37,9 @@ class AtLeastOnce(TopicRows):
         self._write_id: tuple[str, int, int] | None = None
         """Identifies the write that is under way: its writer (the run), and the range of its row numbers."""
         self._parts: list[Sequence[int]] = []
-        """Its rows that are still to be sent, as a stack of groups of row numbers. The last group is sent next."""
+        """The unsent rows of that write, as a stack of groups of row numbers. The last group is sent next."""
         self._refused: dict[int, Exception] = {}
+        """The error of each row of that write that the broker has refused, by row number."""
 
     def check(self) -> None:
         """Raise ServerError unless the topic can be used."""
@@ -68,7 +69,7 @@ class AtLeastOnce(TopicRows):
 
     def _send(self, pending: Pending, part: Sequence[int]) -> list[Refusal]:
         """Send the rows of a part, unless the producer has them from before an outage, and wait for the answers."""
-        if self._producer is not None and self._producer.server != self._sink.server:  # it has a new password
+        if self._producer is not None and self._producer.server != self._sink.server:  # the sink has a new password
             self.close()
         if self._producer is None:
             self._producer = TopicProducer(self._sink, self._limits)
@@ -85,8 +86,8 @@ class AtLeastOnce(TopicRows):
             raise
 
     def _narrow_down(self, pending: Pending, part: Sequence[int], refusals: list[Refusal]) -> None:
-        """Record a single refused row, or put the suspects of a larger part on the stack in two halves."""
-        self.close()  # the producer's sequence numbers have gaps now
+        """Record a refused row that was sent alone. Of a larger part, put the refused rows on the stack in halves."""
+        self.close()  # an idempotent producer numbers its messages, and the refused ones have left gaps
         if len(part) == 1:
             self._refused[part[0]] = self._refusal_error(refusals[0].why)
             return
@@ -104,6 +105,6 @@ class AtLeastOnce(TopicRows):
                 if key is not None:
                     resent_keys.add(key)
         middle = len(to_resend) // 2
-        for half in (to_resend[middle:], to_resend[:middle]):
+        for half in (to_resend[middle:], to_resend[:middle]):  # the first half goes on top, and so is sent first
             if half:
                 self._parts.append(half)

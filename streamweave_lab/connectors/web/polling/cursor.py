@@ -30,7 +30,7 @@ DigestCounts = dict[str, int]
 
 
 class Row(NamedTuple):
-    """A row that is new, with its cursor and key, or the error that finding them gave."""
+    """A new row with its cursor and key, or with the error that picking them has raised."""
 
     value: Any
     cursor: Any = None
@@ -53,6 +53,7 @@ class NewRows:
     ) -> None:
         """The three saved values are the `result` of the previous poll. Rows below the cursor `start` are skipped."""
         self.recent = RecentRows[Row](saved_recent, saved_cursor)
+        """Remembers the rows near the saved cursor, to notice those that appear late or change."""
         self._pick_cursor = pick_cursor
         self._pick_key = pick_key
         self._start = start
@@ -69,7 +70,7 @@ class NewRows:
     def select_new(self, values: list[Any]) -> list[Row]:
         """Return the new rows of a page."""
         if self._pick_cursor is None and self._pick_key is None:
-            return list(map(Row, values))
+            return list(map(Row, values))  # nothing identifies a row, so all are sent
         rows = map(self._row_if_new, values)
         return [row for row in rows if row is not None]
 
@@ -93,6 +94,7 @@ class NewRows:
             if versus_saved < 0 and compare_cursors(cursor, self._start) < 0:
                 return None
             key = self._key_of(value)
+            # Only rows above the saved cursor compete for the highest. The others count as below it.
             versus_highest = compare_cursors(cursor, self._highest_cursor) if versus_saved > 0 else -1
             row = Row(value, cursor, key)
             digest = _digest(value if key is None else key)
@@ -124,7 +126,7 @@ class NewRows:
         return key
 
     def _note_in_recent(self, row: Row, versus_saved: int, digest: str) -> bool:
-        """Show a row to `recent`, and return whether that wants it sent."""
+        """Have `recent` remember a row. Return whether the row must be sent because it is late or has changed."""
         if row.key is None:
             return self.recent.note(row, row.cursor, versus_saved, key=None, content=digest)
         # If the cursor is the key, such as an id, the user wants only new rows. So the content is not compared.

@@ -35,7 +35,7 @@ MAX_MESSAGES = 10_000
 _MAX_BYTES = 32 * 2**20
 
 _PROBATION_SECONDS = 0.5
-"""A connection that breaks within so many seconds, and before its first message, has not ended an outage."""
+"""A connection that breaks within so many seconds, and before its first message, counts as a failed attempt."""
 _MAX_FULL_SECONDS = 5.0
 """Seconds for which we trust a server to keep the messages that we have no room for."""
 
@@ -70,7 +70,7 @@ class Inbox:
         """How many of the waiting arrivals have a payload."""
         self._bytes = 0
         self.full_since = inf
-        """When it became full; inf if it has not, or has been empty since."""
+        """When the inbox first became full since it was last empty; inf if it has not."""
         self.has_ended = False
         """Whether the connection's thread has ended."""
         self.error: BaseException | None = None
@@ -171,7 +171,7 @@ class ListeningSource(MessageSource[T, WebServer]):
         inbox, self._inbox = self._inbox, None
         if inbox is not None:
             # The base class reports the unread messages of each split. Its count may be a second old, so renew it.
-            for place in self._places.values():
+            for place in self._places.values():  # its record of each split; `taken` counts the items that were read
                 place.note_backlog(inbox.received_count - place.taken)
         super().closed()
         if inbox is not None and not inbox.is_closed:  # a reader has left it open; closing may take a second
@@ -188,7 +188,7 @@ class ListeningSource(MessageSource[T, WebServer]):
     def _watch(self) -> None:
         """Warn if the inbox has been full for so long that the server may drop messages. It is called regularly."""
         super()._watch()
-        if self._inbox is None or self._goes_back():  # a source that can ask again loses nothing
+        if self._inbox is None or self._goes_back():  # if the server can send messages again, none is lost
             return
         full_since = self._inbox.full_since
         if SYSTEM_CLOCK.now() - full_since > _MAX_FULL_SECONDS and full_since != self._reported_full_since:
@@ -207,7 +207,7 @@ class _InboxReader(SplitReader):
         """Whether decoding, and not the connection, has failed. The next reader then takes over the inbox."""
 
     def add(self, split: str, position: Any) -> None:
-        """Connect. Raises: AwayError; ServerError."""
+        """Begin to read the split: connect, and continue at `position`. Raises: AwayError; ServerError."""
         inbox = self._inbox
         if inbox.message_count:  # the last reader has left its connection open
             return
@@ -258,6 +258,7 @@ class _InboxReader(SplitReader):
             raise error
 
     def _to_chunks(self, taken: list[Arrival]) -> Iterator[Chunk]:
+        """Yield a chunk for each run of messages, and one without items for each mere change of position."""
         for has_payload, group in groupby(taken, lambda each: each.payload is not None):
             if has_payload:
                 yield self._decode_chunk(list(group))

@@ -67,7 +67,7 @@ class Frontier(Generic[K]):
         return self._move()
 
     def mark(self, source: K, mark: Watermark | Barrier) -> None:
-        """Note a watermark, idleness, or the last barrier that has come from `source`."""
+        """Note a mark from `source`. A watermark without a time means idle, and a `last` barrier ends the input."""
         if isinstance(mark, Barrier):
             if mark.last:
                 self.end(source)
@@ -148,6 +148,9 @@ class Watermarker:
 
     Windows that judge rows have ends that are multiples of `row_granularity`. For these a batch is cut in the same way
     if a few cuts are enough. Otherwise each item that was behind the watermark gets a `BehindTime`.
+
+    `time` returns the event time of an item; with None, items get no times and no watermarks. A `Grid` numbers the
+    multiples of a granularity: `at(n)` is the time of multiple n, and `passed(time)` the last n that it has reached.
     """
 
     def __init__(
@@ -176,8 +179,9 @@ class Watermarker:
         self.newest = -inf
         """The newest event time seen, in seconds, but at most `time_cap`."""
         self.time_cap = inf
-        """Later event times move the watermark only this far, because a slower split of the source is still here."""
+        """Later event times move the watermark only this far, because a slower file or partition is still here."""
         self.advances = Advances(lag)
+        """The last batches that have advanced event time. The Status uses them to explain late items."""
 
     def stamp(self, items: list[Any], times: list[float] | None = None) -> Iterator[Batch | Watermark]:
         """Yield the batches and watermarks to send for `items`. `times` are their event times, if those are known.
@@ -204,7 +208,7 @@ class Watermarker:
             self._next_row_cut = self._next_multiple(row_grid, batch_newest)
             max_cuts = 1 + len(times) // _ROWS_PER_CUT
             cuts = list(islice(self._cuts(row_grid, capped_times, batch_newest), max_cuts + 1))
-            if len(cuts) > max_cuts:
+            if len(cuts) > max_cuts:  # the parts would be tiny, so mark the rows instead
                 cuts = []
                 self._mark_behind(times, batch_newest)
         if (grid := self._grid) is not None and batch_newest > -inf and batch_newest - self._lag >= self._next_cut:
@@ -246,6 +250,7 @@ class Watermarker:
         watermark, remaining = newest - lag, iter(times)
         for time in remaining:
             if time > newest:
+                # `batch_newest` may be capped by `time_cap`.
                 newest = time if time < batch_newest else max(batch_newest, newest)
                 watermark = newest - lag
             elif time < watermark:
@@ -264,7 +269,7 @@ class Watermarker:
         threshold = self._just_before(grid, passed + 1)
         for time in remaining:
             if time >= threshold and (reached := self._multiples_passed(grid, time)) > passed:
-                yield len(times) - length_hint(remaining)
+                yield len(times) - length_hint(remaining)  # the items so far; faster than `enumerate`
                 if reached >= highest:
                     return
                 passed = reached
@@ -275,11 +280,11 @@ class Watermarker:
         return grid.at(grid.passed(max(batch_newest, self.newest) - self._lag) + 1)
 
     def _just_before(self, grid: Grid, multiple: float) -> float:
-        """Return a time a little before the watermark reaches a multiple. Comparing with it is faster than dividing."""
+        """Return a little less than the event time that takes the watermark to a multiple, as a quick first test."""
         if multiple == -inf:
             return -inf
         time = grid.at(int(multiple)) + self._lag
-        return time - 1e-9 * max(1.0, abs(time))
+        return time - 1e-9 * max(1.0, abs(time))  # allows for rounding
 
     def _multiples_passed(self, grid: Grid, newest: float) -> float:
         """Return how many whole granularities fit before the watermark. Minus infinity before the first item."""
@@ -289,7 +294,7 @@ class Watermarker:
 
 
 def without_watermarks(times: Any) -> Any:
-    """Return the event times of rows or columns as plain ones, because only their window may judge by a BehindTime."""
+    """Return a list or a column of event times without BehindTimes, which only the window they are for may use."""
     return list(map(float, times)) if isinstance(times, list) else type(times)(times.seconds)
 
 
@@ -310,7 +315,7 @@ def _gets_times_as_stamped(node: Node, senders_of: Mapping[str, list[Node]], by_
             return False
         node = by_name[senders[0].name]
         if isinstance(node, Source):
-            return not node.gives_marks
+            return not node.gives_marks  # such a source brings its own watermarks, as from another shard
         if not node.keeps_times:
             return False
 

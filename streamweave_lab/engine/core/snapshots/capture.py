@@ -1,11 +1,13 @@
 """Take the snapshot of one node for a checkpoint, and restore a node from it.
 
-A `NodeSnapshot` has two parts. `runner` is a copy of what the node's own `snapshot()` returns. `marks` is a dictionary
+A `NodeSnapshot` has two parts. `state` is a copy of what the node's own `snapshot()` returns. `marks` is a dictionary
 of what the engine knows about the node: its event times (`frontier` is how far its inputs have come, and `promised` is
 the last watermark that it has sent), a fingerprint of its code, and more. The keys of `marks` are stored, so they must
 not change.
 
-The functions take the node's runner, which is the engine's wrapper around it.
+The functions take the node's runner, which is the engine's wrapper around it. A *channel* is the queue of one edge:
+`runner.ins` lead to the node, and `runner.out_channels` away from it. A watermark without a time says that its sender
+is *idle*, so that event time does not wait for it.
 """
 
 from __future__ import annotations
@@ -44,15 +46,15 @@ The value has a list for each input, whose entries are `[items, times]` or `[wat
 UNSAVED = "unsaved"
 """The key of the names of attributes that the node has changed, and that its snapshot leaves out."""
 FINISHED = "finished"
-"""The key that says that the node's inputs had ended before its run passed its state to a newer one in memory."""
+"""The key of a flag: the node's inputs had ended before its run handed its state to a newer run in memory."""
 
 
 class Restorable(Protocol):
     """What restoring a node needs of the core."""
 
     newest_snapshots: dict[str, NodeSnapshot]
-    sinks: set[int]
-    progress: Frontier[int]
+    sinks: set[int]  # their indexes
+    progress: Frontier[int]  # the event time that all sinks have reached
 
 
 def capture(runner: NodeRunner) -> NodeSnapshot:
@@ -62,7 +64,7 @@ def capture(runner: NodeRunner) -> NodeSnapshot:
     if runner.copied_state is not None:  # the runner has made the copy already, over several turns
         (copied,) = runner.copied_state
     else:
-        copied = at_once(runner.taking_snapshot())
+        copied = at_once(runner.taking_snapshot())  # makes the copy in one go
     runner.copied_state = None
     warn_of_mixed_classes(runner, copied)
     return with_marks(runner, copied)
@@ -78,19 +80,20 @@ def with_marks(runner: NodeRunner, copied: Any) -> NodeSnapshot:
         "idle": runner.idle,
         "inputs": {channel.name: [channel.watermark, channel.idle] for channel in runner.ins},
         CODE: code_at_the_start(runner.core)[node.name],
-        **marks_of(node),
-        **active_until_mark(runner),
+        **marks_of(node),  # the arguments that give its state a meaning
+        **active_until_mark(runner),  # until when it has run, if it has deadlines that wait for items
     }
     if unsaved := unsaved_attributes(runner.core.graph[node.name], node):
         marks[UNSAVED] = unsaved
-    if runner.core.graph.continues_counts:
+    if runner.core.graph.continues_counts:  # on a shard, the counts of items go on after a resume
         marks["counts"] = counts_of(runner)
+    # A node that has ended stays ended when its shard resumes within the same run, whose number is `cluster_run`.
     if runner.is_complete and runner.core.graph.cluster_run is not None:
         marks["ended_in"] = runner.core.graph.cluster_run
     position = None
     if isinstance(runner, SourceRunner):
         position = runner.source.position
-        marks["newest"] = runner.watermarker.newest
+        marks["newest"] = runner.watermarker.newest  # the newest event time that it has seen
         if runner.reopening is not None and runner.reopening.kept is not None:  # a closed source cannot say where it is
             return replace(runner.reopening.kept, marks=marks)
     return NodeSnapshot(node.state_version, copied, marks, position, node.pickled_state)
@@ -102,9 +105,8 @@ def log_changes(runner: NodeRunner, is_taken: Callable[[], bool]) -> None:
     `is_taken()` says whether the store still accepts such incremental snapshots.
     """
     if StateLog.suits(runner.node):
-        restarts_from_snapshot = (
-            type(runner.node).restart_from is not Sink.restart_from
-        )  # most sinks restart from their present state
+        # A node with the `restart_from` of Sink restarts from its present state, and needs no snapshot for that.
+        restarts_from_snapshot = type(runner.node).restart_from is not Sink.restart_from
         runner.state_log = StateLog(
             runner.node, may_restart=restarts_from_snapshot and _may_restart(runner), is_taken=is_taken
         )
@@ -119,6 +121,7 @@ def restore(core: Restorable, runner: NodeRunner, kept: NodeSnapshot) -> None:
     """Restore a node that has just been opened from the snapshot `kept`. Raises: StateError."""
     node, saved_state = runner.node, kept.state
     if saved_state is not None:
+        # A notebook may have defined the classes in the state anew.
         saved_state = fitted_to_the_items(runner, migrated(node, kept))
         # The node may change what it gets, and a restart needs the original.
         restore_logic(node, copy_state(saved_state) if _may_restart(runner) else saved_state, kept)
@@ -137,7 +140,7 @@ def restore(core: Restorable, runner: NodeRunner, kept: NodeSnapshot) -> None:
         channel.watermark = watermark
         channel.idle = idle
         if watermark > -inf:
-            runner.progress.promise(channel, watermark)
+            runner.progress.promise(channel, watermark)  # `progress` combines the watermarks of the inputs
         if idle:
             runner.progress.idle(channel)
         for entry in marks.get(UNREAD, {}).get(channel.name, ()):
@@ -157,7 +160,7 @@ def restore(core: Restorable, runner: NodeRunner, kept: NodeSnapshot) -> None:
 def migrated(node: Node, kept: NodeSnapshot) -> Any:
     """Return a saved state in the shape that the node has today. Raises: StateError."""
     try:
-        return node.brought_up(kept.state, kept.version)
+        return node.brought_up(kept.state, kept.version)  # calls the node's `migrate` if the version is older
     except StateError:
         raise
     except user_failure() as error:
@@ -185,7 +188,7 @@ def restore_logic(node: Node, value: Any, kept: NodeSnapshot) -> None:
 
 
 def _update_new_edges(runner: NodeRunner) -> None:
-    """Send the node's last watermark on edges that were added since the snapshot, which would else wait for one."""
+    """Send the node's last watermark on edges that are new since the snapshot. Their receivers would wait for one."""
     for channel in runner.out_channels:  # the receiver has been restored already
         if runner.promised > channel.watermark:
             channel.put(Watermark(runner.promised))

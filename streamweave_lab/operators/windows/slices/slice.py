@@ -8,8 +8,9 @@ to its slice, and merges slices to get a window. Windows of 50 s that begin ever
     window 0   |------------------------|              width = 5 slices
     window 1             |------------------------|    stride = 2 slices
 
-If the length is a multiple of the step, windows end where others start, and the stride is 1. `SliceGrid` calculates
-these numbers, a `Slice` has the accumulators of its items by key (its "panes"), and `Slices` keeps those in use.
+The *step* is the time from one start to the next. If a window's length is a multiple of it, windows end where
+others start, and the stride is 1. `SliceGrid` calculates these numbers. A `Slice` has its *panes*: for each key the
+accumulator, such as a running sum, of its items. `Slices` keeps the slices that are in use.
 """
 
 from __future__ import annotations
@@ -48,9 +49,8 @@ class SliceGrid:
         """Return the slice of an instant. Raises: ValueError if that is not finite."""
         steps, cells_into_step = divmod(self._cell_at(time), self._step)
         first = steps * self.stride
-        return (
-            first + 1 if 0 < self._end_offset <= cells_into_step else first
-        )  # the second slice of a step begins at a window's end
+        # If a window ends within the step, a second slice begins there.
+        return first + 1 if 0 < self._end_offset <= cells_into_step else first
 
     def slice_bounds(self, number: int) -> tuple[float, float]:
         """Return the start and the end of a slice."""

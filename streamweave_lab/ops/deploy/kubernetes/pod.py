@@ -41,7 +41,7 @@ class PodOptions:
     image: str
     namespace: str | None = None
     grace: int | None = None
-    """Seconds from the signal to the kill; by default as long as the parts of an orderly end may take."""
+    """Seconds from the signal to the kill; by default as long as an orderly end of the run may take."""
     cpu: str | None = None
     """CPUs to request; by default one, plus one for each worker process of the graph."""
     memory: str = "512Mi"
@@ -111,7 +111,7 @@ def run_pod(
         "livenessProbe": probe("/live", period=10, failures=3),
         "readinessProbe": probe("/ready", period=5, failures=1),
     }
-    if deployment.shutdown.pre_stop:
+    if deployment.shutdown.pre_stop:  # seconds between the pod's removal from its Service and the signal
         run_container["lifecycle"] = {"preStop": {"sleep": {"seconds": deployment.shutdown.pre_stop}}}
     return pod(options, deployment.shutdown.grace_period(options.grace), run_container, folders)
 
@@ -198,6 +198,7 @@ def _environment(options: PodOptions) -> list[dict[str, Any]]:
     """Return the variables that turn on the log, and that say in which files the token and the secrets are."""
     deployment = options.deployment
     variables = {"STREAMWEAVE_TOKEN_FILE": f"{_TOKEN_FOLDER}/token"} | deployment.log_variable
+    # `variable_of` gives the environment variable of a setting. With _FILE, it names a file that has the value.
     variables |= {f"{variable_of(name)}_FILE": f"{_SECRETS_FOLDER}/{name}" for name in deployment.secrets}
     return [{"name": name, "value": value} for name, value in variables.items()]
 

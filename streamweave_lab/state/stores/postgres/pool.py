@@ -1,8 +1,8 @@
 """A few connections to PostgreSQL that many threads share, so that a worker process does not need one for each.
 
 A Session is one connection, which is opened at its first use and offers transactions by `reading` and `writing`.
-SessionPool stands in for one, and runs each transaction on a free Session of its own. If the server refuses a further
-connection, the threads make do with those that are open.
+A SessionPool can be used in place of a Session, and runs each transaction on a free one. If the server refuses a
+further connection, the threads make do with those that are open.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ class SessionPool(Session):
     """
 
     def __init__(self, session: Session, size: int) -> None:
+        # Connect as `session` does. Without `patient`, a wait for a database lock ends after a second.
         super().__init__(session._url, session.on_connect, patient=False)
         self._sessions: list[Session] = [copy(self) for _ in range(size)]  # a copy is a plain, unconnected Session
         self._free_since = dict.fromkeys(self._sessions, -inf)
@@ -67,7 +68,8 @@ class SessionPool(Session):
 
     @contextmanager
     def _writer_slot(self) -> Iterator[None]:
-        self._queued[get_ident()] = ON_ANSWER.get()
+        """Wait until this thread may write, and be in `_queued` meanwhile."""
+        self._queued[get_ident()] = ON_ANSWER.get()  # the caller has put its callback into this context variable
         with self._writer_slots:
             del self._queued[get_ident()]
             yield
@@ -83,7 +85,7 @@ class SessionPool(Session):
                     db = stack.enter_context(begin(session))
                 except StateError:
                     if session.is_connected or not self._has_connection():
-                        raise
+                        raise  # the transaction itself has failed, or the server is away for all
                     self._refused_at = SYSTEM_CLOCK.now()
                 else:
                     yield db
@@ -93,9 +95,10 @@ class SessionPool(Session):
         return any(session.is_connected for session in self._sessions)
 
     def _take(self) -> Session:
+        """Wait for a free session, and borrow it."""
         with self._freed:
             while (session := self._choose_free()) is None:
-                self._freed.wait(_REFUSED_SECONDS)
+                self._freed.wait(_REFUSED_SECONDS)  # after that time, a further connection may be tried again
             del self._free_since[session]
             return session
 
@@ -106,6 +109,7 @@ class SessionPool(Session):
         return max(usable, key=lambda session: (session.is_connected, self._free_since[session]), default=None)
 
     def _give_back(self, session: Session) -> None:
+        """Free a session, and close the connections that were not needed for long."""
         with self._freed:
             now = SYSTEM_CLOCK.now()
             self._free_since[session] = now
