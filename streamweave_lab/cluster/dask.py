@@ -1,8 +1,9 @@
 """Reach the workers of a Dask cluster. The coordinator uses these classes through its `Workers` protocol.
 
-Each shard is one long-running Dask task (`submit`), which Dask starts elsewhere if its worker dies. Everything else,
-such as a heartbeat, is a direct call of a function in one worker (`call`). `DaskWorkers` serves `cluster=`, and
-`OwnWorkers` serves `workers=`. Only this file, local_workers.py and owner_only.py import Dask.
+Each shard (a copy of the graph for some of the keys) is one long-running Dask task (`submit`), which Dask starts
+elsewhere if its worker dies. Everything else, such as a heartbeat, is a direct call of a function in one worker
+(`call`). `DaskWorkers` serves the option `cluster=`, and `OwnWorkers` serves `workers=`. Only this file,
+local_workers.py and owner_only.py import Dask.
 """
 
 from __future__ import annotations
@@ -84,19 +85,19 @@ class DaskWorkers:
         """
         try:
             async with asyncio.timeout(ANSWER_SECONDS):
-                threads = await self._client.nthreads()
+                threads_by_worker = await self._client.nthreads()
             is_same_connection = self._client.scheduler_comm is self._connection
         except (OSError, AttributeError, RuntimeError) as error:
             raise UnreachableError(f"the Dask scheduler at {self.address} does not answer") from error
         if not is_same_connection:  # Dask connects again without a word if its scheduler is back soon
             raise UnreachableError(f"the connection to the Dask scheduler at {self.address} was lost")
         for limit, worker in self._calls.items():
-            if worker not in threads and not limit.expired():  # Dask would try to reach it for half a minute
+            if worker not in threads_by_worker and not limit.expired():  # Dask would retry for half a minute
                 limit.reschedule(0)  # the call times out now
-        return tuple(sorted(threads))
+        return tuple(sorted(threads_by_worker))
 
     async def submit(self, job: PackedJob, run: int, shard: int, worker: str) -> None:
-        """Have a worker run a shard, and another one if that worker dies. An earlier request for it is withdrawn."""
+        """Have a worker run a shard, and another one if that worker dies. An earlier task of the shard is cancelled."""
         try:
             if (earlier := self._futures.pop(shard, None)) is not None:
                 await self._client.cancel([earlier], force=True)
@@ -130,6 +131,7 @@ class DaskWorkers:
 
     @asynccontextmanager
     async def _time_limit(self, worker: str, seconds: float) -> AsyncIterator[None]:
+        """Limit the time of a call. `addresses` ends that time early if the worker has gone."""
         async with asyncio.timeout(seconds) as limit:
             self._calls[limit] = worker
             try:
@@ -138,7 +140,7 @@ class DaskWorkers:
                 del self._calls[limit]
 
     def kill(self, name: str) -> bool:
-        """Return False, because this process has not started the workers."""
+        """Kill no worker and return False, because this process has not started the workers."""
         return False
 
     async def close(self) -> None:
@@ -154,7 +156,7 @@ class OwnWorkers(DaskWorkers):
     """Workers of this machine that belong to one run. They are started again if their scheduler dies."""
 
     def __init__(self, number: int) -> None:
-        super().__init__("")
+        super().__init__(address="")  # `connect` sets it
         self._worker_count = number
         self._processes: LocalWorkers | None = None
 
@@ -167,7 +169,7 @@ class OwnWorkers(DaskWorkers):
         await super().connect()
 
     def kill(self, name: str) -> bool:
-        """Kill a worker process that hangs, unless somebody else has added it. Another one takes its place."""
+        """Kill a worker that hangs, and return True; False if somebody else has started it. A new one replaces it."""
         process_id = name.rpartition(":")[2]  # the name is "host:123"
         return self._processes is not None and self._processes.kill(int(process_id))
 
@@ -197,7 +199,7 @@ async def _call(request: bytes, dask_worker: Any) -> bytes:
 
 
 def _is_not_our_call(record: logging.LogRecord) -> bool:
-    """Return False for the line that Dask logs for each heartbeat."""
+    """Filter out the line that Dask logs for each `_call`, and so for each heartbeat."""
     return record.args != (_call.__name__,)
 
 

@@ -17,7 +17,7 @@ from streamweave_lab.connector_base.destination import Pending, Written
 from streamweave_lab.connector_base.lineage import GivenUp, TakenBack
 
 Mark = dict[str, Any]
-"""Says how much a run has written. It must have no key "first": that key identifies a saved `Pending` instead."""
+"""Says how much a run has written. It must have no key "first", by which a snapshot of waiting rows is recognised."""
 
 
 class Undoable(ABC):
@@ -39,7 +39,7 @@ class Undoable(ABC):
 
     @abstractmethod
     def check(self, mark: Mark | None) -> None:
-        """Raise an exception if `go_back(mark)`, or with None `begin`, would be refused. This changes nothing."""
+        """Raise an exception if `go_back(mark)` would be refused; with None, if `begin` would. This changes nothing."""
 
     @abstractmethod
     def begin(self) -> None:
@@ -54,11 +54,14 @@ class Undoable(ABC):
 
     @abstractmethod
     def take_back(self, given_up: GivenUp) -> TakenBack:
-        """Roll back to an older state: remove all later rows, also those of shards, and block the writers of these.
+        """Roll back to an older state: remove all later rows, and keep their writers from adding more.
 
-        A shard is a copy of the graph in a cluster. Each shard calls this before it writes, on an Undoable of which it
-        otherwise only calls `close`. Other shards may be writing already. After a crash at any step the call can be
-        repeated, and a second call changes nothing.
+        Unlike `go_back`, this also covers rows that shards (copies of the graph in a cluster) have written. `given_up`
+        names the state and its writers. The result says how many rows were removed, and why others could not be.
+
+        Each shard calls this before it writes, on an Undoable that it makes only for this call and then closes. Other
+        shards may be writing already. After a crash at any step the call can be repeated, and a second call changes
+        nothing.
         """
 
     def check_taking_back(self, mark: Mark) -> None:
@@ -67,7 +70,7 @@ class Undoable(ABC):
 
     @abstractmethod
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
-        """Write rows. Their numbers count from 0 at `begin` and at `go_back`, and `pending.layout` is None.
+        """Write `pending.rows`, whose numbers count from 0 at `begin` and at `go_back`. `pending.layout` is None.
 
         Unless `is_quick`, this calls `is_wanted` just before its commit, and writes nothing if that returns False:
         the run was stopped, and has counted the rows as dropped.
@@ -86,16 +89,16 @@ class Undoable(ABC):
 
     @abstractmethod
     def close(self) -> None:
-        """Release everything. What was appended stays. This is also called if the run never began, and twice."""
+        """Release everything. What was appended stays. This may be called twice, or if the run never began."""
 
     def finish(self) -> None:  # noqa: B027 - optional
         """Note that no more rows will come."""
 
     def look(self) -> None:  # noqa: B027 - optional
-        """Do timed upkeep, and check whether the file was moved. Called at the time `due`, and on a `reopen`."""
+        """Do timed upkeep, and check whether the file was moved. Called at `due`, and by the sink's `reopen`."""
 
     def next_chore(self) -> Callable[[], None] | None:
-        """Return slow work that the driver should run in the sink's thread, or None. Rows and marks wait for it."""
+        """Return slow work for the driver to run in the sink's thread, or None. `append` and `mark` wait for it."""
         return None
 
     def may_pass(self, error: BaseException) -> bool:

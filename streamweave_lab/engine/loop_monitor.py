@@ -106,12 +106,13 @@ class LoopMonitor:
         self._timer = self.loop.call_later(BEAT_SECONDS, self._beat)
         threading.Thread(target=self._watch, args=(self._stop,), name="streamweave watchdog", daemon=True).start()
         if in_kernel():
+            # In Jupyter, leave the kernel more of the loop, and let an interrupt end a node that blocks it.
             scheduler = scheduler_of(self.loop)
             scheduler.iterations_between = KERNEL_ITERATIONS_BETWEEN
             scheduler.is_guarded = let_interrupts_in(self.loop)
         _SWITCH_INTERVAL.enter()
         self._shutdown_hook = self._abandon_runs_at_shutdown()
-        _run_without_loop(self._shutdown_hook.__anext__())
+        _run_without_loop(self._shutdown_hook.__anext__())  # once it is started, the loop knows of it
 
     def leave(self, run: HostedRun) -> None:
         """Stop measuring for a run that has ended."""
@@ -154,7 +155,7 @@ class LoopMonitor:
         now = SYSTEM_CLOCK.now()
         self.lag = max(0.0, now - self.beat_at - BEAT_SECONDS)
         self.beat_at = now
-        cores = scheduler_of(self.loop).runs
+        cores = scheduler_of(self.loop).runs  # one for each run on this loop, with a runner for each node
         run_seconds_before = self._run_seconds_at_beat
         self._run_seconds_at_beat = {id(runner): runner.run_seconds for core in cores for runner in core.runners}
         if self.lag > STALL_SECONDS:
@@ -222,6 +223,7 @@ class LoopMonitor:
 
     def _note_line(self) -> None:
         """Count the line of the user's code at which the loop's thread is now."""
+        # Read both first, because a heartbeat on the loop may replace them meanwhile.
         sightings, beat_at = self._sightings_by_line, self.beat_at
         runners = [core.current for core in tuple(scheduler_of(self.loop).runs)]
         node = next((runner.node for runner in runners if runner is not None), None)
@@ -233,7 +235,7 @@ class LoopMonitor:
     # --- For both ---
 
     def _main_suspect(self) -> str | None:
-        """Return what was seen running for longest. The last one seen may be a node that began after the culprit."""
+        """Return what was seen running for longest. What was seen last may have begun only after the culprit."""
         return _key_of_largest(self._seconds_by_suspect.copy())
 
     def _was_watchdog_held_up(self, now: float) -> bool:
@@ -244,7 +246,7 @@ class LoopMonitor:
         last, now = self._last_check, SYSTEM_CLOCK.now()
         if not self._was_watchdog_held_up(now):
             return False
-        return SYSTEM_CLOCK.used() - last.processor_time < (now - last.at) / 10
+        return SYSTEM_CLOCK.used() - last.processor_time < (now - last.at) / 10  # it ran for under a tenth of the time
 
 
 def _key_of_largest(amounts: dict[str, float]) -> str | None:
@@ -258,6 +260,7 @@ def _run_without_loop(step: Any) -> None:
 
 
 def _other_code() -> str:
+    """Return what to blame for a stall that no node has caused."""
     return "a cell" if in_kernel() else "other code on it"
 
 

@@ -2,6 +2,10 @@
 
 A graph on several workers is divided into shards: copies of the graph that each handle a part of the keys. A node can
 adapt itself to its shard in three hooks, for example to write a file of its own. Each hook returns the node to use.
+
+- `among_shards` gets all shards that have the node.
+- `on_shard` gets its own shard, and is called only if there are several.
+- `on_epoch` gets its shard and the epoch, which tells this copy from earlier ones on the same shard.
 """
 
 from __future__ import annotations

@@ -68,7 +68,8 @@ def topology(status: Status, url: str | None = None) -> dict[str, Any]:
 def numbers_of(status: Status) -> Numbers:
     """Return the numbers of all nodes and edges, in the order of a frame.
 
-    The `counts` change only when items move, and the `clocks` change with time alone.
+    The result has the newest event time, the `counts`, which change only when items move, and the `clocks`, which
+    change with time alone.
     """
     counts: list[float] = []
     clocks: list[float] = []
@@ -85,8 +86,8 @@ def numbers_of(status: Status) -> Numbers:
 def frame(status: Status, numbers: Numbers | None = None) -> bytes:
     """Return all numbers of one moment. Ten nodes with twenty ports and ten edges take 1,512 bytes.
 
-    Numbers that change with time alone are at both ends, so that `without_clocks` can cut them off. With
-    `numbers`, the Status needs no nodes and edges.
+    Numbers that change with time alone are at both ends, so that `without_clocks` can cut them off. If the caller
+    has read `numbers` already, the Status need not have its nodes and edges.
     """
     newest, counts, clocks = numbers or numbers_of(status)
     head = [status.taken_at, status.uptime, status.loop.lag_seconds, or_nan(status.frontier), newest]
@@ -118,7 +119,7 @@ def without_clocks(packed: bytes, numbers: Numbers) -> bytes:
 
 
 def summary_message(summary: Summary) -> dict[str, Any]:
-    """Return the state of the run and other facts that rarely change. An ended run needs its whole Status."""
+    """Return the state of the run and other facts that rarely change. If it has ended, the Status must be whole."""
     status = summary.status
     drain, checkpoint = status.drain, status.checkpoint
     ended = ending(status)
@@ -126,6 +127,7 @@ def summary_message(summary: Summary) -> dict[str, Any]:
     if status.shards:
         troubles = [sentence for _, sentence, _ in shard_troubles(status, quorum=True)] + hot_shard_warnings(status)
         shards = {"text": shards_text(status), "troubles": troubles}
+    # Below, `x and …` gives None where the run has no x.
     return {
         "state": status.state,
         "ready": status.ready,
@@ -140,16 +142,16 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         "to_drain": to_drain(status.to_drain),
         "holder": status.frontier_held_by,  # the node that holds the frontier back
         "split": status.frontier_split and status.frontier_split.model_dump(exclude={"state"}),
-        "in_splits": list(summary.splits),
+        "in_splits": list(summary.splits),  # the sources that read splits
         "ends": servers_and_guarantees(summary),
         "behind": source_lags(summary),
         "columns": summary.columns_notes,
+        # Items that came too late for some of their windows, and items for which a Lookup had no row.
         "partly_late": _by_index([node.partly_late for node in status.nodes]),
         "unmatched": _by_index([node.unmatched for node in status.nodes]),
         "started": status.started_at,
         "ended": status.ended_at,
         "stall": {"by": status.loop.blocked_by, "longest": status.loop.longest_stall_seconds},
-        # `x and …` gives None where the run has no x.
         "kept": checkpoint
         and {"last": checkpoint.last_id, "from": checkpoint.resumed_from, "problem": checkpoint.problem},
         "ending": ended and asdict(ended),
@@ -165,7 +167,7 @@ def _by_index(counts: list[int | None]) -> dict[str, int]:
 
 
 def servers_and_guarantees(summary: Summary) -> dict[str, Any]:
-    """Return the server and the guarantee of each source and sink; nothing if none of them has a server."""
+    """Return the server and the delivery guarantee of each source and sink; nothing if none of them has a server."""
     servers = summary.servers
     if not servers:
         return {}
@@ -221,7 +223,7 @@ def events(newest_first: Iterable[EventStatus]) -> list[dict[str, Any]]:
     entries: dict[Any, dict[str, Any]] = {}
     for i, e in enumerate(newest_first):
         entry_key = (e.event, e.node) if e.node else i  # events without a node are never merged
-        times = 1 + (e.suppressed or 0)
+        times = 1 + (e.suppressed or 0)  # with the repetitions that were left out before it
         if entry_key in entries:
             entries[entry_key]["times"] += times
             continue

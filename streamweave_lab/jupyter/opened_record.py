@@ -49,15 +49,15 @@ class OpenedRecord:
         self.runs: tuple[RecordedRun, ...] = record.runs
         """All runs of the record, oldest first. The `end` of each says how it ended."""
         self.ends = record.ends
-        """How each run ended, and each later start whose run did not begin."""
+        """How each run ended, and also each later attempt to start in which no run began."""
         self._record = record
         self._feed = Feed()
         past = past_in(record.runs[: index + 1], _MAX_MOMENTS)
-        end = record.runs[index].end
-        if not past.runs or past.runs[-1].end != end:
+        end = record.runs[index].end  # its number, and how it ended or stands
+        if not past.runs or past.runs[-1].end != end:  # `past` lacks the run that was asked for
             raise StateError(f"the figures of run {end.number} cannot be read; choose another with run=. {record}")
         self._end = end
-        last = self._feed.take_record(past)
+        last = self._feed.take_record(past)  # fills the feed, and returns the last Status
         if last.ended_at is None:  # the run may still go on, so its Status is marked as out of date
             age = max(0.0, SYSTEM_CLOCK.wall() - last.taken_at)
             reason = f"no news: this is a record; the run {end}"
@@ -94,8 +94,8 @@ class OpenedRecord:
         return Explained(explained.graph, (*explanations, *earlier))
 
     def _is_failure(self, explanation: Explanation) -> bool:
-        """Return whether it is about the run's failure, of which the record knows more: the time, line and item."""
-        return self._end.how == "failed" and explanation.question == "ready"
+        """Return whether an explanation is about the run's failure. The record adds its time, line and item."""
+        return self._end.how == "failed" and explanation.question == "ready"  # why the run is not ready
 
     def report(self, path: str | os.PathLike[str]) -> Path:
         """Write the report of the run, with the earlier runs, as one HTML file. Return its path. Raises: OSError."""

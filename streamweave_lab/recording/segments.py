@@ -108,16 +108,16 @@ class SegmentLog:
             by_level: Counter[int] = Counter()
             for segment in closed:
                 by_level[segment.level] += self._sizes[segment]
-            level = by_level.most_common(1)[0][0]
+            level = by_level.most_common(1)[0][0]  # the one with the most bytes
             index, oldest = next((i, segment) for i, segment in enumerate(closed) if segment.level == level)
             if level >= _LAST_LEVEL or oldest.version != VERSION:  # another format cannot be read, and so not thinned
                 self._delete(oldest)
             else:
-                with_next = closed[index : index + 2]
+                with_next = closed[index : index + 2]  # the next one joins in only if it has the same run and level
                 self._thin([each for each in with_next if each.run == oldest.run and each.level == level])
 
     def _thin(self, segments: Sequence[Segment]) -> None:
-        """Replace one or two segments with one that has half of their entries. A crash meanwhile leaves some twice."""
+        """Replace one or two segments with one that has half of their entries. A crash may duplicate entries."""
         data = pack_entries(
             thin_by_half([entry for segment in segments for entry in self._read_entries(segment)], self._segment_bytes)
         )
@@ -150,7 +150,7 @@ class SegmentLog:
 
 
 def thin_by_half(entries: Sequence[Entry], segment_bytes: int) -> list[Entry]:
-    """Return every second entry of each kind, and always the last. Events stay, unless they fill half of a segment."""
+    """Return every second entry of each kind, and always the last. All events stay, unless they fill half a segment."""
     dropped: set[int] = set()
     for kind in {entry.kind for entry in entries}:
         indices = [i for i, entry in enumerate(entries) if entry.kind == kind]

@@ -187,7 +187,7 @@ def _remedy(error: BaseException, action: str, what: str) -> str:
         return f"free space on its disk, or use {what} on a larger one"
     if isinstance(error, OSError) and error.errno == errno.ENOENT and action == "read":
         return ""  # the reason, that it is missing, says enough
-    if may_be_open(error):
+    if may_be_open(error):  # on Windows
         return f"if another program has it open, close it there; otherwise {_PERMISSION}"
     if code is not None:
         return _SQLITE_REMEDIES.get(code & _PRIMARY_CODE, "")

@@ -1,7 +1,8 @@
 """Lock a store and connect to its server, without freezing a caller that must not wait.
 
-Stores block, and are mostly called from threads. Code on the event loop calls them inside `without_waiting()`, where
-`may_wait()` is False. These helpers then give up soon if another thread or the server is stuck.
+Calls of a store (where checkpoints are kept) block, and are mostly made from threads. Code on the event loop
+makes them inside `without_waiting()`, where `may_wait()` is False. These helpers then give up soon if another thread or
+the server is stuck.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Compute the credit of each edge between shards: how many items a sender may safely have in flight on it.
 
-The coordinator calls `credits_by_edge` in each round, and sends the result to all shards. The credit is the number of
-items that the nodes after the edge work off in `_WORK_SECONDS`, judged by their measured speed, divided among the
-senders. A sender also finds its limit by itself, but only from commits, and needs seconds to get from a few items to
-thousands.
+A shard is a copy of the graph that handles some of the keys. The coordinator calls `credits_by_edge` regularly, and
+sends the result to all shards. The credit is the number of items that the nodes after the edge work off in
+`_WORK_SECONDS`, judged by their measured speed, divided among the senders. A sender also finds its limit by itself, but
+only from the commits of checkpoints, and needs seconds to get from a few items to thousands.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _WORK_SECONDS = 1.5
 _MAX_CREDIT = 50_000
 """Items. Above this the speed of the store matters, which only commits show."""
 _GROWTH_IF_MEASURED = 1000
-"""A speed that was measured on few items is uncertain. So a node gets at most this many for each that it has done."""
+"""A speed that was measured on few items is uncertain. So a node gets at most this many per finished item."""
 _GROWTH_IF_UNREACHED = 30
 """The same factor, if a later node has got no item yet and may be very slow."""
 _BUSY_LOAD = 0.8
@@ -45,14 +45,15 @@ def credits_by_edge(plan: SpreadPlan, status: Status) -> dict[str, Credit]:
         item_limits[node.name] = _item_limit(node, edges, item_limits)
     sender_counts = _count_sending_shards(plan, status)
     credit_by_edge = {}
-    for each in plan.exchanged:
+    for each in plan.exchanged:  # the edges between shards
         sender, receiver = each.edge.source.node.name, each.edge.target.node.name
         total = int(min(max(item_limits[receiver], FEWEST_ITEMS), _MAX_CREDIT))
         node = status.node(receiver)
         is_young = node.busy_seconds + node.idle_seconds + node.blocked_seconds < _YOUNG_SECONDS
         may_be_busy = is_young or loads[receiver] >= _BUSY_LOAD
+        # Whether the nodes after the edge set the pace, so that more items in flight would only wait.
         is_slow = may_be_busy and item_limits[receiver] < _MAX_CREDIT
-        credit_by_edge[exchange_name(each.edge)] = Credit(total // sender_counts[sender], is_slow)
+        credit_by_edge[exchange_name(each.edge)] = Credit(total // sender_counts[sender], is_slow=is_slow)
     return credit_by_edge
 
 
@@ -62,7 +63,10 @@ def _node_of(port: str) -> str:
 
 
 def _item_limit(node: NodeStatus, output_edges: list[EdgeStatus], later_limits: dict[str, float]) -> float:
-    """Return how many items a node and all nodes after it work off in `_WORK_SECONDS`; 0 if that is not known yet."""
+    """Return how many items a node and all nodes after it work off in `_WORK_SECONDS`; 0 if that is not known yet.
+
+    `later_limits` has the same number for each later node, by name.
+    """
     items_done = sum(node.items_in.values()) - node.unfinished
     if items_done <= 0 or node.seconds_each is None:
         return inf if node.kind in ("Count", "Collect") else 0.0  # these two are fast without being measured
@@ -78,7 +82,8 @@ def _limit_through(edge: EdgeStatus, receiver_limit: float, items_done: int) -> 
     if edge.sent:  # a node may send more or fewer items than it takes
         return receiver_limit * items_done / edge.sent
     _, port = split_port(edge.source)
-    if receiver_limit or port in ("error", "late"):  # these ports may never send anything
+    # The edge has carried nothing yet. That is no risk if its receiver has a known speed, or if it may never be used.
+    if receiver_limit or port in ("error", "late"):
         return inf
     return _GROWTH_IF_UNREACHED * items_done
 
@@ -86,7 +91,7 @@ def _limit_through(edge: EdgeStatus, receiver_limit: float, items_done: int) -> 
 def _count_sending_shards(plan: SpreadPlan, status: Status) -> dict[str, int]:
     """Return by node on how many shards it can have items. A source with one split (file, partition) has them on one.
 
-    If the credit were divided by all shards, that one would send single items, which look slow and keep the credit low.
+    With the credit divided by all shards, such a source would send single items, which look slow and keep it low.
     """
     input_edges: dict[str, list[EdgePlan]] = {}
     for each in plan.edges:
@@ -96,8 +101,8 @@ def _count_sending_shards(plan: SpreadPlan, status: Status) -> dict[str, int]:
         shards = len(plan.places[node.name])
         edges = input_edges.get(node.name, ())
         if node.splits is not None:
-            shards = min(shards, sum(node.splits.counts.values()) or shards)
-        elif edges and all(each.how == "local" for each in edges):
+            shards = min(shards, sum(node.splits.counts.values()) or shards)  # 0 if no split is known
+        elif edges and all(each.how == "local" for each in edges):  # its items stay on their senders' shards
             shards = min(shards, sum(counts[each.edge.source.node.name] for each in edges))
         counts[node.name] = shards
     return counts

@@ -28,8 +28,9 @@ Marks = dict[str, Any]
 def merged_marks(saved: Sequence[Marks], shards: int) -> Marks:
     """Return the marks with which a node begins on each of its next shards.
 
-    It ran on so many `shards`, and `saved` has the marks of those that have committed. Event time is that of the shard
-    that was furthest behind, so that the move makes no item late. It is unknown (-inf) if a shard has saved nothing.
+    `shards` is the number of its old shards, and `saved` has the marks of those that have saved a snapshot. Event time
+    is that of the shard that was furthest behind, so that the move makes no item late. It is unknown (-inf) if a shard
+    has saved nothing.
     """
     is_complete = len(saved) == shards
     first = saved[0] if saved else {}
@@ -39,7 +40,7 @@ def merged_marks(saved: Sequence[Marks], shards: int) -> Marks:
         merged[AWAKE] = max(awake_times)  # an idle shard has not saved for a while
 
     time_names = ["frontier", "promised"]
-    deciding = saved
+    deciding = saved  # the marks whose event times count
     is_source = "newest" in first
     if is_source:
         time_names.append("newest")
@@ -71,7 +72,7 @@ def edge_of_channel(channel: str) -> str:
 def without_inputs(marks: Marks, kept: Collection[str], refilled: Collection[str]) -> Marks:
     """Return marks that know only the `kept` channels.
 
-    The event time of the `refilled` channels is forgotten too, because they will get items from before it.
+    The event time of the `refilled` channels is forgotten too, because the move gives them items that are older.
     """
     result = {name: value for name, value in marks.items() if name != UNREAD}
     result["inputs"] = {name: time for name, time in marks["inputs"].items() if name in kept and name not in refilled}
@@ -82,7 +83,7 @@ def without_inputs(marks: Marks, kept: Collection[str], refilled: Collection[str
 
 
 def with_unread(marks: Marks, entries_by_channel: Mapping[str, Sequence[Any]]) -> Marks:
-    """Return marks in which more entries wait to be read, after those that wait already."""
+    """Return marks with these entries (items on their way) appended to the UNREAD ones of each channel."""
     if not entries_by_channel:
         return marks
     unread = dict(marks.get(UNREAD, {}))
@@ -92,7 +93,7 @@ def with_unread(marks: Marks, entries_by_channel: Mapping[str, Sequence[Any]]) -
 
 
 def with_counts_renamed(marks: Marks, channel_by_edge: Mapping[str, str]) -> Marks:
-    """Return marks that count the items of each edge under its next channel. Counts of other edges are dropped."""
+    """Return marks that count the items of each edge under its new channel. Counts of other edges are dropped."""
     if "counts" not in marks:
         return marks
     renamed = {}

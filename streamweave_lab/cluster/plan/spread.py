@@ -45,7 +45,7 @@ DEFAULT_SHARDS = 16
 
 _PACKAGE_PREFIX = f"{PACKAGE}."
 _STATE_HOOKS = ("snapshot", "opened", "on_item", "on_batch", "work", "advanced", "woken", "finished")
-"""A subclass that defines one of these may keep something between items."""
+"""Methods of a node. A subclass that defines one of these may keep something between items."""
 
 _WHOLE_NODE_HOOKS = ("snapshot", "advanced", "woken", "finished")
 """These are called for the whole node, and not for one key."""
@@ -62,7 +62,10 @@ class EdgePlan:
     how: How
     key: Callable[[Any], Any] | None = None
     marks: Marks = "own"
-    """Whether each sending shard has its "own" watermarks, or they are "shared" or even "equal"; see `Marks`."""
+    """How the watermarks (reports of progress in event time) of the sending shards are related.
+
+    Each shard has its "own"; or they are "shared", which means derived from the same ones upstream; or even "equal".
+    """
 
 
 @dataclass(frozen=True, repr=False)
@@ -161,7 +164,7 @@ def plan_spread(graph: Graph, shards: int) -> SpreadPlan:
 
     Raises: ValueError for an impossible number; GraphError if the parts of a source do not fit.
     """
-    check_numbers(None, shards)
+    check_numbers(workers=None, shards=shards)
     return _Planner(graph, shards).plan()
 
 
@@ -180,6 +183,7 @@ def check_numbers(workers: int | None, shards: int | None) -> None:
 
 def are_in_splits(parts: Mapping[int, Source[Any]] | None) -> bool:
     """Return whether the parts of a source share out its splits (files, partitions), and so keep in step."""
+    # `_part` says which share of the splits a source reads; it is None if the source reads all.
     return parts is not None and all(isinstance(part, InSplits) and part._part is not None for part in parts.values())
 
 
@@ -192,7 +196,7 @@ def _why_on_one_shard(node: Node) -> str | None:
     if _is_stateless(node):
         return None
     keys = [node.key_for(port) for port in node.inputs]
-    if None not in keys:
+    if None not in keys:  # each input has a key function
         if hook := _hook_added_by_user(node, "key_for", _WHOLE_NODE_HOOKS):
             return f"defines {hook}(), which sees all keys; if it treats each by itself, define key_for in its class"
         if _hook_added_by_user(node, None, ("configure",)) and any(_refers_to_node(key, node) for key in keys):
@@ -216,7 +220,8 @@ def _why_on_one_shard(node: Node) -> str | None:
 def _hook_added_by_user(node: Node, declaration: str | None, hooks: tuple[str, ...]) -> str | None:
     """Return one of `hooks` that a user's subclass has added below the class that defines `declaration`, or None.
 
-    A base class that declares `spread` or `key_for` cannot vouch for such a hook. With None, all user's classes count.
+    `declaration` is "spread" or "key_for", by which a class says where it may run. That class cannot vouch for a hook
+    that is added later. With None, all of the user's classes are searched.
     """
     for owner in (node, *type(node).__mro__):
         if declaration and declares(owner, declaration):
@@ -236,6 +241,8 @@ def _refers_to_node(key: Any, node: Node) -> bool:
 
 
 class _Planner:
+    """Places the nodes of a graph one after the other, and collects the fields of the SpreadPlan."""
+
     def __init__(self, graph: Graph, shards: int) -> None:
         self._graph = graph
         self._shards = shards
@@ -282,10 +289,10 @@ class _Planner:
             return "equal"
         if isinstance(node, Source) and node.time is not None and are_in_splits(self._parts.get(node.name)):
             return "shared"
-        local = [edge.source.node.name for edge in edges if id(edge) not in self._exchanges]
-        if not edges or any(self._marks[name] == "own" or self._places[name] != places for name in local):
+        local_senders = [edge.source.node.name for edge in edges if id(edge) not in self._exchanges]
+        if not edges or any(self._marks[name] == "own" or self._places[name] != places for name in local_senders):
             return "own"
-        # A node with its own `frontier_out` may hold a watermark back for longer on one shard than on another.
+        # `frontier_out` gives the watermark to send on. An override may hold it back for longer on some shards.
         holds_nothing = type(node).frontier_out in (Node.frontier_out, Deduplicate.frontier_out)
         has_equal_input = len(edges) == 1 and self._marks[edges[0].source.node.name] == "equal"
         return "equal" if has_equal_input and holds_nothing else "shared"
@@ -312,6 +319,7 @@ class _Planner:
         self._place(source, frozenset(range(len(parts))), f"a source in {len(parts)} parts")
 
     def _place_by_key(self, node: Node, edges: list[Edge]) -> None:
+        """Put a node on all shards. Its edges send items by key, unless these are divided by that key already."""
         keys = [node.key_for(edge.target.name) for edge in edges]
         if isinstance(node, JoiningNode):
             keys = [key and shard_key(key) for key in keys]  # keys that the join takes as equal must meet
@@ -333,7 +341,7 @@ class _Planner:
             home = frozenset((next(self._next_home),))
         for edge in edges:
             if self._places[edge.source.node.name] != home:
-                self._exchanges[id(edge)] = EdgePlan(edge, "together", None, self._marks[edge.source.node.name])
+                self._exchanges[id(edge)] = EdgePlan(edge, "together", marks=self._marks[edge.source.node.name])
         self._place(node, home, why)
 
     def _inherit_dividing_key(self, node: Node, edges: list[Edge]) -> None:

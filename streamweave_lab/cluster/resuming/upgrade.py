@@ -3,7 +3,8 @@
 On workers, a graph runs as several shards, which are copies that each handle some of the keys. A `SpreadPlan` says
 which nodes run on which shards; a plan of None means one loop. The graph, the number of shards, or both may have
 changed since the state was saved. `prepare_upgrade` decodes the state, checks that it fits, moves it to the new
-shards, and decides what the sinks do with rows that they wrote after it. Starts and rehearsals share these steps.
+shards, and decides what the sinks do with rows that they wrote after it. A start and a rehearsal (its dry run)
+share these steps.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ class Upgrade:
     changes: tuple[str, ...]
     """How the nodes of the graph differ from those of the state."""
     way_back: WayBack | None = None
-    """Set if the run goes back to a savepoint. It then has the sentences about the sinks."""
+    """Set if the run goes back to a savepoint (a named state). The effects on sinks are then here, not in `effects`."""
     effects: tuple[Effect, ...] = ()
     """What happens to output that was written after the state, and to state that cannot follow its keys."""
 
@@ -66,11 +67,12 @@ class Upgrade:
     def encoded(self) -> WholeState:
         """Return the state of the next run's shards in the form that is stored. This is slow. Raises: StateError."""
         before, after = self.before, self.after
-        first = before.first
+        first = before.first  # the checkpoint of the first shard, for what all shards share
         parts = {}
         for shard, snapshots in after.snapshots.items():
-            checkpoint = Cut(first.graph, first.epoch, before.reason, snapshots).encoded()
+            checkpoint = Cut(graph=first.graph, epoch=first.epoch, reason=before.reason, snapshots=snapshots).encoded()
             parts[shard] = replace(checkpoint, config=first.config, config_sha256=first.config_sha256)
+        # Blocks are items on their way between shards. Those that the move has left alone keep their stored form.
         unchanged_edges = {block.edge for block in after.blocks}
         blocks = [block for block in before.head.blocks if block.edge in unchanged_edges]
         commits = dict.fromkeys(parts, 0)  # the checkpoints get their ids when they are written
@@ -90,12 +92,13 @@ def prepare_upgrade(
     for edge, count in dropped_items(saved, graph).items():
         changes += (f"no longer on {edge}, which drops {how_many(count, 'item')} that waited there",)
     for snapshots in saved.snapshots.values():
-        of_nodes = {name: each for name, each in snapshots.items() if name in graph.nodes}  # not the ends of edges
+        of_nodes = {name: each for name, each in snapshots.items() if name in graph.nodes}  # without hidden nodes
         check_made_with(graph, of_nodes, allow_changed=allow_changed)  # refuses other arguments, such as another key
     try:
         moved = move_state(saved, graph, plan)
     except StateError as error:
         raise redacted(error, graph) from error.__cause__
+    # Sinks may have written rows after this state was saved.
     after, sink_effects = settle_later_output(store, state, graph, plan, moved)
     key_warnings = tuple(_warn_of_changed_keys(node) for node in misplaced_nodes(saved, graph))
     if store is None or state.savepoint is None:
@@ -130,13 +133,13 @@ def take_over_state(
     accepted, and if they have committed meanwhile, it is read again. The caller must hold the store's lease (its lock
     on this graph). Raises: StateError.
     """
-    log = current_shard_log(store, graph.name)
+    log = current_shard_log(store, graph.name)  # where the shards of the earlier run commit
     if log is None:
         return prepare_upgrade(store, state, graph, plan, allow_changed=allow_changed)
-    # The newest state has been read already. An older one does not change, but the output after it grows.
+    # With `resume=True`, `state` has the newest commits. An older state does not change, but the output after it grows.
     commits_seen = state.head.commits if resume is True else log.commits()
     upgrade = prepare_upgrade(store, state, graph, plan, allow_changed=allow_changed)
-    record = log.record()
+    record = log.record()  # describes the earlier run
     if record is None:
         return upgrade
     log.end(record.run)  # from now on, no shard of that run can commit
@@ -155,7 +158,7 @@ def check_nodes(head: Head, graph: Graph, label: str, *, allow_changed: bool) ->
 
 
 def redacted(error: StateError, graph: Graph) -> StateError:
-    """Apply the graph's `redact` to the error of a user's code that has caused this one, which may quote an item."""
+    """Return `error` with the text of its cause redacted by the graph. An error of user code may quote an item."""
     cause = error.__cause__
     if cause is None:
         return error
@@ -179,13 +182,13 @@ def _decode(state: WholeState, graph: Graph) -> SavedRun:
                 f"the items from shard {stored.sender} on {stored.edge} cannot be read: {error}"
             ) from error
         blocks.append(UnreadBlock(stored.edge, stored.sender, stored.receiver, block))
-    if not head.shards:
+    if not head.shards:  # the state of one loop
         return SavedRun(layout=None, shards=1, snapshots=snapshots, blocks=blocks)
     return SavedRun(head.layout, head.shards, snapshots, blocks)
 
 
 def _nodes_in(head: Head) -> list[str]:
-    """Return the names of a state's nodes. The other entries of its layout have no shards."""
+    """Return the names of a state's nodes. Its layout also has entries for edges and keys, without shards."""
     return [name for name, shards in head.layout.items() if shards]
 
 

@@ -52,7 +52,7 @@ class UserCode:
     installed: dict[str, str] = field(default_factory=dict)
     """The digests of installed packages, by name."""
     sources: dict[str, Source] = field(default_factory=dict, repr=False)
-    """The cells and scripts whose functions are sent without a module, for profiles."""
+    """The cells and scripts whose functions are sent without a module. A profiler shows their lines."""
 
     def differs_from(self, other: UserCode) -> list[str]:
         """Return the modules that both have, in different versions."""
@@ -75,14 +75,14 @@ def pack_with_code(value: object, graph: Graph) -> tuple[bytes, UserCode]:
         def reducer_override(self, obj: Any) -> Any:
             if isinstance(obj, CodeType):  # newer versions of cloudpickle drop its file name, which profiles need
                 files.add(obj.co_filename)
-                make, fields = self.dispatch_table[CodeType](obj)
+                make, fields = self.dispatch_table[CodeType](obj)  # how cloudpickle would rebuild it
                 return make, tuple(obj.co_filename if _is_placeholder(each) else each for each in fields)
             reduced = super().reducer_override(obj)
             if isinstance(obj, ModuleType):
                 module_names.add(obj.__name__)
             elif reduced is NotImplemented and callable(obj):  # only its name is sent
                 module_names.add(_module_of(obj))
-            elif isinstance(obj, FunctionType):
+            elif isinstance(obj, FunctionType):  # its code is sent, so its imports are needed
                 module_names.update(_imported_names(obj.__code__, obj.__globals__.get("__package__")))
             return reduced
 
@@ -156,7 +156,7 @@ def _locate_module(name: str) -> tuple[str | None, tuple[str, ...] | None]:
     file = folders = None
     if isinstance(module := sys.modules.get(name), ModuleType):
         file, folders = vars(module).get("__file__"), vars(module).get("__path__")
-    elif parent:
+    elif parent:  # `find_spec` would import the parent
         _, parent_folders = _locate_module(parent)
         places = [Path(folder, last) for folder in parent_folders or ()]
         for place in places:
@@ -208,9 +208,11 @@ def _was_edited(module: ModuleType | None, sent: SentModule) -> bool:
     is_plain = type(getattr(module, "__loader__", None)) is SourceFileLoader  # pytest, for one, changes the code
     if not is_plain or sent.text is None or (compiled := _compile(sent.text)) is None:
         return False
+    # The digests of the bytecode, by qualified name. Several functions may have one name.
     digests_in_file: dict[str, list[str]] = {}
     for code in with_inner(compiled):
         digests_in_file.setdefault(code.co_qualname, []).append(instructions_of(code).digest)
+    # The globals of the module, and the members of its classes.
     members = [*vars(module).values()]
     members += [member for each in members if isinstance(each, type) for member in vars(each).values()]
     loaded = [

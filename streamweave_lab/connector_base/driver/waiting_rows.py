@@ -34,6 +34,7 @@ class WaitingRows:
         self._destination = destination
         self._reject = reject
         self.can_refuse: bool = getattr(destination, "can_refuse", True)
+        """Whether the destination may refuse single rows in a write."""
         self.writer = uuid4().hex
         """The name under which the destination counts these rows. A resumed run keeps it."""
         self.is_begun = False
@@ -64,7 +65,7 @@ class WaitingRows:
             self.held += zip_longest(batch.items, batch.times or ())
         elif batch.times:
             self._add(batch.items, batch.times)
-        elif self.can_refuse:
+        elif self.can_refuse:  # `_times` needs an entry for each row
             self._add(batch.items, (None,) * len(batch.items))
         else:
             self._add(batch.items, ())
@@ -75,9 +76,10 @@ class WaitingRows:
         self._add([item for item, _ in held], [time for _, time in held])
 
     def _add(self, items: list[Any], times: Sequence[float | None]) -> None:
+        """Append the rows of these items. `times` is empty if none are needed. Raises: AwayError, as `add` does."""
         rows = self._rows_of_batch(items) if self._rows_of_batch else None
         away_error = None
-        if rows is None:
+        if rows is None:  # there is no faster way, or it has declined this batch
             rows, rejected, away_error = self._convert_one_by_one(items, times)
             if away_error is not None:
                 done = len(rows) + len(rejected)
@@ -116,8 +118,8 @@ class WaitingRows:
         return rows, rejected, None
 
     def pending(self, max_rows: int | None = None, *, with_layout: bool = True) -> Pending:
-        """Return the oldest rows, by default all. The layout is extra data that some destinations need for a write."""
-        pending = Pending(self.writer, self.is_begun, self.first, self.rows[:max_rows], None)
+        """Return the oldest rows, by default all. `with_layout` adds data that some destinations need to write."""
+        pending = Pending(self.writer, self.is_begun, self.first, self.rows[:max_rows], layout=None)
         layout = optional_method(self._destination, "layout") if with_layout else None
         return pending if layout is None else pending._replace(layout=layout(pending))
 
@@ -138,7 +140,7 @@ class WaitingRows:
         return self.first <= number < self.end and self.rows[number - self.first] is not None
 
     def written(self, end: int, refused: Mapping[int, Exception]) -> None:
-        """Forget the rows before number `end`, and reject those that were refused."""
+        """Note a write: forget the rows before number `end`, and reject those that are `refused`, by number."""
         failures = [self._take_refused(number, refused[number]) for number in sorted(refused) if self.has(number)]
         done = max(0, end - self.first)
         del self.rows[:done], self._items[:done], self._times[:done]
@@ -159,6 +161,7 @@ class WaitingRows:
         self.rows[index] = None
         item, time = (self._items[index], self._times[index]) if self.can_refuse else (_ITEM_UNKNOWN, None)
         if item is _ITEM_UNKNOWN:
+            # Rebuild the item from its row if the destination can; otherwise reject the row itself.
             item_of_row = optional_method(self._destination, "item")
             item = row if item_of_row is None else item_of_row(row)
         return item, error, time

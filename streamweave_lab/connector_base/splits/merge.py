@@ -30,18 +30,19 @@ class Merge:
         """Each of `parts` is a split, and how many of its first items belong to this merge."""
         self.splits = [split for split, _ in parts]
         self.is_clean = all(split.is_clean for split in self.splits)
-        """Whether no entry is undecodable input or lacks its event time."""
+        """Whether every item was decoded and has its event time. Splits also buffer input that failed in this."""
         self._bounds = [0, *accumulate(count for _, count in parts)]
         """The items of split number n have the indexes from `_bounds[n]` to before `_bounds[n + 1]`."""
         self.left = self._bounds[-1]
         """How many items were not taken yet."""
         self._taken_count = 0
         self._pick_last: Any = None
-        """A function that picks the entries of the last `take` from `_items` or `_times`."""
+        """A function that picks the values for the last `take` from `_items` or `_times`."""
         self._items = self._concatenate_items(parts)
         self._keys: list[float] = _concatenate([(split.keys, count) for split, count in parts])
         self._times = self._keys
         """The event times. They differ from the keys only if the items of some split are out of order."""
+        # A split has `times` only if they differ from its keys.
         if any(split.times is not None for split in self.splits):
             self._times = _concatenate([(split.times or split.keys, count) for split, count in parts])
         self._order: Sequence[int] = range(self.left)
@@ -50,7 +51,7 @@ class Merge:
         if any(self._keys[bound - 1] > self._keys[bound] for bound in self._bounds if 0 < bound < len(self._keys)):
             self._order = self._indexes_by_key()
 
-    # The subclasses for columns override these three methods.
+    # The subclasses for items that are stored as columns override these three methods.
 
     def _concatenate_items(self, parts: Sequence[tuple[Split, int]]) -> list[Any]:
         return _concatenate([(split.items, count) for split, count in parts])
@@ -66,7 +67,7 @@ class Merge:
     @property
     def key(self) -> float:
         """The key of the next item, or of the last if all were taken. No later item of these splits has a lower one."""
-        if not self._keys:
+        if not self._keys:  # the merge is empty, or its source has no event times
             return inf
         position = self._taken_count if self.left else -1
         return self._keys[self._order[position]]
@@ -90,7 +91,7 @@ class Merge:
         # An itemgetter picks all entries in one call, which is much faster than a loop.
         if not indexes:
             self._pick_last = itemgetter(slice(0))
-        elif isinstance(indexes, range) or count == 1:
+        elif isinstance(indexes, range) or count == 1:  # with one index, an itemgetter would return a bare value
             self._pick_last = itemgetter(slice(indexes[0], indexes[0] + count))
         else:
             self._pick_last = itemgetter(*indexes)

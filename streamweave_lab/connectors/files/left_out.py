@@ -19,7 +19,7 @@ _NAMES_SHOWN = 3
 
 
 def describe_left_out(left_out: Mapping[LeftOut, Sequence[str]]) -> str:
-    """Describe the names that are left out for each reason, as in "backups such as a.bak, a~"."""
+    """Describe the file names that are left out for each reason (a `LeftOut`), as in "backups such as a.bak, a~"."""
     parts = []
     for why, names in left_out.items():
         more = f" and {len(names) - _NAMES_SHOWN:,} more" if len(names) > _NAMES_SHOWN else ""
@@ -28,7 +28,7 @@ def describe_left_out(left_out: Mapping[LeftOut, Sequence[str]]) -> str:
 
 
 class Notices:
-    """Reports events of the source `node`. Each message names `place`, the folder or pattern that it reads."""
+    """Reports events of the source `node`. In the methods, `place` is the folder or pattern that the source reads."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -46,7 +46,7 @@ class Notices:
             )
 
     def report_copies(self, place: object, names: Collection[str]) -> None:
-        """Warn if a file is named like a copy of another one."""
+        """Warn if a file is named like a copy of another one, as "a (1).csv" is of "a.csv"."""
         if self._has_reported_copy:
             return
         copy = next((name for name in names if original_of(name) != name and original_of(name) in names), None)

@@ -17,7 +17,8 @@ from streamweave_lab.connectors.mqtt.connection import MAX_UNACKNOWLEDGED, Conne
 if TYPE_CHECKING:
     from paho.mqtt.client import MQTTMessage
 
-# The limits of an inbox. MQTT's own limit for unacknowledged messages counts neither bytes nor messages with QoS 0.
+# The limits of an inbox. MQTT's own limit for unacknowledged messages counts neither bytes nor messages with QoS 0,
+# which are never acknowledged.
 MAX_MESSAGES = MAX_UNACKNOWLEDGED
 MAX_BYTES = 64 * 2**20
 
@@ -55,7 +56,7 @@ class Inbox:
         """Whether `on_full` was called since the queue was last empty."""
         self._error: Exception | None = None
         """The error that has ended the thread."""
-        while connection.early_messages:
+        while connection.early_messages:  # those that came before this callback was set
             self._on_message(None, None, connection.early_messages.pop(0))
         connection.client.on_message = self._on_message
         self._thread = Thread(
@@ -80,6 +81,7 @@ class Inbox:
                     self._has_reported_full = True
                 elif not is_full and not self.waiting:
                     self._has_reported_full = False
+                # This sends, pings, and calls `_on_message` for what arrives.
                 self._connection.exchange(_POLL_SECONDS, receives=not is_full)
                 if self.waiting:
                     self._wake_reader.set()

@@ -5,6 +5,11 @@ are batches of items with the new position.
 
 Redis does not say when unread entries were removed. `Position` finds that out by comparing the entries with the counts
 of XINFO, which works only if both are of the same moment. So each query of a stream is a transaction with XINFO in it.
+Such a loss is a "gap", and is described by a text.
+
+A Position has the `id` of the last entry that was read, and `passed`: how many of all entries ever added are behind it,
+or None while that is unknown. If the source does not follow the stream, `end` has the same two values for its last
+entry.
 """
 
 from __future__ import annotations
@@ -55,7 +60,7 @@ class _Stream:
 
 
 class StreamReader(SplitReader):
-    """The connection of one source. After an outage, the engine makes a new reader. `values` converts entries."""
+    """The connection of one source. After an outage, the engine makes a new reader. `values` decodes entries."""
 
     def __init__(self, source: Redis[Any], values: EntryValues) -> None:
         self._source = source
@@ -82,7 +87,8 @@ class StreamReader(SplitReader):
                 f"{source.server} has no stream {split!r}; correct the name or the database's number, or give "
                 f"wait_for_streams=True if the stream will be made later"
             )
-        after, is_exact = source._start  # the user's start=: an id or None for the end, and whether it was an id
+        # From the user's start=: the id after which to begin (None for the end), and whether the user named that id.
+        after, is_exact = source._start
         start = Position.at_start(info or StreamInfo(), after, is_exact=is_exact, follow=source.follow)
         self._streams[split] = _Stream(split, start, is_new=True)
         self._is_idle = False
@@ -115,6 +121,7 @@ class StreamReader(SplitReader):
         self, stream: _Stream, info: StreamInfo, last_read: list[Entry], entries: list[Entry], limit: int
     ) -> Iterator[Chunk]:
         """Check the position for a gap, and yield the entries. `last_read` is empty if that entry is gone."""
+        # The checksum tells whether the entry with the last id is still the one that was read.
         checksum = None
         if last_read:
             _, fields = last_read[0]
@@ -143,7 +150,7 @@ class StreamReader(SplitReader):
         self._connection.close()
 
     def _chunks(self, stream: _Stream, info: StreamInfo, entries: list[Entry], limit: int) -> Iterator[Chunk]:
-        """Advance the position past the entries, and yield them as a chunk; perhaps after one for a gap at the end."""
+        """Advance the position past the entries, and yield them as a chunk. A gap at the end gets a chunk before it."""
         start = stream.position
         end_id = None if start.end is None else start.end[0]
         if end_id is not None:
@@ -173,6 +180,7 @@ class StreamReader(SplitReader):
         )
 
     def _backlog(self, stream: _Stream, info: StreamInfo) -> int:
+        """Return how many entries of a stream are unread; while they are being counted, the count so far."""
         if stream.position.passed is None and stream.position.id < info.last:
             self._count_ahead(stream)
         position = stream.position
@@ -201,6 +209,7 @@ class StreamReader(SplitReader):
                 up_to = parse_id(entries[-1][0])
                 counted += len(entries)
             is_at_end = len(entries) < limit
+            # If the stream begins after the position, unread entries may be gone, and the count would be too low.
             if is_at_end and info is not None and not info.begins_after(position.id):
                 stream.position = position._replace(passed=info.added - counted)
             if is_at_end or SYSTEM_CLOCK.now() >= deadline:
@@ -222,7 +231,8 @@ class StreamReader(SplitReader):
     def _execute_atomically(self, groups: list[list[Command]]) -> list[list[Any]]:
         """Return the answers to each group of commands, which begins with TYPE and XINFO.
 
-        A full server refuses transactions. But its streams hardly change, and asking twice shows that they did not.
+        A full server refuses transactions. Then the commands go without one, and TYPE and XINFO are repeated after
+        them. If both give the same answers again, the stream has not changed in between.
         """
         while True:
             if self._is_server_full:

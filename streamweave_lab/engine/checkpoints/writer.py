@@ -61,7 +61,7 @@ class Cut:
         return self._encoded
 
     def as_checkpoint(self, nodes: Mapping[str, EncodedState]) -> Checkpoint:
-        """Return a checkpoint with `nodes` for the snapshots."""
+        """Return the checkpoint of this cut, given its encoded snapshots by the name of the node."""
         return Checkpoint(
             graph=self.graph,
             epoch=self.epoch,
@@ -117,7 +117,7 @@ class CheckpointWriter(ABC):
 
     @property
     def takes_pieces(self) -> bool:
-        """Whether a checkpoint may have only what has changed since the one before."""
+        """Whether checkpoints may be incremental: a "piece" has only what has changed since the checkpoint before."""
         return False
 
     @property
@@ -162,13 +162,13 @@ class StoreWriter(CheckpointWriter):
         self.last_bytes = 0
         """The size of the last checkpoint."""
         self.has_savepoints = True
-        """False once the store is known to have no savepoint of the graph."""
+        """Whether the store may have a savepoint (a named checkpoint) of the graph; True until that was looked up."""
 
     def take(self, graph: str, alive: Callable[[], bool]) -> None:
-        """Take the store's lease for this graph, before anything is read there.
+        """Take the store's lease for this graph. Call this at the start, before anything is read from the store.
 
         `alive` tells the store whether this run still works, when another run of this process wants the lease.
-        If the lease cannot be written, the first checkpoint tries again and reports the problem.
+        If the lease cannot be written, the first checkpoint tries again with `take_lease`, and reports the problem.
 
         Raises: StoreHeldError; StateError if the store is locked or away for now.
         """
@@ -210,7 +210,7 @@ class StoreWriter(CheckpointWriter):
         """Return the newest checkpoint, if it can be read."""
         try:
             return self.store.latest(graph)
-        except user_failure():  # starting anew is the remedy for a damaged store
+        except user_failure():  # a damaged store must not keep a run from starting anew
             return None
 
     def leave(self) -> None:

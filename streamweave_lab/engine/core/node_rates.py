@@ -1,8 +1,8 @@
 """Estimate how long a node needs for an item (`Speed`), and how many items it sends for each that it takes (`Gain`).
 
-Admission uses both to decide how many items the sources may bring in without flooding a slow node. So both err on the
-safe side: a node seems rather slower, and seems to send rather more. Callers pass the node's running totals, and the
-classes measure over intervals of those.
+The engine uses both to decide how many items the sources may bring in without overloading a slow node. So both err on
+the safe side: in doubt, a node seems slower than it is, and seems to send more. Callers pass the node's running totals,
+and the classes measure over intervals of those.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ _GAIN_ITEMS = 20
 
 
 class Speed:
-    """Seconds of work for an item. It follows a node that slows down at once, and one that speeds up a little later."""
+    """Seconds of work for an item. The estimate rises at once if the node slows down, and falls only with a delay."""
 
     __slots__ = ("_before", "_done", "_last", "_seconds")
 
     def __init__(self) -> None:
         self._seconds = 0.0
         self._done = 0
-        """The node's counters when the present measurement began."""
+        """The node's seconds of work and finished items when the present measurement began."""
         self._last = 0.0
         self._before = 0.0
         """The results of the last two measurements."""
@@ -47,6 +47,7 @@ class Speed:
             self._done = done
         elif not self._done:  # no measurement is complete yet
             return seconds / done
+        # The third value is the unfinished measurement, counted as if the items in progress were done.
         return max(self._before, self._last, spent / (items + slots))
 
 
@@ -71,19 +72,19 @@ class Gain:
         """The counters at the last flood, for as long as that raises the estimate."""
 
     def note_flood(self, taken: int, sent: int) -> None:
-        """Note that the port has sent far more than expected. Assume for now that all items may take it."""
+        """Note a flood: the port has sent far more than expected. For now, assume that all items may leave by it."""
         self._at_flood = _Counts(taken, sent)
 
     def estimate(self, taken: int, sent: int, now: float) -> float:
         """Return the gain, which is above 0, from all items that the node has `taken` and the port has `sent`."""
-        taken = max(taken, self._at_start.taken)  # a node that tries items again may count them twice as under way
+        taken = max(taken, self._at_start.taken)  # the total may fall while a node tries items again
         recent = (sent - self._at_start.sent) / (taken - self._at_start.taken + 1)
         # One item is added to both, so that a port that has sent nothing yet is expected to do so sooner or later.
         gain = max((sent + 1) / (taken + 1), recent, self._last)
         if (flood := self._at_flood) is not None:
             since_flood = (sent - flood.sent + 1) / (max(0, taken - flood.taken) + 1)
             if since_flood > gain:
-                gain = min(since_flood, max(gain, 1.0))
+                gain = min(since_flood, max(gain, 1.0))  # a flood raises the gain at most to 1
             else:  # the usual estimate covers the flood by now
                 self._at_flood = None
         if now - self._began >= _GAIN_SECONDS and taken - self._at_start.taken >= _GAIN_ITEMS:

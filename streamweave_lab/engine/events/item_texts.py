@@ -19,7 +19,7 @@ _MAX_TRACEBACK_CHARACTERS = 4000
 
 
 class ItemTexts:
-    """Writes the items and errors of one run. No method raises."""
+    """Describes the items and errors of one run as text. No method raises."""
 
     def __init__(self, redact: Redact, secrets: Secrets) -> None:
         self.redact = redact
@@ -27,7 +27,7 @@ class ItemTexts:
 
     def item(self, port: str, item: Any, limit: int = LONGEST) -> str:
         """Return at most `limit` characters about an item at a port."""
-        draft_limit = limit + _LONGEST_SECRET if self.secrets.any else limit
+        draft_limit = limit + _LONGEST_SECRET if self.secrets.any else limit  # `any`: there are secrets
         if self.redact is show_item:  # nothing is redacted
             return self._mask_and_cut(show_briefly(item, draft_limit), limit)
         shown = redact_item(self.redact, port, item)

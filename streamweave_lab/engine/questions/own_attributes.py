@@ -1,8 +1,8 @@
 """Guess the state of a node whose class a user wrote, so that `run.state_of` can show it.
 
 The node's `snapshot` method would tell, but it may do anything, so it is not called. Instead, the running node is
-compared with the node in the graph, of which the run has made it as a copy. An attribute is state if the user's code
-assigns it, and if it is new or replaced in the copy, or is a collection that may have been changed in place.
+compared with the node in the graph, from which it was copied. An attribute is state if the user's code assigns it, and
+if it may have changed: it is new or replaced in the copy, or is a collection that may have been changed in place.
 """
 
 from __future__ import annotations
@@ -30,11 +30,12 @@ def own_attributes(running: Node, original: Node) -> dict[str, Any]:
     def may_have_changed(name: str, value: Any) -> bool:
         if name not in original_attributes or original_attributes[name] is not value:
             return True
+        # A collection that is named like a variable of `__init__` is taken for a setting, and not for state.
         is_argument = name.lstrip("_") in constructor_variables
         return isinstance(value, dict | list | set | deque) and not is_argument
 
     def is_assigned_by_user(name: str) -> bool:
-        return "sets" in name_uses.of(name)
+        return "sets" in name_uses.of(name)  # how the methods use `self.<name>`
 
     return {
         name: value

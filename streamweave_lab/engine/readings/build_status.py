@@ -48,6 +48,7 @@ class _FirstStep(NamedTuple):
 
     summary: Summary
     diagnosis: Diagnosis
+    """What slows the run down or holds it up."""
     now: float
     has_ended: bool
 
@@ -69,6 +70,7 @@ def read_summary(run: Execution) -> Summary:
 
 
 def _read_run(run: Execution, *, reuses_estimates: bool) -> _FirstStep:
+    """Take the first step: read all but the nodes and edges."""
     core = run.core
     now = core.clock.now()
     loop = LoopStatus() if run.monitor is None else run.monitor.status()
@@ -133,13 +135,14 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> _FirstStep:
 
 
 def _estimate(run: Execution, state: str, now: float) -> Estimates:
+    """Work out the costly parts of the first step: the diagnosis, the progress, and the splits of the sources."""
     splits = read_splits(run)
     diagnosis = diagnose(run.core, state, splits, run.outside.servers(run))
     return Estimates(now, state, diagnosis, run.progress.read(state, run.reloads.version), splits)
 
 
 def _recent_estimates(run: Execution, state: str, now: float) -> Estimates:
-    """Return the estimates that are cached on the run if it has kept running since; else make and cache new ones."""
+    """Return the run's cached estimates if they are recent and it is still running; else make and cache new ones."""
     cached = run.estimates
     if cached is not None and cached.state == state == "running" and now - cached.made_at < _ESTIMATE_SECONDS:
         return cached
@@ -148,6 +151,7 @@ def _recent_estimates(run: Execution, state: str, now: float) -> Estimates:
 
 
 def _uptime(run: Execution, now: float, *, has_ended: bool) -> float:
+    """Return the seconds since the start. `started_now` and `ended_now` are monotonic times, as `now` is."""
     if run.started_now is None:
         return 0.0
     until = run.ended_now if has_ended and run.ended_now else now
@@ -187,7 +191,7 @@ def _checkpoint_status(run: Execution) -> CheckpointStatus | None:
     writer, resumed_from = run.checkpoints, run.resume_from
     if writer is None:
         return None
-    positions = dict(writer.positions)
+    positions = dict(writer.positions)  # by source: how many of its items are saved
     if not positions and resumed_from is not None:  # this run has not written a checkpoint yet
         positions = {name: saved.position for name, saved in resumed_from.kept.items() if saved.position is not None}
     return document(
@@ -212,7 +216,8 @@ def _awaited_status(run: Execution, diagnosis: Diagnosis, now: float) -> Awaited
     if run.is_suspend_requested:  # that barrier ends each node that it passes
         not_reached = {runner.index for runner in core.runners if not runner.finished}
     else:
-        not_reached = core.missing.copy()
+        not_reached = core.missing.copy()  # the indexes of the nodes that still wait for it
+    # The work that is still ahead of the barrier, judged by how fast the nodes have recently been.
     ahead = None if diagnosis.recent is None else work_ahead(workloads(core, diagnosis.recent, not_reached))
     seconds = max(0.0, now - barrier.since)
     return document(AwaitedStatus, purpose=barrier.purpose, seconds=seconds, nodes=barrier.nodes, ahead=ahead)
@@ -246,13 +251,16 @@ def _drain_status(drain: Draining | None, now: float) -> DrainStatus | None:
 
 def _frontier_and_holder(core: Core) -> tuple[float | None, str | None]:
     """Return the run's frontier, which is how far event time has come at the sinks, and the node that holds it back."""
-    slowest_sinks = core.progress.holders()
+    slowest_sinks = core.progress.holders()  # indexes of runners
     holder = _holder_upstream_of(core, core.runners[slowest_sinks[0]]) if slowest_sinks else None
     return core.progress.time, holder
 
 
 def _holder_upstream_of(core: Core, runner: NodeRunner) -> str:
-    """Follow the input with the earliest watermark upstream, to the node that holds event time back."""
+    """Follow the input with the earliest watermark upstream, to the node that holds event time back.
+
+    A watermark says how far event time has come on an edge. A runner has received `frontier`, and sent on `promised`.
+    """
     while True:
         active_inputs = [channel for channel in runner.ins if not channel.ended and not channel.idle]
         if not active_inputs:
@@ -261,6 +269,6 @@ def _holder_upstream_of(core: Core, runner: NodeRunner) -> str:
         sender = core.runners[slowest.sender]
         if sender.promised > slowest.watermark:  # a later watermark was sent, but this node has not taken it yet
             return runner.node.name
-        if isinstance(sender.node, Source) or sender.promised < sender.frontier:  # the sender passes on no later one
+        if isinstance(sender.node, Source) or sender.promised < sender.frontier:  # it holds time back itself
             return sender.node.name
         runner = sender

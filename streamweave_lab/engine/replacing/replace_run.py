@@ -7,6 +7,10 @@ before the earlier run is ended. `start` calls the public methods of Replacing i
 2. `register` and `open_early` make the new run known, and open those of its nodes that change nothing outside.
 3. `end_earlier_runs`, in a task, suspends, drains or stops the earlier run.
 4. `find_resume` and `after_begin` surround the beginning of the new run.
+
+A run has a `core`, which schedules its nodes, and an `execution`, which has its events and checkpoints. A `Resume` is a
+state to continue from; its `kept` has the snapshot of each node. The option `resume` is True for the newest state,
+False for none, or names a certain one.
 """
 
 from __future__ import annotations
@@ -61,7 +65,7 @@ class Replacing:
     """
 
     _results: EarlyResults
-    """Set by `open_early`."""
+    """Lets the nodes of the new run show results while it waits to begin. Set by `open_early`."""
 
     def __init__(self, graph: Graph, config: Config | None, checkpointing: CheckpointOptions, verb: str | None) -> None:
         self.graph = graph
@@ -88,7 +92,7 @@ class Replacing:
         try:
             self._trial_resume = self._try_resume()
             self._has_made_trial = True
-        except (NotKnownYetError, TimeoutError):
+        except (NotKnownYetError, TimeoutError):  # the start goes on without a trial
             return
         except user_failure() as error:
             self._notify_earlier_runs(self.graph.error_shown(error))
@@ -102,13 +106,13 @@ class Replacing:
         """Open as much of `run` as possible while the earlier one is active. Raises: as `Execution.begin` does."""
         run.execution.waits_for = self.earlier[0]
         if self._has_made_trial and self._trial_resume is None:  # it is certain that the run begins anew
-            run.execution.renew_first_values()
+            run.execution.renew_first_values()  # undoes what earlier runs changed in attributes of the nodes
         self._results = EarlyResults(run.core.runners)
         try:
             self._open_and_check_nodes(run)
         except BaseException as error:  # an interrupt too
             self._put_back(run, error)
-            run.execution.refuse_start(error)
+            run.execution.refuse_start(error)  # raises
 
     def after_start(self, run: LocalRun) -> None:
         """Do nothing. A subclass does its last work in the thread that called `start` here."""
@@ -123,7 +127,7 @@ class Replacing:
             raise
         except user_failure() as error:
             self._put_back(run, error)
-            run.execution.failed(run.core.opening or "", NO_ITEM, error)
+            run.execution.failed(run.core.opening or "", NO_ITEM, error)  # `opening` is the node to blame
             return False
         run.execution.waits_for = None
         if run.lifecycle.over:
@@ -137,7 +141,7 @@ class Replacing:
         return find_in_store()
 
     def after_begin(self, run: LocalRun) -> None:
-        """Warn of lost state or changed items. If `run` continues the previous run, move its views to `run`."""
+        """Warn of lost state or changed items. If `run` continues the previous run, take over that one's displays."""
         previous, resume = self.previous, run.execution.resume_from
         if run.failure is not None or run.execution.started_at is None:
             return
@@ -152,7 +156,7 @@ class Replacing:
                 previous.execution.succession.continued_by(run, run.execution.events.blame)
 
     def forget_earlier_runs(self) -> None:
-        """Forget the earlier runs and their state, because the thread of a run refers to this until its end."""
+        """Let the earlier runs and their state be freed. The new run's thread keeps this object until it ends."""
         self.previous = None
         self.earlier = []
         self._trial_resume = None
@@ -194,7 +198,7 @@ class Replacing:
         return will_be_suspended and self.checkpointing.resume is True and self._shares_store(earlier)
 
     def _shares_store(self, other: LocalRun) -> bool:
-        # A cell that runs again makes another object for the same file.
+        # The texts are compared, because a cell that runs again makes another object for the same file.
         writer = other.checkpoints
         return isinstance(writer, StoreWriter) and repr(writer.store) == repr(self.checkpointing.store)
 
@@ -207,12 +211,14 @@ class Replacing:
         return resume
 
     def _restore_in_copies(self, resume: Resume) -> None:
+        """Raise an exception if copies of the new nodes refuse the configuration or the state."""
         from streamweave_lab.engine.resuming.restore_trial import check_configurable, check_restorable
 
         check_configurable(self.graph, self.config)
         check_restorable(self.graph, resume.kept)
 
     def _open_and_check_nodes(self, run: LocalRun) -> None:
+        """Open the nodes that can be opened now, check the sinks, and show the results that the trial has found."""
         # A node that resumes must get its state before its configuration.
         config = self.config if self.checkpointing.resume is False else None
         try:
@@ -233,7 +239,7 @@ class Replacing:
             if isinstance(sink, DestinationSink) and sink.name not in resumed_nodes:
                 if run.core.clock is SYSTEM_CLOCK:
                     answer = in_thread(sink._check_before_replacing, f"check of {sink.name}")
-                else:
+                else:  # in virtual time, the check is made at once
                     answer = outcome_of(sink._check_before_replacing)
                 self._sink_checks[sink.name] = answer
         wait(self._sink_checks.values(), PATIENCE_SECONDS)
@@ -288,9 +294,10 @@ class Replacing:
 
     async def _end_one(self, run: LocalRun, earlier: BaseRun, verb: str) -> tuple[Loss, ...]:
         """End one earlier run, within the usual time limit unless that would lose items. Return its losses."""
+        # `_give_way` ends a run for its replacement, by default within a time limit.
         if not isinstance(earlier, LocalRun) or not self._must_lose_nothing(earlier):
             return await self._wait_with_notice(run, earlier, earlier._give_way(verb))
-        await until_begun(earlier)  # it may have items in a Queue already
+        await until_begun(earlier)  # even before it begins, it may have accepted items in a Queue
         return await self._wait_with_notice(run, earlier, earlier._give_way(verb, seconds=inf))
 
     def _must_lose_nothing(self, earlier: LocalRun) -> bool:

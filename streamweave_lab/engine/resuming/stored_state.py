@@ -39,7 +39,7 @@ class Head:
     shards: int
     """The number of shards; 0 for the state of one loop."""
     layout: dict[str, list[int]]
-    """By node: the shards on which it ran. Entries with an empty list are not nodes, but edges and notes on keys."""
+    """By node: the shards on which it ran. Entries with an empty list stand for edges or key functions."""
     commits: Mapping[int, int]
     """By shard: the id that its checkpoint had when it was written."""
     blocks: Sequence[StoredBlock] = ()
@@ -51,7 +51,7 @@ class Head:
         """Wrap the head in a checkpoint, because that is the form that stores keep and verify."""
         blocks = [tuple(block) for block in self.blocks]
         values = [self.shards, self.layout, dict(self.commits), blocks, dict(self.output)]
-        return Checkpoint(graph, 0, self.taken_at, {_HEAD_ENTRY: EncodedState.of(values)})
+        return Checkpoint(graph, epoch=0, taken_at=self.taken_at, nodes={_HEAD_ENTRY: EncodedState.of(values)})
 
     @classmethod
     def of(cls, stored: Checkpoint) -> Head:
@@ -72,7 +72,7 @@ class WholeState:
     passed_over: tuple[str, ...] = ()
     """A sentence for each newer state that was skipped because it is damaged."""
     savepoint: Checkpoint | None = None
-    """If the state is a savepoint: its checkpoint, or its wrapped head if shards have saved it."""
+    """Of a savepoint (a state kept under a name): its checkpoint, or its wrapped head if shards have saved it."""
     savepoint_name: str = ""
     shards_ran_later: bool = False
     """Whether one loop has saved this state, and shards have committed to the same store since."""
@@ -81,7 +81,7 @@ class WholeState:
     def of_one_loop(cls, checkpoint: Checkpoint) -> WholeState:
         """Return a checkpoint of one loop as a whole state."""
         layout = {name: [0] for name in checkpoint.nodes}
-        head = Head(0, layout, {0: checkpoint.id}, taken_at=checkpoint.taken_at)
+        head = Head(shards=0, layout=layout, commits={0: checkpoint.id}, taken_at=checkpoint.taken_at)
         return cls(head, {0: checkpoint}, f"checkpoint {checkpoint.id}", checkpoint.passed_over)
 
     @property
@@ -96,11 +96,11 @@ class WholeState:
 
     @property
     def reason(self) -> Reason:
-        """How the run ended with this state; "interval" if any shard went on afterwards."""
+        """Why the state was saved: how the run ended, or "interval" (a periodic checkpoint) if any shard went on."""
         has_ended = all(part.reason in _FINAL_REASONS for part in self.parts.values())
         return self.first.reason if has_ended else "interval"
 
     @property
     def is_final(self) -> bool:
-        """Whether the earlier run ended with this state. After a savepoint, other runs may always have worked."""
+        """Whether the earlier run ended with this state. Never for a savepoint: runs may have worked since."""
         return self.reason != "interval" and self.savepoint is None

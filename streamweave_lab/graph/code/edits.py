@@ -9,6 +9,8 @@ An edit can have two effects, and the user is told which:
 
 `warn_of_old_code` checks for the first before a start. `Edits` checks a working run for both, after each cell. Both use
 `Definitions`, which lists all code that each node uses; a `Definition` describes one function or class, its `subject`.
+Its `code` is the code object that a function had when it was read, and None for a class. A `GlobalLookup` is a global
+name that the code uses, with its namespace and the value that it had then.
 """
 
 from __future__ import annotations
@@ -97,7 +99,7 @@ class Edits:
         self.sentences = sentences
 
     def newly_replaced_classes(self) -> set[type]:
-        """Return the classes that the code looks up by a name which has got another class since the last call."""
+        """Return the old classes whose global names now stand for something else. Each is returned only once."""
         replaced = set()
         for namespace, name, value in self._code_at_start.global_lookups():
             if isinstance(value, type) and namespace.get(name, value) is not value:
@@ -156,6 +158,7 @@ def _is_outdated(old: Definition, home: _Home, code: Definitions) -> bool:
     value = home.namespace.get(home.name)
     if value is old.subject or not has_code(value):
         return False
+    # The present versions: what the name stands for now, with its methods and inner functions.
     current = [each for each in code.reachable_from(value, follow_globals=False) if _is_defined_as(each, home.name)]
     if not current:
         return False  # the name has another use now
@@ -169,6 +172,7 @@ def _is_outdated(old: Definition, home: _Home, code: Definitions) -> bool:
         return instructions_of(old.code).digest not in {instructions_of(part).digest for part in inner_codes}
     if old.code is None and ".<locals>." in old.subject.__qualname__:
         return False  # a class inside a function; its methods are compared one by one, as inner functions
+    # The values of variables that the code assigns to are state, so a change in them is no edit.
     state_names = code.assigned_names.union(*(each.assigned_names for each in current))
     return old.digest(state_names) not in {each.digest(state_names) for each in current}
 

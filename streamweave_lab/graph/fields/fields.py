@@ -39,9 +39,9 @@ def field_reader(
     If an item lacks the field, the function raises NoSuchFieldError, or returns None if the running node takes the
     field for optional, as it may be in JSON.
 
-    - `settle`: a time in the hour that the clocks repeat gets a fixed offset, so that it can be a key.
-    - `is_nested`: this is the "city" in `sw.col("place")["city"]`.
-    - `is_outer`: this is the "place" in it. Then the name "value" clearly means that of an envelope.
+    - `settle`: a time in the hour that is repeated when summer time ends gets a fixed offset, so that it can be a key.
+    - `is_nested`: the field is inside another, as "city" is in `sw.col("place")["city"]`.
+    - `is_outer`: the field has another inside, as "place" has. Then "value" clearly means that of an envelope.
     """
     found = False  # whether any item has had the field
     # If an envelope and its value both have this name, the user is warned.
@@ -84,7 +84,7 @@ def hint_for(name: str, item: Any) -> str:
 
 
 def nearest_names(name: str, known: list[str]) -> str:
-    """Return the end of an error message about `name`: the names in `known` that are like it, or else the first."""
+    """Return the end of an error message about `name`: the names in `known` that are like it, or else a few."""
     lower = {each.lower(): each for each in known}
     if close := get_close_matches(name.lower(), lower, 3):
         return f"did you mean {' or '.join(show(lower[each], 80) for each in close)}?"
@@ -111,7 +111,7 @@ def _field(item: Any, name: str) -> Any:
     try:
         value = getattr(item, name)
     except AttributeError as error:
-        if error.name not in (name, None):  # a property has failed
+        if error.name not in (name, None):  # the field is a property, which has failed on another name
             raise
         return _field_inside_envelope(item, name)
     if type(value) is BuiltinMethodType or type(value) is MethodType:  # such as "count" of a tuple
@@ -153,7 +153,8 @@ def _is_envelope(item: Any) -> bool:
 def _counts_as_missing(item: Any, name: str, was_found: Callable[[], bool], *, is_nested: bool) -> bool:
     """Return whether a field that an item lacks counts as a missing value, and not as an error.
 
-    The running node decides that for mappings. Other objects all have the fields of their class, so the name is wrong.
+    For a mapping, the running node decides (`excuses`); `was_found()` tells it whether any item has had the field.
+    Other objects all have the fields of their class, so the name must be wrong.
     """
     row = item._inner() if _is_envelope(item) else item
     kind: type = type(row)

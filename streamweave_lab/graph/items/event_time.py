@@ -41,7 +41,7 @@ def to_seconds(time: Any) -> float:
     if isinstance(time, datetime):
         if time.tzinfo is not None:
             return time.timestamp()
-        if time != time:
+        if time != time:  # pandas' NaT
             raise ValueError("the event time is missing (NaT); connect the port error of the source to keep such items")
         raise TypeError(f"the event time {time} has no time zone; {_ADD_ZONE}")
     is_number = isinstance(time, Real)  # NumPy's numbers too
@@ -55,6 +55,7 @@ def to_seconds(time: Any) -> float:
 
 def from_iso(text: str) -> datetime:
     """Return the time that ISO 8601 text stands for. Raises: ValueError, with the remedy."""
+    # Eight digits are an ISO date.
     is_number = len(text) != len("YYYYMMDD") and text.replace(".", "", 1).isdigit()
     if not is_number:  # Python would take some numbers for a date and an hour
         with suppress(ValueError):
@@ -79,7 +80,7 @@ def event_times(
             except user_failure() as error:
                 errors[index] = error
     if ahead is not None and times:
-        now = SYSTEM_CLOCK.wall()  # virtual time begins in 1970, when all real data would be in the future
+        now = SYSTEM_CLOCK.wall()  # not the run's clock: a virtual one begins in 1970, before all real data
         if errors or max(times) > now + ahead:  # with errors, some times are None and `max` would fail
             for index, each in enumerate(times):
                 if each is not None and each > now + ahead:
@@ -107,7 +108,7 @@ def _times_of_whole_batch(time: Callable[[Any], Any], items: list[Any]) -> list[
 
 
 def seconds_since(epoch: datetime, values: list[Any]) -> list[float] | None:
-    """Return the seconds since `epoch` at once; None unless all values are datetimes, with zones if it has one."""
+    """Return the seconds since `epoch` of all values; None unless all are datetimes, with a zone if `epoch` has one."""
     if set(map(type, values)) != {datetime}:
         return None
     try:
@@ -143,6 +144,7 @@ def too_far_ahead(time: float, now: float, ahead: float) -> ValueError:
 
 
 def _remedy(time: object) -> str:
+    """Return the advice to append for a value that is not a number; "" if there is none."""
     if isinstance(time, date) or type(time).__name__ == "datetime64":
         return f"; {_ADD_ZONE}"
     return "; return float(…) of it" if isinstance(time, SupportsFloat) else ""

@@ -25,7 +25,7 @@ def disambiguate_time(value: Any) -> Any:
     """Give a datetime a fixed UTC offset if its clock time is ambiguous. Return any other value as it is.
 
     When summer time ends, the clocks repeat an hour. Python compares two times of one zone by their clocks, so it takes
-    the two 02:30 for equal, and it finds each equal to no time in another zone. With fixed offsets both are right.
+    the two 02:30 for equal, and neither equals any time of another zone. Fixed offsets cure both faults.
     """
     if not isinstance(value, datetime):
         return value
@@ -77,7 +77,8 @@ def float32_of(constant: Any) -> float | None:
     """Return the float that a column of float32 holds for `constant`, so that a comparison can accept it too.
 
     Rows hold Python's floats, so a comparison does not see the column's type. But 0.10000000149011612 can only be the
-    float32 for 0.1, and so it equals that constant. Return None if the float32 is exact, or could be a real value.
+    float32 for 0.1, and so it equals that constant. Return None if the float32 is exact, or is whole or so short that
+    it could be meant as it is.
     """
     if not isinstance(constant, int | float) or not abs(constant) < _LARGEST_FLOAT32:
         return None

@@ -1,7 +1,8 @@
 """Draw a chart as HTML with an SVG image and no scripts, for saved notebooks and for pages without a kernel.
 
 The input is a `Drawing`. Its `marks` are an array with four rows (series, x, y, width) and a column for each point or
-bar. A point has the width 0, a missing y is NaN, and times are milliseconds since 1970.
+bar. A point has the width 0, a missing y is NaN, and times are milliseconds since 1970. Its `plan` has the kind of
+chart, and in `by` the columns that divide the rows into series; it may be None.
 """
 
 from __future__ import annotations
@@ -33,7 +34,10 @@ _LETTER_PIXELS = 7
 
 
 def picture(name: str, title: str, drawing: Drawing, colours: Sequence[str]) -> str:
-    """Return a drawing as an image with its legend. The same drawing always gives the same text."""
+    """Return a drawing as an image with its legend. `name` is for the caption; each series has a colour.
+
+    The same drawing always gives the same text.
+    """
     caption = " ".join(filter(None, [f"{how_many(drawing.rows, 'row')}.", drawing.problem or drawing.note]))
     _, _, y, _ = drawing.marks
     if drawing.plan is None or np.isnan(y).all():
@@ -115,8 +119,8 @@ def _svg(drawing: Drawing, colours: Sequence[str]) -> str:
     y_axis = _Axis(np.append(y, 0) if width.any() else y, _BOTTOM, _TOP, padding=0.04)  # bars begin at 0
     parts = list(_axes(drawing, x_axis, y_axis))
     for series, colour in enumerate(colours):
-        own = np.array([x, y, width])[:, series_numbers == series]
-        marks = own[:, np.argsort(own[0], kind="stable")].T.tolist()  # (x, y, width), from left to right
+        of_series = np.array([x, y, width])[:, series_numbers == series]
+        marks = of_series[:, np.argsort(of_series[0], kind="stable")].T.tolist()  # (x, y, width), from left to right
         parts.append(_series_path(drawing.plan.kind if drawing.plan else "", marks, escape(colour), x_axis, y_axis))
     size = f'width="{_WIDTH}" height="{_HEIGHT}" viewBox="0 0 {_WIDTH} {_HEIGHT}"'
     text = f'font-family="sans-serif" font-size="12" fill="{_GREY}" text-anchor="middle"'
@@ -124,10 +128,11 @@ def _svg(drawing: Drawing, colours: Sequence[str]) -> str:
 
 
 def _axes(drawing: Drawing, x_axis: _Axis, y_axis: _Axis) -> Iterator[str]:
+    """Yield the SVG elements of the grid lines, the labels of the ticks, and the titles of both axes."""
     for value, text in y_axis.number_ticks():
         yield f'<path d="M{_LEFT} {y_axis.pixel(value)}H{_RIGHT}" stroke="{_GREY}" stroke-opacity="0.25"/>'
         yield f'<text x="{_LEFT - 6}" y="{y_axis.pixel(value) + 4:.1f}" text-anchor="end">{text}</text>'
-    if drawing.labels:
+    if drawing.labels:  # names under the bars at x = 0, 1, …, each cut to the letters that fit
         letters = max(3, (_RIGHT - _LEFT) // len(drawing.labels) // _LETTER_PIXELS)
         size = ' font-size="9"' if letters == 3 else ""
         for place, label in enumerate(drawing.labels):

@@ -29,6 +29,7 @@ _HEADER_SIZE = 5
 _BEFORE_PORTS = 3
 """A node has its frontier, errors and late items; then a count for each input and output port; then four more."""
 _ERRORS = 1
+"""The index of the errors among the numbers of a node."""
 _AFTER_PORTS = 4
 _EDGE_SIZE = 5
 """The numbers of an edge, of which the first is its queued items."""
@@ -41,8 +42,11 @@ class Series:
     times: list[float]
     """Wall time in seconds."""
     rates: dict[str, list[float]]
+    """Items per second that a source sends, or another node receives."""
     refused: dict[str, list[float]]
+    """Items per second on which a node fails."""
     queued: dict[str, list[float]]
+    """Items that wait on an edge."""
 
 
 def items_of(node: NodeStatus) -> int:
@@ -95,7 +99,7 @@ def series_of(status: Status, frames: Sequence[bytes]) -> Series:
             for older, newer in pairwise(rows)
         ]
 
-    # Counted back by uptime, because the wall clock may have been set meanwhile.
+    # The start is calculated from the uptime, because the wall clock may have been set meanwhile.
     began = (status.ended_at or status.taken_at) - status.uptime
     series = Series(times=[began + row[_UPTIME] for row in rows[1:]], rates={}, refused={}, queued={})
     offset = _HEADER_SIZE

@@ -51,7 +51,7 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
     Raises: GraphError without `items` and `seconds`, or if one of them or `hold` is out of range.
     """
 
-    cut_short_at_end = True
+    cut_short_at_end = True  # a drain sends incomplete lists, of which deployments warn
 
     def __init__(
         self,
@@ -86,7 +86,7 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
         self._key_table = KeyedTable(self._open, "rows")  # saved as a list of (key, began, items, times)
 
     def accepts(self, port: str) -> bool:
-        """Return True: the node makes room by sending a list, because only further items may complete one."""
+        """Always accept items: a full node sends a list early. Waiting for room could last for ever."""
         return True
 
     def on_batch(self, port: str, batch: Batch) -> None:
@@ -94,7 +94,7 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
         now = self._alarm.now()
         key_of = self._key or no_key
         lists = self._open
-        touch = self._key_table.toucher()
+        touch = self._key_table.toucher()  # None while checkpoints save all keys
         for item, time in with_times(batch):
             try:
                 key = key_of(item)
@@ -110,7 +110,7 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
             items.append(item)
             self.holds += 1
             if time is not None:
-                if not times:  # one time for each list is enough, because the list leaves with its latest
+                if not times:  # any one time holds the frontier back enough, since the list is sent with its latest
                     self._earliest.add(time)
                 times.append(time)
             if len(items) >= self._items:
@@ -138,7 +138,7 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
 
     @returns_copy
     def snapshot(self) -> Any:
-        """Return the lists that are not complete."""
+        """Return the lists that are not complete. Callers get plain rows in the place of the table."""
         return self._key_table
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
@@ -176,6 +176,7 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
         return (StateView(self._open, _describe_list),)
 
     def _timers_of(self, key: Any) -> Iterable[Due]:
+        """Return when the list of a key is due, for users who inspect the state."""
         if key not in self._open or self._seconds == math.inf:
             return ()
         began, _, _ = self._open[key]
@@ -186,7 +187,7 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
         self._key_table.remove(key)
         self._earliest.remove(times[0] if times else None)
         self.holds -= len(items)
-        self._put_out(items, float(max(times)) if times else None)
+        self._put_out(items, float(max(times)) if times else None)  # emits with exactly this event time
 
 
 def _describe_list(open_list: _OpenList) -> Held:

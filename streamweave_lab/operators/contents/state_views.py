@@ -19,7 +19,9 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.operators.contents.facts import Due, Held
 from streamweave_lab.operators.contents.slices import ABSENT, SLICE, Pairs, sample_of, slices_of
 
-if TYPE_CHECKING:  # the methods of Tabular must not clash with the attributes of users' subclasses
+# Tabular shows a node as a table. Type checkers do not see it, or its methods would clash with the attributes of users'
+# subclasses.
+if TYPE_CHECKING:
     _Tabular = object
 else:
     from streamweave_lab.operators.values.tabular import Tabular as _Tabular
@@ -64,7 +66,7 @@ class StateView:
 
     def look_up(self, key: Any) -> Iterator[Held | Due | None]:
         """Yield the values and timers of a key. A view that has to search also yields None, to allow a pause."""
-        if (stored := dict.get(self.by_key, key, ABSENT)) is not ABSENT:
+        if (stored := dict.get(self.by_key, key, ABSENT)) is not ABSENT:  # a plain look-up, even in a subclass of dict
             yield self.describe(stored)
 
 
@@ -93,7 +95,7 @@ class SeveralView(StateView):
                     yield key, entry
 
     def look_up(self, key: Any) -> Iterator[Held]:
-        """Return the first entries of a key."""
+        """Return the entries of a key, at most `SLICE` of them."""
         return map(self.describe, [*islice(self.by_key.get(key, ()), SLICE)])
 
 
@@ -159,7 +161,7 @@ class TimerView(StateView):
         self._timers = timers
 
     def look_up(self, key: Any) -> Iterator[Due]:
-        """Yield the first timers of a key."""
+        """Yield the timers of a key, at most `SLICE` of them."""
         if (stored := dict.get(self.by_key, key, ABSENT)) is not ABSENT:
             yield from [*islice(self._timers(stored), SLICE)]  # copied first: the node runs between two yields
 
@@ -185,7 +187,7 @@ def state_views_of(node: Any) -> Iterator[StateView]:
 
     For a node that runs on several shards, yield those of all copies.
     """
-    origin = node._table_origin
+    origin = node._table_origin  # its `parts` are the copies on the shards, if there are several
     copies = origin.parts if origin and origin.parts else (node,)
     for part in copies:
         try:

@@ -29,7 +29,7 @@ _KEYS_AT_ONCE = 2048
 SAVED_AT_ONCE = 16
 """How many values go through a table's `save` function, which may be slow, between two pauses."""
 _FEW_KEYS = 1000
-"""So many touched keys are always tracked, however small the table is."""
+"""Up to this many touched keys are always tracked, however small the table is."""
 
 
 class Table(ABC):
@@ -108,7 +108,7 @@ class KeyedTable(Table):
         if (touched := self._still_touched()) is not None:
             try:
                 touched.update(keys)
-            except TypeError:  # a key that cannot be hashed: the node rejects its item, and the others are not noted
+            except TypeError:  # an unhashable key, whose item the node rejects; the keys after it were missed
                 self.touched = None
 
     def set(self, key: Any, value: Any) -> None:
@@ -212,7 +212,7 @@ class GrowingList(Table):
     __slots__ = ("_last_saved", "_saved_length", "values")
 
     def __init__(self, values: list[Any]) -> None:
-        super().__init__("values", None)
+        super().__init__(form="values", save=None)
         self.values = values
         self._saved_length: int | None = None
         """The length at the last checkpoint; None if changes are not tracked."""
@@ -240,7 +240,7 @@ class GrowingList(Table):
         length = self._saved_length
         if length is None:
             return None
-        in_its_place = self.values[length - 1 : length]
+        in_its_place = self.values[length - 1 : length]  # a slice, which is empty if there is no such item
         if [*map(id, in_its_place)] != [*map(id, self._last_saved)]:  # the last saved item has moved or is gone
             return None
         return self._appended_from(length)
@@ -286,10 +286,7 @@ class HasTables:
         "ended",
         "finished",
     )
-    """If a user's subclass overrides one of these, it may change a table without touching keys.
-
-    So it is saved whole.
-    """
+    """A user's override of one of these methods may change a table without touching keys, so it is saved whole."""
 
     def _state_tables(self) -> Sequence[Table]:
         """Return every Table that a snapshot would have now."""

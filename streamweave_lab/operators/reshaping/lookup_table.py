@@ -28,7 +28,7 @@ _PLAIN_KEY_TYPES = frozenset((str, int))
 """Values of these types are their own `join_key`."""
 
 _CHECKSUM_ENCODER = Encoder(enc_hook=lambda cell: ascii(lasting(cell)), order="deterministic")
-"""Encodes a row as the same bytes in every process. `lasting` gives a stable form of the cells that JSON lacks."""
+"""Encodes a row as the same bytes in every process. `lasting` gives a stable form to values that JSON lacks."""
 
 
 class LookupTable:
@@ -52,6 +52,7 @@ class LookupTable:
                 )
         keys = cells[on[0]] if len(on) == 1 else list(zip(*(cells[name] for name in on), strict=True))
         self.length = len(keys)
+        """The number of rows, which is also the index of the extra None in each column of `added`."""
         self.places = _index_by_key(owner, keys, on)
         """The index of the row for each `join_key`. Rows with a missing key are left out."""
         self.key_examples = _example_keys(keys, self.places)
@@ -69,7 +70,7 @@ def _cells_of(owner: object, table: Any) -> dict[Any, list[Any]]:
         raise GraphError(f"{owner} needs {expected}, and reads no file; read it first, as with pandas.read_csv")
     if isinstance(table, Node):
         raise GraphError(f"{owner} needs {expected}, not {table!r}; for a table that comes as a stream, use sw.Enrich")
-    if (library_table := table_in(owner, table, None)) is not None:
+    if (library_table := table_in(owner, table, time=None)) is not None:  # of pandas, Polars or Arrow
         return library_table.cells()
     if isinstance(table, Mapping) or not isinstance(table, Iterable):
         raise GraphError(f"{owner} needs {expected}, not a {type(table).__name__}")

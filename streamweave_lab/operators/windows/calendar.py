@@ -54,7 +54,7 @@ class Calendar(Tumbling):
         def __init__(self, unit: Unit, *, zone: str | tzinfo | None = None) -> None: ...
 
     def __new__(cls, *_unnamed: Any, **_named: Any) -> Self:
-        """Skip the check of Tumbling, which answers a bare number by advising keywords; these would not help here."""
+        """Bypass Tumbling's `__new__`, whose error for a bare number advises keywords that a Calendar lacks."""
         return object.__new__(cls)
 
     def __post_init__(self) -> None:
@@ -78,7 +78,7 @@ class Calendar(Tumbling):
 
     @cached_property
     def _local(self) -> LocalWindows | None:
-        """The object that calculates the bounds of windows by the local clock. Its import is slow, so it is here."""
+        """The object that calculates the bounds of windows by the local clock. Its slow import waits for this."""
         from streamweave_lab.operators.windows.local_time import LocalMonths, LocalWindows
 
         if self.unit in _MONTHS:

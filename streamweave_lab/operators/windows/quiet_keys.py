@@ -31,7 +31,7 @@ class QuietKeys(KeyMemory):
     no more than the panes that it gives.
     """
 
-    saved_as = "quiet"
+    saved_as = "quiet"  # its name in the snapshot of the Window
 
     def __init__(self, size: Tumbling | Sliding, empty_for: float, initial: Any) -> None:
         super().__init__()
@@ -46,7 +46,7 @@ class QuietKeys(KeyMemory):
 
     @staticmethod
     def combined_time(times: Sequence[float]) -> float:
-        """Return the earliest frontier of the old shards, from which their windows continue after a reshuffle."""
+        """Return the earliest frontier of the old shards, when keys move between shards (copies of the graph)."""
         return min(times)
 
     def restore(self, state: dict[str, Any]) -> None:
@@ -67,13 +67,13 @@ class QuietKeys(KeyMemory):
                 yield None
                 continue
             key, _, end, _, _ = pane
-            if end <= self.time or self._has_ended:  # else it is an early result, which does not count
+            if end <= self.time or self._has_ended:  # else it is a preview of an open window, which does not count
                 if end != window_end:  # the first pane of another window
                     window_end = end
                     just_before_end = last_instant(end)
                     limit = plus(end, self._empty_for)
                     yield from self._empty_panes_until(min(just_before_end, self.time))
-                if end > self.time:  # beyond the frontier, only the gaps between a key's own panes are filled
+                if end > self.time:  # the input has ended; only the gaps between a key's own panes are filled
                     yield from self._empty_panes_of(key, just_before_end)
                 self._note_sent(key, end, limit)
             yield pane
@@ -83,7 +83,7 @@ class QuietKeys(KeyMemory):
         return self._empty_panes_until(self.time)
 
     def _note_sent(self, key: Any, end: float, limit: float) -> None:
-        """Note a pane with items. If it is a correction, the key gets empty panes only for windows still to come."""
+        """Note a pane with items. After a pane for late items, a key gets empty ones only for windows still to come."""
         known_limit, sent_until = self.table.values.get(key, (-inf, self._done_until))
         limit = max(limit, known_limit)
         sent_until = max(end, sent_until)

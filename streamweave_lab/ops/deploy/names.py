@@ -25,7 +25,7 @@ _UNIT = re.compile(r"[A-Za-z0-9_.-]+")
 
 
 def name_problem(name: str) -> str | None:
-    """Check the name of a StatefulSet and its Service (RFC 1035, which is stricter than DNS-1123)."""
+    """Check the name of a StatefulSet and its Service by RFC 1035: as DNS-1123, but it must begin with a letter."""
     if _NAME.fullmatch(name) and len(name) <= _LONGEST_NAME:
         return None
     dashed = re.sub(r"[^a-z0-9]+", "-", name.lower())

@@ -65,7 +65,7 @@ def export(
     every = seconds_if_duration("export", "every", every)
     if every is not None and not 0 < every < math.inf:
         raise ValueError(f"every= must be a number of seconds above 0, not {every!r}")
-    to = target(endpoint)
+    to = target(endpoint)  # `to.shown` is the address without secrets
     limit = port_limit() if ports is None else ports
     for earlier in list(_open_exports):
         if earlier.run.name == run.name and earlier.endpoint == to.shown:
@@ -158,8 +158,8 @@ class Export:
 
     def _start(self, collector: Collector, every: float | None, limit: int) -> MeterProvider:
         """Push every `every` seconds, from a thread of the library."""
-        # The library has a limit of its own, and drops series silently. A node has up to four series in one metric,
-        # and a source one for each of its partitions, of which about MAX_SPLIT_LAGS are listed.
+        # The SDK has a limit of its own, and drops series beyond it silently. Raise it to fit `limit` ports: a node has
+        # up to four series in one metric, and a source one for each of its partitions, up to about MAX_SPLIT_LAGS.
         sources = sum(node.role == "source" for node in self.run.status().nodes)
         max_series = max(2000, 4 * limit, (MAX_SPLIT_LAGS + 2) * sources)
         reader = PeriodicExportingMetricReader(
@@ -170,7 +170,7 @@ class Export:
         provider = MeterProvider([reader], _resource(self.run.name), shutdown_on_exit=False)
         meter = provider.get_meter("streamweave_lab")
         callbacks = _Callbacks(self.run.status, limit)
-        for family in (*FAMILIES, FOLDED):
+        for family in (*FAMILIES, FOLDED):  # FOLDED counts the nodes that were combined because of `limit`
             create_instrument: Callable[..., Any] = meter.create_observable_gauge
             if family.kind == "counter":
                 create_instrument = meter.create_observable_counter
@@ -227,7 +227,7 @@ _open_exports: WeakSet[Export] = WeakSet()
 
 
 def _resource(name: str) -> Resource:
-    """Return the sender: the service is the graph, unless the environment names another; the instance, as in logs."""
+    """Describe the sender. Its service is `name` unless the environment gives one; its instance id is that of logs."""
     created = Resource.create({}).merge(Resource({"service.instance.id": instance_id()}))
     from_environment = OTELResourceDetector().detect().attributes
     return created if "service.name" in from_environment else created.merge(Resource({"service.name": name}))

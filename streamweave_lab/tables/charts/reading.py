@@ -5,7 +5,8 @@ after any step. A `Collect` in this process only appends to a list, so a pass re
 (`Latest` and `TopK`, which keep items by key, or a copy from workers) is read as a whole in each pass.
 
 A row is an `Entry`: (identity, key, item, rank). The node's `Origin` says whether its run has ended, and has `redact`,
-the user's function that hides private data (`show_item` if there is none).
+the user's function that hides private data (`show_item` if there is none). A `Plan` says which columns are
+drawn, and how.
 """
 
 from __future__ import annotations
@@ -35,9 +36,9 @@ _SAMPLE = 250
 _STEP = 4096
 """The rows of one step through a Collect."""
 _SHORT_STEP = 500
-"""The rows of one step of a node that is read again, or has keys: more entries would wake the garbage collector."""
+"""The rows of one step of a node that is read again, or has keys. More would trigger the garbage collector."""
 _PAUSE = 0.0005
-"""Seconds between two steps, in which the kernel's loop has Python to itself."""
+"""Seconds between two steps, in which the notebook's event loop can have the GIL."""
 
 
 def plan_for(node: Any, origin: Origin, arguments: PlotArguments) -> Plan | None:
@@ -68,6 +69,7 @@ class Reader:
         self._origin = origin
         self._arguments = arguments
         self._only_grows = isinstance(node, Collect) and not origin.copied
+        """Whether the node is a Collect in this process, so that a pass can continue after the last one's items."""
         self._has_corrections = isinstance(node, Collect) and origin.resent
         """Whether a window before the node may send a newer result, which then replaces the older one's point."""
         self._plan: Plan | None = None
@@ -121,6 +123,7 @@ class Reader:
             return
         maker = self.maker
         if not self._can_append(node, plan) or maker is None:
+            # Begin anew. The numbering of the old labels may be reused, to save building it again.
             points = Points(plan, self._origin.secrets, maker.reusable_labels() if maker else None)
             maker = DrawingMaker(
                 points, self._origin.secrets.hide, bins=self._arguments.bins, ranked=isinstance(node, TopK)
@@ -128,9 +131,9 @@ class Reader:
         if not self.is_repeating:
             self.maker = maker  # the chart shows the points while they are read
         size = _SHORT_STEP if self.is_repeating or not isinstance(node, Collect) else _STEP
-        for step, (items, column) in enumerate(self._steps(node, entries, maker.points.rows, size)):
+        for step, (items, column) in enumerate(self._steps(node, entries, done=maker.points.rows, size=size)):
             if step:
-                maker.catch_up(self.maker or maker)
+                maker.catch_up(shown=self.maker or maker)  # digests the points so far, so that drawing is quick
                 yield
             identities = _identities(items, plan, column) if self._has_corrections else None
             maker.points.add(len(items), column, identities)
@@ -157,7 +160,7 @@ class Reader:
         return self._plan
 
     def _steps(self, node: Any, entries: Iterator[Entry], done: int, size: int) -> Iterator[tuple[list[Any], Column]]:
-        """Yield `size` items at a time, after the first `done`, and their columns as far as they may be shown."""
+        """Yield `size` items at a time, with their redacted columns. Of a Collect, skip the first `done` items."""
         read = reader_of(node, self._origin)  # redacts an Entry, and splits it into columns
         is_unredacted = self._origin.redact is show_item
         if isinstance(node, Collect):

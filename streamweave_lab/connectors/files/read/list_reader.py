@@ -5,7 +5,10 @@ event time or in the order of their ranks, and runs a split's `steps` when it ne
 the event loop that yield the seconds to wait.
 
 For each file that is begun, a checkpoint has its *place* (the snapshot of its TextFile) and its *marks* (the count of
-sent items, followed by event times if there are any).
+sent items, followed by event times if there are any). `file.place`, in contrast, is the path or URL of a file.
+
+The base class has the `FileSet` of the source in `_files`. Its `_hand_over` moves the parsed items of a TextFile to the
+split, and `_catch_up` parses the lines that were read, a block in each step; `_parse_and_hand_over` does both.
 """
 
 from __future__ import annotations
@@ -111,6 +114,7 @@ class ListReader(TextReader):
         return {"names": names, "sent": sent, "done": done, "places": places}
 
     def _place_in(self, tracked: _FileState) -> dict[str, Any] | None:
+        """Return the place of a file just after its last sent item; None if it has none."""
         return state_at_last_sent(tracked.text, tracked.split) or tracked.place
 
     def prepare(self) -> Steps[None]:
@@ -120,9 +124,9 @@ class ListReader(TextReader):
         replaced.
         """
         listing = yield from self._list()
-        files = {name: file for name, file in listing.files.items() if self._files.is_mine(name)}
+        files = {name: file for name, file in listing.files.items() if self._files.is_mine(name)}  # on this shard
         if len(listing.files) > 1:
-            yield from self._sample_first_files(listing.files.values)
+            yield from self._sample_first_files(listing.files.values)  # to detect what they share, such as the header
         saved = saved_files(self._restored_state or {}, list(files), is_multi_file=self._is_multi_file)
         self._files.report_listing(listing)
         gone = [name for name, progress in saved.items() if name not in files and not progress.is_done]
@@ -136,9 +140,10 @@ class ListReader(TextReader):
             marks, place, is_done = saved.get(name, _SavedFile([], None, is_done=False))
             tracked = _FileState(files[name], self._splits.add(name, rank, marks), place)
             self._file_states.append(tracked)
-            tracked.split.has_ended = is_done and place is None
+            tracked.split.has_ended = is_done and place is None  # with a place, lines may have been appended
             if not tracked.split.has_ended:
                 tracked.split.steps = self._read(tracked)
+                # `Splits` calls this once it knows the first event time of the file.
                 tracked.split.put_aside = partial(self._release_memory, tracked)
                 self._splits.wake(tracked.split)
         unfinished = [tracked for tracked in self._file_states if not tracked.split.has_ended]
@@ -174,7 +179,7 @@ class ListReader(TextReader):
         tracked.input = self._open_input(tracked.file, text)
         tracked.text = text
         self._set_parse_limit(text, tracked.split)
-        self._current = text
+        self._current = text  # for the base class: the file that was parsed last
         if difference := (yield from text.continue_in(tracked.input)):
             raise other_file_error(self._node, tracked.file.place, difference)
 
@@ -193,6 +198,7 @@ class ListReader(TextReader):
         tracked.split.has_ended = True
         if tracked.text is not None:
             if self._size is not None:
+                # After a resume only an estimate covers the whole file.
                 self._size.note(
                     tracked.file.name, tracked.text.items_so_far if tracked.place else tracked.text.parsed_items
                 )
@@ -202,16 +208,17 @@ class ListReader(TextReader):
         self._parsing = None
 
     def _read_to_end(self, tracked: _FileState, text: TextFile, file: ByteInput) -> Steps[None]:
+        """Feed the rest of a file to `text`, and pass the items on to its split."""
         split, place = tracked.split, tracked.file.place
         parsing = (tracked.file.name, text, FileSize(place)) if isinstance(place, Path) else None
         self._parsing = parsing
-        if text.ready or text.has_lines_left:
+        if text.ready or text.has_lines_left:  # items or lines from opening the file
             yield from self._parse_and_hand_over(text, split)
         while (chunk := file.read(text.next_size)) != b"":
-            if chunk:
-                self._parsing = parsing
+            if chunk:  # None if the bytes have not come yet
+                self._parsing = parsing  # another file may have had a turn meanwhile
                 text.feed(chunk, file)
-                if text.has_begun:
+                if text.has_begun:  # the parser has seen its sample, the first bytes
                     del chunk  # free it, because hundreds of these generators may be suspended at the next line
                     yield from self._parse_and_hand_over(text, split)
                     continue
@@ -219,7 +226,8 @@ class ListReader(TextReader):
                     continue
             yield 0 if chunk else THREAD_POLL_SECONDS
         tracked.close()
-        # A file that is shorter than the parser's sample has not been parsed yet. Keep to its limit, unless it is tiny.
+        # A file that is shorter than the parser's sample has not been parsed yet, and `flush` would parse it at once.
+        # Keep to `max_parse_bytes` instead, unless the file is tiny.
         if text.max_parse_bytes is not None and not text.has_begun and text.unparsed_bytes > _SMALL_FILE_BYTES:
             text.begin(complete=True)
             text.parse_whole_lines()
@@ -230,15 +238,16 @@ class ListReader(TextReader):
     def _release_memory(self, tracked: _FileState) -> None:
         """Close a file whose items are not needed yet, if waiting files keep too much. It is read again later."""
         text, file, split = tracked.text, tracked.input, tracked.split
-        is_unpacking = file is not None and (file.compression is not None or not isinstance(tracked.file.place, Path))
-        if not self._may_keep(split, text, is_unpacking=is_unpacking):
+        has_buffers = file is not None and (file.compression is not None or not isinstance(tracked.file.place, Path))
+        # A decompressor or a download has buffers, which count too.
+        if not self._may_keep(split, text, is_unpacking=has_buffers):
             split.stop()
             tracked.close()
             tracked.place = state_at_last_sent(text, split)
             tracked.text = None
             split.steps = self._read(tracked)
             split.has_ended = False
-            split.forget()
+            split.forget()  # drops its queued items
 
     def close(self) -> None:
         """Close all files."""
@@ -263,13 +272,13 @@ def saved_files(state: dict[str, Any], names: list[str], *, is_multi_file: bool)
         _, place = state["places"].get(names[0], (None, None))
         state = place or {}
     place = state if "offset" in state else None
-    if "files" not in state or not is_multi_file:
+    if "files" not in state or not is_multi_file:  # the state of a single file, or none
         sent = state.get("position", 0) - state.get("skip", 0)
         return {names[0]: _SavedFile([sent], place, is_done=False)} if place and names else {}
     # Versions 1 and 2 read one file after the other, and did not count the items of each.
     saved = {name: _SavedFile([0], None, is_done=number < state["file"]) for number, name in enumerate(state["files"])}
     if place is not None:
         current_name = state["files"][state["file"]]
-        sent = max(1, place["line"] + place["taken"])
+        sent = max(1, place["line"] + place["taken"])  # an estimate; with 0, the file would not count as begun
         saved[current_name] = _SavedFile([sent], place, is_done=state["complete"])
     return saved

@@ -23,7 +23,7 @@ from streamweave_lab.connectors.formats.findings import Findings
 _MAX_NOTED_FILES = 32
 """After so many files, only those that begin in a new month are remembered."""
 _LONGEST_STEP = 3
-"""How many months may lie between the beginnings of two files of a series."""
+"""How many months may lie between the beginnings of two files that follow each other."""
 _LONGEST_GAP = 2
 """How many months may lie between the last line of a year and the first of the next, among files in no order."""
 _DATE = re.compile(r"(?<!\d)((?:19|20)\d\d)(?:[-_./]|/month=)?(0[1-9]|1[0-2])(?:[0-3]\d(?:\d\d){0,3})?(?!\d)")
@@ -46,7 +46,7 @@ class _File(NamedTuple):
 
     @property
     def named_year(self) -> int | None:
-        """The year of its first line, if its path has a date within a month of that line."""
+        """The year of its first line, if the file's path has a date within a month of that line."""
         dates = _DATE.findall(self.path)
         if not dates:
             return None
@@ -73,7 +73,7 @@ class LogYears:
         steps = (_months_between(earlier, later) for earlier, later in pairwise(months))
         file = _File(path, months[0], further_months=max(accumulate(steps, initial=0)))
         noted_files = self._files
-        # Under one name there may be several files in turn, if a followed log is rotated.
+        # Skip a file that is known. The path alone does not tell, because a rotated log has several files in turn.
         if any(
             each.month == file.month and (each.path == path or len(noted_files) >= _MAX_NOTED_FILES)
             for each in noted_files
@@ -84,10 +84,11 @@ class LogYears:
     def first_year(self, path: str, month: int) -> int:
         """Return the year of the first line of a file, which is from `month`."""
         self.note(path, [month])
-        files, file = self._files, _File(path, month, 0)
+        files, file = self._files, _File(path, month, further_months=0)
+        # Dates in paths are trusted only if the earliest of them is in the year that the user has given.
         if file.named_year and min((each.named_year or 9999) for each in files) == self._year:
             return file.named_year
-        former_first_month = self._findings.known.get("log_begins")
+        former_first_month = self._findings.known.get("log_begins")  # the result of the last call
         series = _series(files)
         first_month = series[0].month if series else _guess_first_month(files, former_first_month)
         self._findings.known["log_begins"] = first_month
@@ -100,7 +101,7 @@ class LogYears:
             if (each.path, each.month) == (path, month):
                 return year
             previous_month = each.month
-        return self._year + 1 if month < first_month else self._year
+        return self._year + 1 if month < first_month else self._year  # the file is in no series
 
     def _warn_if_unsure(self, files: list[_File], first_month: int, former_first_month: int | None) -> None:
         """Warn if the years may be wrong, because the guess of the log's first month has changed or is uncertain."""
@@ -124,7 +125,7 @@ def _series(files: list[_File]) -> list[_File]:
         orders = [files]
     else:
         orders = [sorted(files, key=_natural_order)]
-        if len({log_of(each.path) for each in files}) == 1:  # rotated files count down
+        if len({log_of(each.path) for each in files}) == 1:  # rotated files of one log: log.2 is older than log.1
             orders.append(orders[0][::-1])
     for order in orders:
         steps = [(later.month - earlier.month) % 12 for earlier, later in pairwise(order)]
@@ -147,10 +148,12 @@ def _guess_first_month(files: list[_File], former_first_month: int | None) -> in
     months = sorted({each.month for each in files})
     last_month = max(each.month + each.further_months for each in files)
     gap_over_new_year = months[0] + 12 - last_month
+    # A long gap at New Year speaks against a log that crosses it, unless an earlier guess has assumed that.
     if gap_over_new_year > _LONGEST_GAP and former_first_month not in months[1:]:
         return months[0]  # all files are from one calendar year
 
     def length(first_month: int) -> int:
+        """Return how many months the period must go on, if it begins in this month."""
         return max((each.month - first_month) % 12 + each.further_months for each in files)
 
     return min(months, key=lambda first_month: (length(first_month), first_month != former_first_month))

@@ -49,6 +49,7 @@ def refuse_web_page(download: Download, blocks: Iterator[bytes], url: str, *, wa
     content_type = download.headers.get("Content-Type", "").partition(";")[0].strip().lower()
     may_be_page = content_type in _PAGE_TYPES  # many servers call each answer HTML, so the text decides
     head = next(blocks, b"")
+    # Read on only while the beginning looks like a page.
     while may_be_page and len(head) < _HEAD_BYTES and _MAY_BEGIN_PAGE.match(head.lstrip(_LEADING_BLANKS)):
         block = next(blocks, b"")
         if not block:
@@ -60,7 +61,7 @@ def refuse_web_page(download: Download, blocks: Iterator[bytes], url: str, *, wa
     if _HTML_DOCUMENT.match(text) or (is_declared_html and _HTML_FRAGMENT.match(text)):
         suffix = PurePosixPath(urlsplit(url).path).suffix.lower()
         is_login = _is_login_page(text, url, suffix, download.redirected_to)
-        is_unrequested_html = may_be_page and "html" not in download.accept
+        is_unrequested_html = may_be_page and "html" not in download.accept  # the Accept header of the request
         if wants_data or (is_unrequested_html and (is_login or _DATA_SUFFIX.fullmatch(suffix))):
             as_page = '; for the page itself, give storage_options={"headers": {"Accept": "text/html"}}'
             raise ValueError(

@@ -4,8 +4,9 @@ The sink numbers its rows, saves them in a checkpoint, and then calls `write` in
 with the same rows again. So each transaction stores, together with the rows, the count of all rows so far. A new
 producer first fences its predecessors (Kafka then refuses their writes), reads that count, and skips the rows below it.
 
-The transactional id and the group that keeps the count are named after the "writer": an id that a run shares only with
-the runs that resume it. So a process fences only those that write the same rows, and never another run of the graph.
+The count is stored as the offset of a consumer group. That group and the transactional id are named after the "writer":
+an id that a run shares only with the runs that resume it. So a process fences only those that write the same rows, and
+never another run of the graph.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ class EffectivelyOnce(TopicRows):
         self._resumed_end = 0
         """The number after those rows. Earlier processes wrote no further, so a higher count must be our own."""
         self._count = RowCount(0, {})
-        """The count that the broker has. Nobody else can change it without fencing the producer."""
+        """The count that the broker has, with the rows that it has refused. Others must fence us to change it."""
         self._renew_at = -inf
         """When the count must be written again, even without rows; -inf for at once."""
         self._timeout_seconds = REQUEST_TIMEOUT_SECONDS
@@ -72,7 +73,7 @@ class EffectivelyOnce(TopicRows):
         self._resumed_end = pending.end
 
     def end(self) -> None:
-        """Do nothing. With this method, commits without rows call `write` too, which renews the count."""
+        """Do nothing. The sink calls `write` even without rows if this method exists, and that renews the count."""
 
     def is_commit_due(self) -> bool:
         """Return whether the count must be written again."""
@@ -80,7 +81,7 @@ class EffectivelyOnce(TopicRows):
 
     def write(self, pending: Pending) -> Written:
         """Write the rows that the count does not cover yet. Raises: StateError if the count contradicts the run's."""
-        if pending.writer != self._writer:
+        if pending.writer != self._writer:  # another writer has another count, so start afresh
             self.close()
             self._writer = pending.writer
             self._resumed = None
@@ -111,7 +112,7 @@ class EffectivelyOnce(TopicRows):
             transactions = self._connected(pending)
             start = max(self._count.rows, pending.first)
             end = max(ends[-1], start)
-            if end == self._count.rows and not self.is_commit_due():
+            if end == self._count.rows and not self.is_commit_due():  # this range is written
                 ends.pop()
                 continue
 
@@ -120,9 +121,9 @@ class EffectivelyOnce(TopicRows):
                 if start <= number < end:
                     rows[number - start] = None  # it is counted, but not sent
             refused_before = {number: why for number, why in self._count.refused.items() if number >= pending.first}
-            count = RowCount(end, refused_before | bad_rows, self._process_id)
+            count = RowCount(end, refused_before | bad_rows, by=self._process_id)
             began = SYSTEM_CLOCK.now()
-            refusal = transactions.commit(rows, count)
+            refusal = transactions.commit(rows, count)  # the reason, if nothing was written because of a row
             if refusal is None:
                 self._note_commit(count, began)
                 transactions.timeout_seconds = self._timeout_seconds
@@ -151,6 +152,7 @@ class EffectivelyOnce(TopicRows):
                 self.check()
             name = f"{self._sink.prefix}-{self._writer}"
             self._transactions = Transactions(self._sink, self._limits, name, self._timeout_seconds)
+            # `take_over` fences the earlier producers, and returns the stored count.
             self._count = self._reconcile_count(self._transactions.take_over(), pending)
         return self._transactions
 
@@ -204,6 +206,7 @@ class EffectivelyOnce(TopicRows):
         self._sink.tell("sink.count_changed", f"{self._sink.name}: {sentence}", "warning")
 
     def _refusal_error(self, why: str) -> ValueError:
+        """Return the error for a refused row. `why` is UNKNOWN if the count had no room to name each such row."""
         if why != UNKNOWN:
             return super()._refusal_error(why)
         return ValueError(

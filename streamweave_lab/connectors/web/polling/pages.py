@@ -28,7 +28,10 @@ _ADDRESS = re.compile(r"https?://|\.{0,2}/|[^?]*\?[^=]*=", re.IGNORECASE)
 
 
 class Pages:
-    """Begins at the server's address with `params`. `url` is the page to read next, or None after the last."""
+    """The pages of one poll. `url` is the page to read next, or None after the last.
+
+    The first page is `client.home`, the address that the user has given, with `params` added.
+    """
 
     def __init__(self, client: WebClient, params: Mapping[str, Any]) -> None:
         self.url: httpx.URL | None = _with_params(client.home, params)
@@ -89,7 +92,7 @@ def _next_url(client: WebClient, requested_url: httpx.URL, answered_url: httpx.U
         is_last_page = any(value in (None, "") for value in pointer.values())
         return None if is_last_page else _with_params(requested_url, pointer)
     url = client.resolve_link(answered_url, pointer).copy_with(fragment=None)
-    if not client.is_home(url):
+    if not client.is_home(url):  # another server must not get the parameters, which may be secret
         return url
     # Many APIs leave the API key out of their links, so add the parameters of the user's address that are missing.
     missing = [pair for pair in _query_pairs(client.home) if _pair_name(pair) not in url.params]

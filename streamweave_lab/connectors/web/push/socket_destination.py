@@ -51,7 +51,7 @@ class SocketDestination:
     def restore(self, pending: Pending) -> None:
         """Skip the rows of a checkpoint: the run that took it may have sent them."""
         self._next_row_by_writer[pending.writer] = pending.end
-        self._maybe_lost_count = len(pending.since(0))
+        self._maybe_lost_count = len(pending.since(0))  # without rows that were rejected
 
     def check(self) -> None:
         """Connect, so that a wrong address or password fails the start."""
@@ -65,6 +65,7 @@ class SocketDestination:
             message = f"the last run had {count} to send after its last checkpoint"
             sink.tell("sink.gap", f"{sink.name}: {message}; if it crashed or could not connect, they may be lost")
             self._maybe_lost_count = 0
+        # `since` gives the numbered rows from this number on.
         for number, row in pending.since(self._next_row_by_writer.get(pending.writer, 0)):
             connection = self._open_connection()
             was_open = connection.close_code is None
@@ -87,6 +88,7 @@ class SocketDestination:
         if self._connection is None:
             server = self._sink.server
             pings = {"ping_interval": server.timeout / 3, "ping_timeout": server.timeout}
+            # The greetings are the messages that the user wants sent first on each connection.
             self._connection = self._exit_stack.enter_context(connected(server, self._sink._greetings, **pings))
             self._connection.socket.settimeout(server.timeout)  # or a server that stops reading holds `send` for ever
             self._connected_at = SYSTEM_CLOCK.now()

@@ -2,7 +2,7 @@
 
 Some nodes (`WaitsForItems`) have deadlines on the clock, such as "no item for five minutes". No item can come while the
 run is paused, or between a checkpoint and the resume from it. So a snapshot records until when the node was active, and
-when the run goes on, the node moves its deadlines back by the length of the gap.
+when the run goes on, the node postpones its deadlines by the length of the gap.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def active_until_mark(runner: NodeRunner) -> dict[str, Any]:
 
 
 def with_active_until_mark(marks: dict[str, Any], node: object, taken_at: float) -> dict[str, Any]:
-    """Return stored `marks` with that entry. Earlier releases saved none, so it defaults to the checkpoint's time."""
+    """Return stored `marks` with the entry AWAKE. Older releases saved none; it defaults to the checkpoint's time."""
     if not isinstance(node, WaitsForItems):
         return marks
     return {AWAKE: taken_at} | marks
@@ -48,6 +48,7 @@ def _inactive_since(runner: NodeRunner) -> float | None:
     """Return the time of day since which the node could not get items; None if it can, or if that is not known."""
     core = runner.core
     if core.sources_open:
-        return core.paused_at
+        return core.paused_at  # None unless the run is paused
+    # The run is starting, so the newest snapshot is the one from which it resumes.
     restored = core.newest_snapshots.get(runner.node.name)
     return None if restored is None else restored.marks.get(AWAKE)

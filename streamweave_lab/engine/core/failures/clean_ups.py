@@ -32,14 +32,15 @@ class CleanUps:
     def __init__(self, error_shown: Callable[[BaseException], str]) -> None:
         self._error_shown = error_shown
         self.report: Callable[..., object] = lambda *_, **__: None
-        """Adds an event. It bypasses the core, because the run may have ended by then."""
+        """Adds an event to the run; the owner sets it. It must also work after the run has ended."""
         self._by_node: dict[str, _CleanUp] = {}
         """The clean-ups that are under way, by name of node."""
 
     def begin_task(self, node: str) -> None:
-        """Call this first in a task of a node, so that the generators which its code leaves open are waited for too."""
+        """Call this first in a task of a node, so that a clean-up also waits for its abandoned async generators."""
         TASK_OF.set((id(self), node))
-        contain_exits()
+        contain_exits()  # a SystemExit in a task that the node starts must not end the loop
+        # asyncio closes each such generator in a new task.
         adopt_closing_generators(partial(self._adopt, node))
 
     def end(self, node: str, tasks: Iterable[asyncio.Task[Any]]) -> None:
@@ -47,7 +48,7 @@ class CleanUps:
 
         The task that calls this is not cancelled, and must return by itself.
         """
-        is_cancelled_already = is_loop_ending()
+        is_cancelled_already = is_loop_ending()  # `asyncio.run` cancels all tasks when it closes its loop
         for task in tasks:
             if task is not current_task() and not is_cancelled_already:
                 task.cancel()
@@ -64,20 +65,20 @@ class CleanUps:
             task.add_done_callback(partial(self._on_task_done, node, clean_up))
 
     def postpone(self, node: str, call: Callable[[], None]) -> bool:
-        """If the node is cleaning up, call `call` afterwards. Return whether it is."""
+        """If the node is cleaning up, arrange for `call` to run afterwards and return True. Else only return False."""
         if (clean_up := self._by_node.get(node)) is not None:
             clean_up.postponed.append(call)
         return clean_up is not None
 
     @property
     def under_way(self) -> list[Future[None]]:
-        """A future for each clean-up that can end while the caller waits. From any thread."""
+        """A future for each clean-up whose loop runs and that does not wait for the caller itself. From any thread."""
         caller = current_task()
         clean_ups = [*self._by_node.values()]  # a copy, because the loop's thread may change the dictionary
         return [each.over for each in clean_ups if each.loop.is_running() and caller not in each.tasks]
 
     async def over(self) -> None:
-        """Wait until the clean-ups have ended or were cut off. On any loop."""
+        """Wait until the clean-ups have ended or were cut off. Any event loop may await this."""
         for over in self.under_way:
             await asyncio.shield(asyncio.wrap_future(over))
 

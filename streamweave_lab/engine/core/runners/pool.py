@@ -48,6 +48,7 @@ class WorkBatch:
 
     def __init__(self, program: Program, slots: list[Any], items: list[Any]) -> None:
         self.program = program
+        """The function to call, in the form that a thread or a process needs."""
         self.slots = slots
         """The runner's records of the input batches that make up `items`."""
         self.items = items
@@ -62,11 +63,12 @@ class WorkBatch:
         self.began = inf
         """When the present call began; infinity before the first."""
         self.is_timed_out = False
+        """Whether the call has exceeded its time limit. The worker does not set this."""
         self.unstarted: Iterator[Any] | None = None
         """An iterator over the items that have not begun, if the worker knows them."""
 
     def suspects(self) -> list[Any]:
-        """Return the item that the worker has now; all items if only its process knows which."""
+        """Return the items that may be in progress: the present one, or all if only the process knows which that is."""
         if self.unstarted is None:
             return self.items
         begun = len(self.items) - length_hint(self.unstarted)
@@ -220,7 +222,7 @@ class ProcessQueue(WorkerQueue):
                 continue
             except UnreadableError:
                 # Something cannot be pickled. Sending one item at a time to an idle process shows which.
-                if self._sent_count > 1:
+                if self._sent_count > 1:  # the process still has a later batch, so it is not idle
                     self._process.discard()
                 self._sent_count = 0
                 work.suspect = True
@@ -241,7 +243,7 @@ class ProcessQueue(WorkerQueue):
 
     def _process_whole(self, work: WorkBatch) -> None:
         """Send the pending batches ahead to the process, and wait for the results of `work`, the oldest."""
-        for each in islice(tuple(self._pending), self._sent_count, None):
+        for each in islice(tuple(self._pending), self._sent_count, None):  # those that were not sent yet
             if each.suspect or each.program is not work.program:
                 break
             if not self._dispatch(each):
@@ -252,7 +254,7 @@ class ProcessQueue(WorkerQueue):
         self._sent_count -= 1
 
     def _dispatch(self, work: WorkBatch) -> bool:
-        """Send a batch. Return False if an item cannot be pickled and an earlier batch is not done yet."""
+        """Send a batch and return True. If it cannot be pickled, raise for the oldest batch, and else return False."""
         try:
             self._process.send(work.program, work.items)
         except UnreadableError:

@@ -22,6 +22,7 @@ CODE = "code"
 """The key of the fingerprint in a snapshot's `marks`."""
 
 _AT_THE_START: WeakKeyDictionary[Turns, dict[str, str]] = WeakKeyDictionary()
+"""The fingerprints of each run, by its core: the scheduler that has its graph."""
 
 
 def code_at_the_start(core: Turns) -> Mapping[str, str]:
@@ -34,7 +35,7 @@ def code_at_the_start(core: Turns) -> Mapping[str, str]:
 def nodes_with_new_code(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> list[str]:
     """Return the nodes whose code differs from that of the run which saved the snapshots `kept`.
 
-    A node is left out if that is not known: it is new, or an older release or another version of Python saved it.
+    A node is left out if its old code is unknown: it is new, or an older release or another Python has saved it.
     """
     before = {name: snapshot.marks.get(CODE, "") for name, snapshot in kept.items()}
     comparable = {name: fingerprint for name, fingerprint in before.items() if fingerprint.startswith(f"{PYTHON}:")}

@@ -30,13 +30,10 @@ class FlatRows:
     """
 
     def __init__(self, node: Node, suffixes: Mapping[str, str], keys: Mapping[str, Callable[[Any], Any] | None]):
-        """`suffixes` and `keys` are by input: its suffix, and its key function.
-
-        `suffixes` gives the order of columns.
-        """
+        """`suffixes` and `keys` (key functions) are by input port. The columns follow the order of `suffixes`."""
         self._node = node
         self._suffixes = suffixes
-        key_fields = {port: names_of(keys.get(port)) or () for port in suffixes}
+        key_fields = {port: names_of(keys.get(port)) or () for port in suffixes}  # none for a plain function
         first_key_fields = next(iter(key_fields.values()))
         self._shared_key_fields = {
             port: {name for name, first in zip(names, first_key_fields, strict=False) if name == first}
@@ -82,7 +79,7 @@ class FlatRows:
 
     def row(self, *items: Any) -> Row:
         """Return the row for an item of each input. None stands for an input without an item."""
-        if self._columns_last_sent is not self._columns:
+        if self._columns_last_sent is not self._columns:  # fields were added since the last row
             self._warn_of_renamed()
         row: dict[Any, Any] = self._empty_row.copy()
         # Backwards, so that a shared key has the value of the first input.
@@ -104,7 +101,7 @@ class FlatRows:
     def restore(self, state: Mapping[str, Any], kept: Iterable[tuple[str, Any]]) -> None:
         """Continue from the node's snapshot.
 
-        If that was made without `flat`, learn from the `(port, item)` in `kept`.
+        If that was made without `flat`, learn from `kept`: the `(port, item)` of each item that the join has restored.
         """
         if "fields" in state:
             self._add_fields(state["fields"])

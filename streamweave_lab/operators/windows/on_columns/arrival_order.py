@@ -25,22 +25,23 @@ from streamweave_lab.operators.windows.on_columns.placing import intervals
 
 def watch_columns(order: ArrivalOrder, columns: Columns, times: Times) -> None:
     """Show `order` enough rows of a batch for it to warn as if it had seen all."""
-    # NeedsRows says that a time or a key cannot be handled as a column. The window has already taken this batch, so
-    # only rows that it did not use can raise it.
+    # NeedsRows says that a time or a key cannot be handled as a column. The window has already taken this batch as
+    # columns, so only rows that it did not use can cause that error, and it is ignored.
     with suppress(NeedsRows):
         bounds, interval_of_row = intervals(times.seconds, order.interval)
 
-        # Leave out late rows: those whose windows had closed, by the node's frontier or their source's watermark.
+        # Leave out late rows: those whose windows had closed, by the event time that the node had reached
+        # (`frontier`) or that their source had announced before them (`watermarks`).
         watermarks = order.frontier if times.watermarks is None else np.maximum(times.watermarks, order.frontier)
         closing_times = np.array([order.closes(start) for start, _ in bounds])
         on_time = np.flatnonzero(closing_times[interval_of_row] > watermarks)
         if not len(on_time):
             return
 
-        groups = Groups.of_codes(interval_of_row[on_time], len(bounds))
+        groups = Groups.of_codes(interval_of_row[on_time], len(bounds))  # one group for each interval
         keys = [None] * len(groups.first_rows)  # the key of each group
         if (key := expression_of(order.key)) is not None:  # None if the Window has no key
-            groups, keys = by_key(groups, key, columns.at(on_time))
+            groups, keys = by_key(groups, key, columns.at(on_time))  # divides each group further
 
         seconds = times.seconds[on_time]
         shown = _rows_to_show(groups.of_row, seconds)

@@ -11,7 +11,8 @@ them in `self.windows`. These are the windows that were sent and still allow lat
 in this form. All windows from number `first_sliced` on exist only as slices.
 
 Generators yield None where the engine may pause them. To "touch" a key marks it as changed for the next checkpoint, and
-`node.holds` counts the items that wait in the node.
+`node.holds` counts the items that wait in the node. The `fold` is the aggregation: `step` adds an item to an
+accumulator. Early results are previews of windows that are still open.
 """
 
 from __future__ import annotations
@@ -70,14 +71,14 @@ class SlicedState(SlidingState):
         self.arrivals = count()
         """Gives the arrival number of each new Entry."""
         self._change_numbers = count()
-        """The same for the entries in `_changes`."""
+        """Numbers the entries in `_changes`, in the order of the changes."""
         self._begin_without_slices()
 
     def _begin_without_slices(self) -> None:
         self._slices = Slices(self.grid)
         self._stacks = Stacks(self._slices, self.merging.merge)
         self.newest: dict[Any, Slice] = {}
-        """For each key, the slice in which it has got a pane last."""
+        """For each key, the slice that most recently got a new Entry for it."""
         self._changes = Slices(self.grid)
         """For early results: the keys that have got items since the last ones, in entries without accumulators."""
 
@@ -89,7 +90,8 @@ class SlicedState(SlidingState):
         if times is None:
             self.reject_timeless(items)
             return
-        may_be_behind = self.node._outbox_for("take").rows_behind  # whether the engine may give a BehindTime
+        # A BehindTime is a time that was behind its source's watermark. The engine knows whether there may be any.
+        may_be_behind = self.node._outbox_for("take").rows_behind
         if may_be_behind and (cuts := self.cuts(_behind(times))):
             self.take_between(cuts, len(items), lambda part: self.take_rows(items[part], times[part]))
         else:
@@ -126,13 +128,13 @@ class SlicedState(SlidingState):
         self.node.holds += length  # the parts wait in the node until their turn
         start = 0
         for end, watermark in cuts:
-            do_in_turns(self.node, taking(start, end))
+            do_in_turns(self.node, taking(start, end))  # it waits until the windows of the last cut are sent
             self.advance(watermark)
             start = end
         do_in_turns(self.node, taking(start, length))
 
     def place_of(self, time: float) -> Place:
-        """Return the Place of an instant, and open what it needs. Raises: ValueError if that is not finite."""
+        """Return the Place of a time, and open its slice and windows. Raises: ValueError if the time is not finite."""
         grid, number = self.grid, self.grid.slice_at(time)
         first, last = grid.first_window(number), grid.last_window(number)
         start, end = grid.slice_bounds(number)
@@ -207,6 +209,7 @@ class SlicedState(SlidingState):
         check = self.merging.check
         if other is not None and check is not None:
             earlier, later = sorted((time_slice.number, other.number))
+            # Whether a window that is still in slices has both.
             if max(self.first_sliced, self.grid.first_window(later)) <= self.grid.last_window(earlier):
                 check(other.panes[key][1], accumulator)
         time_slice.panes[key] = next(self.arrivals), accumulator
@@ -252,8 +255,8 @@ class SlicedState(SlidingState):
             window = yield from self._merging_window(number)
             yield from self._sending_merged(window)
             if self.options.allowed_lateness:
-                self.windows.add(window)
-            yield from free(window.panes)
+                self.windows.add(window)  # it stays as a whole window, for late items
+            yield from free(window.panes)  # releases the memory in small steps
         self.first_sliced = max(self.first_sliced, until)
 
     def _finishing(self) -> Iterator[DuePane | None]:
@@ -276,6 +279,7 @@ class SlicedState(SlidingState):
         self.panes_to_send += len(window.panes)
         if not window.panes:  # all were rejected
             self.node.holds -= window.item_count
+        # This yields the panes, and subtracts their items from `node.holds` on the way.
         return self.counting_down(window.panes, window.start, window.end, last_instant(window.end), window.item_count)
 
     def _merging_window(self, number: int) -> Generator[None, None, OpenWindow]:
@@ -286,11 +290,11 @@ class SlicedState(SlidingState):
             window.panes.update(self._accumulators(chunk, window.start, window.end))
             yield
         self.first_sliced = number + 1
-        first_needed_slice = (number + 1) * self.grid.stride
+        first_needed_slice = (number + 1) * self.grid.stride  # the first slice of the next window
         newest = self.newest
         self._changes.remove_before(first_needed_slice)
         for gone in self._slices.remove_before(first_needed_slice):
-            window.item_count += gone.item_count
+            window.item_count += gone.item_count  # an item counts for the last window that it is in
             for keys in in_chunks(gone.panes):
                 for key in keys:
                     if newest.get(key) is gone:
@@ -299,7 +303,7 @@ class SlicedState(SlidingState):
         return window
 
     def _accumulators(self, pairs: Iterable[tuple[Any, Entry]], start: float, end: float) -> dict[Any, Any]:
-        """Return accumulators that may be changed, by key. Reject the panes whose slices could not be merged."""
+        """Return accumulators by key that the caller may change. Reject the panes whose slices could not be merged."""
         by_key = {}
         copy = self.merging.copy
         for key, (arrival, accumulator) in pairs:
@@ -390,7 +394,7 @@ class SlicedState(SlidingState):
         self._adopt(kept)
 
     def keep_closed(self, promised: float) -> None:
-        """Keep the windows closed that ended by `promised`."""
+        """After a resume, keep the windows closed that ended by `promised`, the frontier that was sent on before."""
         self._make_whole(self.grid.first_after(promised))
         super().keep_closed(promised)
 
@@ -406,7 +410,7 @@ class SlicedState(SlidingState):
             self.node.holds += item_count
 
     def _adopt(self, slices: list[Slice]) -> None:
-        """Continue with these slices, of which those with the same number have different keys."""
+        """Continue with these slices. Those with the same number come from different shards, and share no key."""
         last_arrivals: dict[Any, int] = {}
         for each in slices:
             time_slice = self._slices.open(each.number)
@@ -423,7 +427,7 @@ class SlicedState(SlidingState):
             self._changes = self._slices.copy(lambda panes: {key: (entry[0], None) for key, entry in panes.items()})
 
     def _make_whole(self, until: float) -> None:
-        """Give the windows before this one panes of their own."""
+        """Merge the sliced windows before number `until` into whole ones."""
         for number in self._slices.windows(self.first_sliced, until):
             self.windows.add(at_once(self._merging_window(number)))
         self.first_sliced = max(self.first_sliced, until)

@@ -58,6 +58,7 @@ _SETTINGS = KEEPALIVES | {
     "idle_in_transaction_session_timeout": "60s",  # a process that was stopped must not hold up all others
 }
 _SET = "".join(f"SET LOCAL {name} = '{value}'; " for name, value in _SETTINGS.items())
+"""The statements that apply these settings to one transaction."""
 _DURABLY = "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'"
 """Makes a commit wait for the disk if the server is set not to. A stricter setting stays."""
 _PATIENT_MS = 30_000
@@ -95,8 +96,9 @@ class UnknownOutcomeError(StateError):
 class Session:
     """One connection at a time, for one thread at a time. `on_connect` has hooks for each new connection.
 
-    A `patient` session waits 10 s for a server that answered before, and 30 s for a lock. Another does not wait for the
-    server, and 1 s for a lock. Inside `without_waiting` both give up at once. A copy connects by itself.
+    A `patient` session waits 10 s for a server that answered before, and 30 s for a lock. An impatient one waits
+    only 1 s for a lock, and not for the server. Inside `without_waiting` both give up at once. A copy has a connection
+    of its own.
 
     Raises: ValueError for a URL that cannot be read. The message does not show it.
     """
@@ -114,8 +116,9 @@ class Session:
         self._lock = RLock()
         self._open: Connection | None = None
         self._close_connection: finalize[..., Any] | None = None
+        """Closes the open connection, when it is called or when the session is garbage collected."""
         self._has_answered = Event()
-        """Whether the server has ever answered this session or one of its copies in this process."""
+        """Set once the server has answered. Copies in this process share the Event."""
         self._last_crash: object = None
         """The result of _LAST_CRASH when the connection was made."""
         _sessions.add(self)
@@ -249,7 +252,7 @@ class Session:
             if outcome == "aborted":
                 raise
             raise UnknownOutcomeError(f"{self.where} may or may not have been written: {_reason(error)}") from error
-        if answer != "COMMIT":
+        if answer != "COMMIT":  # PostgreSQL answers "ROLLBACK" in a failed transaction
             raise StateError(f"{self.where}: nothing was written, because a statement of the transaction had failed")
 
     def _ask_outcome(self, transaction_id: int) -> str | None:
@@ -262,7 +265,7 @@ class Session:
             while True:
                 cursor = connection.execute(f"SELECT txid_status(%s), ({_LAST_CRASH})", (transaction_id,))
                 ((outcome, last_crash),) = cursor.fetchall()
-                if last_crash != before:  # the number of a lost transaction may belong to another one now
+                if last_crash != before:  # the server has crashed, and may have given the id to another transaction
                     return None
                 if outcome != "in progress" or SYSTEM_CLOCK.now() >= deadline:
                     return str(outcome)
@@ -286,7 +289,7 @@ class Session:
                 connection = connect(self._parameters)
                 break
             except psycopg.OperationalError as error:
-                if _TEMPORARY_REFUSAL.search(str(error)):
+                if _TEMPORARY_REFUSAL.search(str(error)):  # a refusal shows that the server is there
                     self._has_answered.set()
                 if not is_outage(error) or SYSTEM_CLOCK.now() >= since + self._patience:
                     raise
@@ -390,7 +393,7 @@ def _read_url(url: str) -> tuple[dict[str, Any], str]:
     except psycopg.ProgrammingError:  # its message may quote the password
         given = {"host": "@"}  # so that the check below refuses it
     user, host, port, database = (str(given.get(key, "")) for key in ("user", "host", "port", "dbname"))
-    if "@" in host + database or (port and not port.replace(",", "").isdecimal()):  # a part of the password is there
+    if "@" in host + database or (port and not port.replace(",", "").isdecimal()):  # a password was misread as these
         raise ValueError(
             "this is not a URL such as postgresql://user@host:5432/database (it is not shown, because it may have a "
             "password); in a password, write % as %25, / as %2F and @ as %40"
