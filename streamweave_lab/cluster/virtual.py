@@ -47,10 +47,13 @@ from streamweave_lab.status.lateness.answer import Lateness
 from streamweave_lab.status.shards.combined import combine, sum_counts
 
 _BATCH = 256
+"""The fixed size of batches, unless they adapt."""
 _COMMIT_SECONDS = 0.5
 _EARLY_COMMIT_SECONDS = 0.1
+"""The wait for a commit that is urgent, and between two looks at shards that are starting."""
 _CREDIT_INTERVAL_SECONDS = 0.25
 _SUSPEND_SECONDS = 3600.0
+"""The timeout of a suspend."""
 
 
 class ShardedRun:
@@ -66,6 +69,7 @@ class ShardedRun:
         self.name = plan.graph.name
         self.graph = plan.graph
         self.spread = plan
+        """Its `places` has, for each node, the shards on which the node runs."""
         self.shards = shards
 
     def __repr__(self) -> str:
@@ -78,6 +82,7 @@ class ShardedRun:
         nodes = [self.shards[shard][name] for shard in sorted(self.spread.places[name])]
         whole = nodes[0].gathered(nodes) if len(nodes) > 1 else nodes[0]
         secrets = next(iter(self.shards.values())).execution.secrets
+        # This ties the node's tables and charts, if it has any, to this run.
         return from_run(whole, self, secrets, lambda: trouble_of(self), copied=len(nodes) > 1, parts=nodes)
 
     def _ipython_key_completions_(self) -> list[str]:
@@ -115,7 +120,7 @@ class ShardedRun:
 
 def run_shards_to_end(graph: Graph, config: Config | None, shards: int) -> ShardedRun:
     """Run a graph on several shards in one process and in virtual time. Raises: RunFailedError."""
-    renew_for_shards(graph)
+    renew_for_shards(graph)  # resets the nodes' state, which an earlier run may have changed
     cluster = VirtualShards(plan_spread(graph, shards), config)
     ended = run_here(cluster.run, cluster.stop, is_virtual=True, nodes=graph)
     for run in ended.shards.values():
@@ -148,7 +153,7 @@ class _ShardHost:
 class VirtualShards:
     """All shards of a graph on one virtual loop. Each is a run of its own, which can be replaced at any moment.
 
-    Shards commit and look for blocks only when something has happened, so that hours of waiting cost nothing.
+    Shards commit and look for each other's items only when something has happened, so hours of waiting cost nothing.
     """
 
     def __init__(
@@ -203,7 +208,7 @@ class VirtualShards:
         await asyncio.gather(*(run.suspend(_SUSPEND_SECONDS) for run in self._running()), return_exceptions=True)
 
     async def _settle(self) -> None:
-        """Let in no more items, and have all shards commit until none is between two of them."""
+        """Let in no more items, and have all shards commit until no item is on its way between two shards."""
         for run in self._running():
             for runner in run.core.sources:
                 if not runner.source.gives_marks:  # the sources that do are the ends of edges from other shards
@@ -238,16 +243,20 @@ class VirtualShards:
             await asyncio.sleep(_EARLY_COMMIT_SECONDS)
 
     def start(self, shard: int, gate: asyncio.Event | None = None) -> None:
-        """Start a shard from what its last run committed, whatever became of that run."""
+        """Start a shard from what its last run committed, whatever became of that run.
+
+        With a `gate`, the shard only prepares itself until that event is set.
+        """
         loop = asyncio.get_running_loop()
         assert isinstance(loop, VirtualLoop)  # noqa: S101 - it is for that loop only
         # Items are encoded only to refuse those that could not be sent to a worker.
         outgoing = Outgoing(self.log.run, partial(encode_entries, any_class=True))
         outgoing.credits = lambda: self._credits
-        outgoing.reaches = lambda: {number: reaches_of(run) for number, run in self.runs.items()}  # in event time
-        epoch = self.log.take_over(shard)
+        # A shard's reach is how far in event time it has read its sources.
+        outgoing.reaches = lambda: {number: reaches_of(run) for number, run in self.runs.items()}
+        epoch = self.log.take_over(shard)  # from now on, earlier runs of this shard cannot commit
         graph = graph_of_shard(self.plan, shard, outgoing, self.log, epoch=epoch, adapts=self._adapts)
-        if graph is None:
+        if graph is None:  # no node runs on this shard
             return
         graph._has_temporary_store = True
         writer = ShardWriter(self.log, graph, shard, epoch, outgoing)
@@ -283,10 +292,11 @@ class VirtualShards:
             is_urgent = outgoing.is_full or run.lifecycle.state is State.DRAINING
             await asyncio.sleep(min(self._every, _EARLY_COMMIT_SECONDS) if is_urgent else self._every)
             host.has_worked.clear()
-            progress = [
+            progress = [  # of each node; `promised` is the last watermark that it has sent
                 (*runner.items_in.values(), *runner.items_out.values(), runner.promised, runner.idle, runner.finished)
                 for runner in run.core.runners
             ]
+            # The readings say how far other shards have read this one's items: now, and as of its last commit.
             has_changed = (
                 progress != progress_at_commit or self.log.readings(shard, outgoing.later_edges) != outgoing.readings
             )
@@ -299,6 +309,7 @@ class VirtualShards:
                         runner.wake_now()
 
     def _is_over(self) -> bool:
+        """Return whether `stop` was called, all shards have ended, or one has failed."""
         ended = [run for run in self.runs.values() if run.settled and not _is_stale(run)]
         return self._is_stopped or len(ended) == len(self.runs) or any(run.failure for run in ended)
 

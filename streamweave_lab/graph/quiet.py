@@ -74,7 +74,7 @@ class Quiet:
         return now - earliest + remaining
 
     def _spans_before(self, now: float) -> Iterator[tuple[float, float]]:
-        """Yield the quiet times that begin before the end of today, the one that ends last first."""
+        """Yield the quiet times that begin before the end of today, as (start, end), the latest first."""
         if self.hours is None and not self.days:
             return
         zone, weekdays, daily_spans = self._zone(), self._weekdays(), self._daily_spans()
@@ -128,7 +128,8 @@ def as_quiet(graph: str, nodes: Mapping[str, Node], given: Mapping[str, Quiet | 
 def quiet_limit(source: Source[object], settings: Mapping[str, Quiet | None], now: float) -> float | None:
     """Return how long a silence of a source that lasts until `now` may be; None if there is no limit."""
     if source.name not in settings:
-        return max(LONGEST_SECONDS, _MISSED_POLLS * source._seconds_between_turns())
+        poll_interval = source._seconds_between_turns()  # 0 for a source that does not poll
+        return max(LONGEST_SECONDS, _MISSED_POLLS * poll_interval)
     quiet = settings[source.name]
     return None if quiet is None else quiet.seconds_at(now)
 

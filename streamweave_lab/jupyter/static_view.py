@@ -17,9 +17,7 @@ from streamweave_lab.jupyter.findings import EDITED, edit_findings, findings, gu
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ENDED, KILLED, ending
-from streamweave_lab.status.losses import (
-    with_advice,
-)
+from streamweave_lab.status.losses import with_advice
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -48,7 +46,7 @@ def static_view(status: Status) -> str:
     A running run shows only its graph. An ended one also shows its items, errors, late and dropped items. There are no
     clocks and no rates, so that the same items always give the same HTML.
     """
-    end = ending(status)
+    end = ending(status)  # the words for how the run has ended; None if it has not
     return _view(status, _title(status, end), drawing(status, counts=end is not None), numbers=end is not None)
 
 
@@ -61,6 +59,7 @@ def picture(status: Status) -> str:
         text += f", and not ready: {'; '.join(status.reasons)}"
     if losses := status.losses:
         text += f"; {with_advice(losses)}"
+    # Such as the bottleneck, and whether each server is reachable.
     sentences = [*findings(status), *(sentence for sentence, _ in server_findings(status))]
     findings_html = "".join(f"<div>{escape(sentence)}</div>" for sentence in sentences)
     title = f"<strong>{escape(status.graph)}</strong> {escape(text)}{findings_html}"
@@ -68,6 +67,7 @@ def picture(status: Status) -> str:
 
 
 def _view(status: Status, title: str, image: str, *, numbers: bool) -> str:
+    """Put the title, the drawing and remarks together; with `numbers`, also the tables of ports and edges."""
     parts = [title, f'<div style="margin:8px 0">{image}</div>']
     if status.shards:
         parts.insert(1, f'<div style="{_QUIET}">{shards_text(status, states=numbers)}</div>')
@@ -92,7 +92,7 @@ def calm_drawing(status: Status) -> str:
 
 
 def _with_edits(looks: dict[str, NodeLook], status: Status) -> dict[str, NodeLook]:
-    """Label the nodes whose code was edited. A caption has no room for more, and the table has their counts."""
+    """Replace the caption of each node whose code was edited. There is no room for its count, which the table has."""
     edited = [node.name for node in status.nodes if node.edited]
     return looks | {name: replace(looks.get(name, NodeLook()), caption=EDITED) for name in edited}
 
@@ -116,6 +116,7 @@ def _tone(node: NodeStatus, status: Status) -> Tone:
 
 
 def _caption(node: NodeStatus) -> str:
+    """Return how many items a source has sent, or another node has received, such as "3 items"."""
     items = sum((node.items_out if node.role == "source" else node.items_in).values())
     return how_many(items, "item")
 
@@ -153,6 +154,8 @@ def _edges_table(status: Status) -> str:
 
 
 def _table(head: Sequence[str], rows: Iterable[Sequence[str]], numbers_from: int) -> str:
+    """Return an HTML table. The columns from the index `numbers_from` on are aligned to the right."""
+
     def cells(row: Sequence[str], tag: str) -> str:
         styles = [_LEFT if i < numbers_from else _RIGHT for i in range(len(row))]
         return "".join(

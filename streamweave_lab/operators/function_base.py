@@ -93,7 +93,7 @@ class FunctionNode(Node):
     def _check_kind(self, f: Callable[..., Any]) -> None:
         """Raise GraphError if this node cannot use what `f` returns."""
         kind = kind_of(f)  # None for a plain function
-        is_awaited = kind == "coroutine" and self.awaits
+        is_awaited = kind == "coroutine" and self.awaits  # a flag of Node: the engine awaits its work for each item
         is_iterated = kind == "generator" and not self.one_value
         if kind is not None and not is_awaited and not is_iterated:
             raise wrong_kind_error(self, "f", f, kind)

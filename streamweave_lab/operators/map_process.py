@@ -196,7 +196,7 @@ def _error_as_bytes(error: BaseException) -> bytes:
 
 
 def _dump(content: Any) -> bytes:
-    """Pickle with cloudpickle, because the classes of a notebook cannot be found by name, and must stay the same."""
+    """Pickle with cloudpickle, which can also send back instances of a notebook's classes as the same classes."""
     dumped: bytes = import_module("cloudpickle").dumps(content, protocol=5)
     return dumped
 

@@ -34,13 +34,13 @@ class Route(Node, Inlet[T], Generic[T]):
     Raises: GraphError without predicates, or if a predicate has the name of another port.
     """
 
-    keeps_times = True
+    keeps_times = True  # each item leaves at once, with its own event time
 
     in_: In[T]
     rest: Out[T]
     error: Out[Failure[Any]]
 
-    spread = "anywhere"
+    spread = "anywhere"  # any shard may process any item
 
     def __init__(self, name: str, /, **predicates: Callable[[T], object] | str) -> None:
         super().__init__(name)
@@ -49,6 +49,7 @@ class Route(Node, Inlet[T], Generic[T]):
         for port in predicates:
             if port in ("in", "in_", "out", "late", *self.outputs) or not re.fullmatch(r"\w+", port):
                 raise GraphError(f"{self!r} cannot have a port {port!r}; choose another name")
+        # `predicate_of` also turns a field name or a `sw.col` condition into a function.
         self._predicates = {port: predicate_of(self, port, predicate) for port, predicate in predicates.items()}
         # Ports are drawn in this order, so `rest` and `error` are last.
         routes = {port: Out[Any](self, port) for port in predicates}
@@ -151,9 +152,9 @@ class Iterate(Step[T, T], FunctionNode):
     """
 
     unconverged: Out[T]
-    one_value = True
+    one_value = True  # so `f` may not be a generator function
 
-    spread = "anywhere"
+    spread = "anywhere"  # any shard may process any item
 
     @overload
     def __init__(
@@ -165,7 +166,7 @@ class Iterate(Step[T, T], FunctionNode):
         self, name: str, f: Callable[[T], T], *, until: Callable[..., object] | str | None = None, limit: int
     ) -> None:
         super().__init__(name)
-        self._set_function(f, None)
+        self._set_function(f, config=None)  # checks `f`, and keeps it as `_logic`
         if until is not None and not callable(until) and not is_named(until):
             raise GraphError(f"{self!r}: until= needs a function of one value, or of two, not {until!r}")
         until = None if until is None else predicate_of(self, "until", until)
@@ -174,6 +175,7 @@ class Iterate(Step[T, T], FunctionNode):
         self._until = until
         self._limit = limit
         self._rounds = _loop_for(until)
+        """The function that makes all rounds of one item."""
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Repeat the function for each item."""
@@ -188,7 +190,7 @@ class Iterate(Step[T, T], FunctionNode):
             try:
                 converged, value = repeat(item, f, until, limit)
                 if type(converged) in NOT_VALUES:  # a coroutine counts as true
-                    check_value(self, "until", converged)
+                    check_value(self, "until", converged)  # raises
                 if type(value) is CoroutineType:
                     check_value(self, "f", value)
             except user_failure() as error:

@@ -64,6 +64,7 @@ class Lease(ABC):
         """Whether another run has the lease now, or its file is gone. A lost lease does not come back."""
         self.lost_to: LeaseOwner | None = None
         self.me = LeaseOwner.this_process()
+        """The owner that this lease has once it is taken."""
 
     def __enter__(self) -> Lease:
         return self
@@ -75,7 +76,7 @@ class Lease(ABC):
         """Take the lease. Raises: StoreHeldError if another run that still runs has it; InUseError; OSError."""
         with Lease._take_locks_guard:
             take_lock = Lease._take_locks.setdefault(self.where, Lock())
-        with turn(take_lock, self.what):
+        with turn(take_lock, self.what):  # holds the lock; raises InUseError if this thread may not wait for it
             earlier = Lease._held.get(self.where)
             if earlier is not None and earlier._is_abandoned():
                 with turn(earlier._lock, self.what):  # its last checkpoint may still be on its way
@@ -206,11 +207,11 @@ class LocalLease(Lease):
         while self._handle is None:
             handle = os.open(self._path, os.O_RDWR | os.O_CREAT, 0o666)
             try:
-                lock(handle)
+                lock(handle)  # exclusive; it raises instead of waiting
                 if self._is_file_at_path(handle):  # else the previous owner has just deleted the file
                     self._handle = handle
             except (BlockingIOError, PermissionError) as error:
-                attempts_left -= 1
+                attempts_left -= 1  # try again if the file is locked only by a probe of `taken`
                 if attempts_left == 0 or not _is_lock_shared(handle):
                     raise self.held_by(LeaseOwner.from_json(os.read(handle, _MAX_OWNER_BYTES)), _WHEN_FREE) from error
             finally:
@@ -251,6 +252,7 @@ class LocalLease(Lease):
             try:
                 with FileIO(handle) as file:
                     if self._is_file_at_path(handle):
+                        # Delete it while it is still locked, unless the system needs it closed first.
                         move_own_file(self._path.unlink, file.close)
             finally:
                 self._on_release()

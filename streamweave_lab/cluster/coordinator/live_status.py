@@ -26,7 +26,7 @@ def live_status(
     """
     now = SYSTEM_CLOCK.wall()
     plan = cluster.plan
-    roster = cluster.roster
+    roster = cluster.roster  # the shards, each with its worker and its last answer
     health = roster.health([member.name for member in cluster.heartbeats.members.values() if member.is_admitted])
     reasons = _why_not_ready(cluster, health, store_outage)
     sums = combine(
@@ -38,7 +38,7 @@ def live_status(
         has_store=has_store,
         edited=edited_nodes(cluster.lifecycle),
     )
-    key_summaries = {number: shard.answer.keys for number, shard in roster.shards.items()}
+    key_summaries = {number: shard.answer.keys for number, shard in roster.shards.items()}  # to find hot keys
     return sums.model_copy(
         update={
             "host": "cluster",
@@ -55,7 +55,7 @@ def live_status(
             "shards": tuple(shard.document() for shard in roster.shards.values()),
             "cluster": health,
             "hot_shards": hot_shards(plan, roster.statuses(), key_summaries),
-            "previous_run": cluster.recording and cluster.recording.previous,
+            "previous_run": cluster.recording and cluster.recording.previous,  # None if the run is not recorded
         }
     )
 

@@ -78,9 +78,10 @@ def _describe_unsendable_item(entries: Sequence[Entry], any_class: bool) -> str 
     examples = [entry.item for entry in entries if isinstance(entry, Example)]
     for item in examples + [item for entry in entries if isinstance(entry, Batch) for item in entry.items]:
         try:
-            writer.packable(item)
+            writer.packable(item)  # only called to see whether it raises
         except NotStorableError as error:
-            path = path_to(error.value, item).removeprefix("state")  # the codec words its errors for a node's state
+            # The codec words its errors for a node's state, so its word "state" and its remedy are taken out.
+            path = path_to(error.value, item).removeprefix("state")
             why = error.why.removesuffix(f"; {REMEDY}")
             return f"item{path}: {why}"
         except RecursionError:

@@ -39,7 +39,8 @@ class Beginning:
     """The steps of one start. Each blocks, may be repeated, and raises StateError.
 
     Nothing that a later resume depends on changes before `begin`. `log` gives access to the shards' tables in the
-    store, and `shards` is the number that the user has asked for, if any.
+    store. `resume` is True for the newest state, or names a savepoint or checkpoint; False begins anew. `shards` is the
+    number that the user has asked for, if any.
     """
 
     def __init__(
@@ -70,7 +71,7 @@ class Beginning:
 
     def shards_for(self, graph: Graph) -> int:
         """Return among how many shards to divide the run. Refuse a graph with other nodes, unless that is allowed."""
-        head = find_head(self.log.store, graph.name, self.resume)
+        head = find_head(self.log.store, graph.name, self.resume)  # how the saved state is divided, if there is one
         saved_shards = 0
         if head is not None:
             label = f"savepoint {self.resume!r}" if isinstance(self.resume, str) else "its saved state"
@@ -79,17 +80,19 @@ class Beginning:
         return self._shards or saved_shards or DEFAULT_SHARDS
 
     def try_out(self, plan: SpreadPlan, config: Config | None, is_on_workers_machine: bool) -> None:
-        """Raise what the start would, as far as that is known while an earlier run still works."""
+        """Raise the errors that the start would raise, as far as they can be found while an earlier run still works."""
         store = self.log.store
-        with suppress(UnsettledError):  # items between shards cannot move, but the earlier run may still read them
+        # UnsettledError says that items are on their way between shards. The earlier run may still finish them.
+        with suppress(UnsettledError):
             state = find(store, plan.graph.name, self.resume)
-            moved = None
+            converted = None
             if state is not None:
-                moved = prepare_upgrade(store, state, plan.graph, plan, allow_changed=self._allow_changed).after
-            try_nodes(plan, moved, config, is_on_workers_machine=is_on_workers_machine)
+                converted = prepare_upgrade(store, state, plan.graph, plan, allow_changed=self._allow_changed).after
+            try_nodes(plan, converted, config, is_on_workers_machine=is_on_workers_machine)
 
     def fits(self, plan: SpreadPlan) -> bool:
         """Return whether each shard can continue from its last commit, so that nothing has to be read here."""
+        # `current_shard_log` is None unless the newest state was saved by shards.
         if self.resume is not True or current_shard_log(self.log.store, self.log.graph) is None:
             return False
         head = find_head(self.log.store, self.log.graph, resume=True)
@@ -97,7 +100,7 @@ class Beginning:
 
     def keep_in_place(self) -> None:
         """Have the shards open their last commits."""
-        staging.stage(self.log, None)
+        staging.stage(self.log, None)  # None removes whatever was staged before
         self._continues_in_place = True
         self.description = "from their last commits"
 
@@ -135,7 +138,7 @@ class Beginning:
         return f"{warning}; to go back, start again with resume={LEFT_BEHIND!r}"
 
     def warnings(self) -> Iterator[tuple[str, str, str, str | None]]:
-        """Yield the name, message, level and node of each event that must come before anything is changed."""
+        """Yield the name, message, level and node of each event that the run must report before `begin`."""
         if self._damaged:
             yield "checkpoint.damaged", "; ".join(self._damaged), "warning", None
         if self._way_back is not None:
@@ -150,7 +153,7 @@ class Beginning:
         if not has_switched:
             self.log.begin(plan, self._continues_in_place, config_version, self._switch_state)
         way_back = self._way_back
-        if way_back is not None and not way_back.is_noted:
+        if way_back is not None and not way_back.is_noted:  # the store keeps a list of the returns to savepoints
             note_return(self.log.store, way_back.name, way_back.savepoint, SYSTEM_CLOCK.wall())
 
     def differs(self, config: Config | None) -> str:

@@ -24,7 +24,7 @@ ANSWER_SECONDS = 0.5
 """The longest time that a worker delays its answer to a heartbeat with a new configuration."""
 _POLL_SECONDS = 0.005
 _HOLD_SECONDS = 1.0
-"""The longest time that a shard takes no items from other shards, so that a change passes sooner."""
+"""The longest time for which `_wait_for_commit` holds back the items from other shards."""
 
 
 class _Fallback(NamedTuple):
@@ -57,7 +57,7 @@ class ShardConfig:
         """Set `config` for a start: the newest of the store's `record` and the orders, unless the shard refused it."""
         stored_version = record.config_version
         has_refused_newest = self.refusal and self.acknowledged >= max(stored_version, orders.config_version)
-        if self.config is None or has_refused_newest:
+        if self.config is None or has_refused_newest:  # None: the graph runs without a configuration
             return
         if orders.config_version >= stored_version:
             self.config = ordered_config
@@ -69,12 +69,18 @@ class ShardConfig:
             # The stored values take the form of an entry of the history, from which a Config can be restored.
             schema = type(self.config).schema_version
             stored = Version(
-                stored_version, stored_version, "applied", 0.0, values=record.config, schema_version=schema
+                id=stored_version,
+                version=stored_version,
+                outcome="applied",
+                at=0.0,
+                values=record.config,
+                schema_version=schema,
             )
-            self.config = restore_version(self.config, stored, None)[0]
+            self.config, _notes = restore_version(self.config, stored, old_config=None)
 
     def follow(self, run: LocalRun, orders: Orders, ordered_config: Config | None) -> None:
         """Begin to apply the configuration of the orders, if it is new."""
+        # `version` is ahead of the orders if `choose` took it from the store.
         if orders.config_version > self._requested_version and orders.config_version >= self.version:
             self._requested_version = orders.config_version
             task = asyncio.create_task(self._apply(run, orders, ordered_config, tuple(self._apply_tasks)))
@@ -91,7 +97,7 @@ class ShardConfig:
             return True
         if run.failure is None or fallback is None:
             return False
-        if SYSTEM_CLOCK.now() > fallback.until or orders.wanted != "run":
+        if SYSTEM_CLOCK.now() > fallback.until or orders.wanted != "run":  # too late, or told to pause or end
             return False
         self.refusal = _failure_reasons(run)
         self.config = fallback.config
@@ -130,7 +136,7 @@ class ShardConfig:
 async def until_acknowledged(shards: Sequence[ShardConfig], orders: Orders) -> None:
     """Wait briefly until shards have taken or refused the version in the orders. On any event loop.
 
-    A worker answers only then: describing its shards again and again would take the time that they need for it.
+    A worker answers the heartbeat only after this. Describing its shards again and again would slow their switch.
     """
     deadline = SYSTEM_CLOCK.now() + ANSWER_SECONDS
     for shard in shards:
@@ -139,7 +145,10 @@ async def until_acknowledged(shards: Sequence[ShardConfig], orders: Orders) -> N
 
 
 async def _wait_for_commit(run: LocalRun) -> None:
-    """Wait for a commit under way. Items that came in meanwhile would be a second queue before the change's barrier."""
+    """Wait for a commit that is under way, and meanwhile take no items from other shards.
+
+    The change travels through the graph as a barrier behind the queued items, so more items would delay it.
+    """
     commit_lock = run.execution.changing
     if commit_lock.locked():
         inputs_held = run.stepper.without_new_items(run.execution, of_shards=True)

@@ -66,7 +66,7 @@ class ColumnWork:
     def keys_and_times(self, columns: Any, previous_key: float) -> tuple[list[float], list[float]] | None:
         """Return the keys and the event times of a split's next items; the same list twice if they are equal.
 
-        Return None if the event times can only be found from rows.
+        `previous_key` is the key of the item before them. Return None if event times can only be found from rows.
         """
         try:
             times = keep_event_seconds(columns, self._time, self._ahead)  # an array, which the columns also cache
@@ -122,6 +122,7 @@ def _first_pieces(split: Split, count: int) -> list[Sequence[Any]]:
 
 
 def _overlap_in_time(parts: _Parts) -> bool:
+    """Return whether the last key of some part lies after the first key of the next part."""
     return any(split.keys[count - 1] > following.keys[0] for (split, count), (following, _) in pairwise(parts))
 
 
@@ -133,11 +134,12 @@ def _keys_fit_floats(parts: _Parts) -> bool:
 def _convert_to_rows(parts: _Parts) -> Steps[None]:
     """Turn the items of these parts into rows, in their splits."""
     for split, count in parts:
-        # Rows that are left over force the next merge to use rows too. With very many splits it does so anyway.
+        # Converting more than `count` items leaves rows over, which force the next merge to use rows too. With very
+        # many splits that merge uses rows anyway, so there the more efficient step is allowed.
         limit = max(count, _EFFICIENT_STEP_ROWS) if len(parts) > _MAX_INTERLEAVED else count
         step_size = max(_MIN_STEP_ROWS, min(limit, _STEP_BYTES // split.item_bytes))
         while isinstance(split.items, MixedItems) and split.items.convert_some_to_rows(count, step_size, limit):
-            yield 0
+            yield 0  # the seconds to wait before the next step
 
 
 class _PieceByPiece(Merge):
@@ -174,9 +176,11 @@ class _Interleaved(_PieceByPiece):
         self._pieces.append(Columns(block, np.asarray(self._order)))  # `_order`: the indexes, sorted by key
 
     def _indexes_by_key(self) -> Any:
+        """Sort with NumPy. The base class calls this to make `_order`; `_keys` has the keys of all parts."""
         return np.fromiter(self._keys, float, len(self._keys)).argsort(kind="stable")
 
     def _taken_indexes(self) -> Any:
+        """Return the indexes of the items that were taken so far, ascending."""
         return np.sort(self._order[: self._taken_count])
 
     def last_times(self) -> None:

@@ -21,10 +21,11 @@ SIGNATURE_BYTES = 10
 
 _SIGNATURES = {
     "gzip": (b"\x1f\x8b",),
+    # "BZh", the level, and the mark of either the first block or the end of an empty file.
     "bz2": tuple(b"BZh%d%s" % (level, block) for level in range(1, 10) for block in (b"1AY&SY", b"\x17rE8P\x90")),
     "xz": (b"\xfd7zXZ\0",),
     "zstd": (b"\x28\xb5\x2f\xfd", b"\x50\x2a\x4d\x18"),  # pzstd begins with a frame to skip
-    "zip": (b"PK\x03\x04", b"PK\x05\x06"),
+    "zip": (b"PK\x03\x04", b"PK\x05\x06"),  # the second is an empty archive
 }
 _REMEDY = "copy or download it again"
 

@@ -88,7 +88,7 @@ class Clients:
     def wait_for(self, client: Any, future: Future[R], topic: str | None = None) -> R:
         """Wait for the answer to a request of an AdminClient. Raises: AwayError; ServerError."""
         self._all_down_at = inf
-        while not wait([future], 0.02).done:
+        while not wait([future], timeout=0.02).done:
             client.poll(0)  # runs the callback
             self.raise_if_refused()
             if SYSTEM_CLOCK.now() >= self._all_down_at + _ALL_DOWN_GRACE_SECONDS:
@@ -111,6 +111,7 @@ class Clients:
         if name == "TOPIC_AUTHORIZATION_FAILED" and topic is not None:
             return ServerError(f"Kafka at {self.server} denies access to the topic {topic!r}; check the user's rights")
         if name in _TEMPORARY_ERRORS or name in _MISSING_TOPIC_ERRORS or error.retriable():
+            # A timeout explains nothing, so `away_error` chooses the reason for it.
             return self.away_error("" if name == "_TIMED_OUT" else error.str())
         about = "" if topic is None else f" for the topic {topic!r}"
         return ServerError(f"Kafka at {self.server} reports an error{about}: {error.str()}")

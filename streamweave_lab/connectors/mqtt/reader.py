@@ -9,6 +9,8 @@ keeps the real position. The position in a checkpoint is a dict of these:
 - `topics`: the filters that the broker has granted.
 - `count`: how many messages were read.
 - `packet`: the packet id of the last of them; None if it is not known. A jump in these ids shows a gap.
+
+A message with QoS 0 has the packet id 0 here. It needs no acknowledgement, and is never sent again.
 """
 
 from __future__ import annotations
@@ -59,7 +61,8 @@ class SessionReader(SplitReader):
     """Each reader makes one connection. The next gets again what this one has not acknowledged.
 
     Whatever must outlast a connection is kept on the source: the client id that a checkpoint has saved, the position of
-    an earlier run that was not resumed, and the detector of takeovers (another client with our id).
+    an earlier run that was not resumed, and the detector of takeovers (another client with our id). So is
+    `_is_session_new`, which says that the next subscription must ask for the retained messages.
     """
 
     def __init__(self, source: MQTT[Any]) -> None:
@@ -97,7 +100,7 @@ class SessionReader(SplitReader):
     # --- The session ---
 
     def add(self, split: str, position: Position | None) -> None:
-        """Connect to the session of a position, or begin one."""
+        """Connect to the session of a position, or begin one. `split` is the engine's name for this session."""
         source = self._source
         self._split = split
         self._reported_position = position
@@ -116,7 +119,7 @@ class SessionReader(SplitReader):
             source._has_connected = True
             self._report_other_readers()
         if not self._connection.has_session:
-            self._position = position | {"topics": [], "packet": 0}
+            self._position = position | {"topics": [], "packet": 0}  # a new session numbers its packets from 1
             source._is_session_new = True
             if position is self._reported_position:  # we meant to continue a session
                 self._report_lost_session()
@@ -163,7 +166,7 @@ class SessionReader(SplitReader):
             )
 
     def _report_lost_session(self) -> None:
-        if self._source.on_gap == "fail":  # or the next start would find this new session, and say nothing
+        if self._source.on_gap == "fail":  # end the new session; else the next start would find it, and not warn
             self._connection.close(ends_session=True)
         sentence = f"the broker {self._server} has lost the session {self._position['client']}, or let it expire"
         # This raises GapError, or with on_gap="continue" only warns.
@@ -253,7 +256,7 @@ class SessionReader(SplitReader):
         gaps = dict(self._find_gaps(arrivals))
         starts = sorted({0, *gaps}) if arrivals else []  # the indexes at which a chunk begins
         for start, end in zip(starts, [*starts[1:], len(arrivals)], strict=False):
-            if start in gaps:
+            if start in gaps:  # move the position past the missing ids, so that the gap is reported only once
                 self._position = self._position | {"packet": arrivals[start].packet_id - 1}
                 yield Chunk(self._split, [], self._position, gap=gaps[start])
             backlog = len(arrivals) - end + len(self._inbox.waiting)

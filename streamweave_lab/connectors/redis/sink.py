@@ -75,7 +75,7 @@ class RedisStream(MessageSink[RedisServer]):
         return StreamDestination(self)
 
     def _entry(self, item: Any) -> Fields:
-        """Return the names and values of an item's entry, in turn."""
+        """Return an item's entry as [name, value, name, value, …]. The destination calls this."""
         if self.field is not None:
             return [self.field.encode(), self._payload(item)]  # encoded by the user's format=
         return entry_of(self._value_of(item))  # of a Message, only its value

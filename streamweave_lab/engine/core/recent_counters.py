@@ -1,7 +1,8 @@
 """Remember the counters of a run's last seconds, so that a single Status can show how the run is doing now.
 
 The counters of nodes and edges are totals since the start. The scheduler takes a `Reading` of them twice a second, and
-`Recent.growth` returns the difference between now and about two seconds ago.
+`Recent.growth` returns the difference between now and about two seconds ago. A runner drives one node, and a channel is
+the queue of one edge. The core's `held_clock` stands still during pauses.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ class Reading(NamedTuple):
 
 
 class Recent:
-    """The readings of one run. They are taken after turns, so a run that stands still costs nothing."""
+    """The readings of one run. They are taken only after nodes have worked, so an idle run costs nothing."""
 
     def __init__(self, core: _Core) -> None:
         self._core = core
@@ -56,7 +57,7 @@ class Recent:
     def begin(self) -> None:
         """Take the first reading. A deterministic run takes no others, because nobody watches it."""
         self.note(self._core.clock.now())
-        if self._core.batch_size is not None:
+        if self._core.batch_size is not None:  # a fixed size of batches marks a deterministic run
             self.due = inf
 
     def note(self, now: float) -> None:
@@ -69,13 +70,13 @@ class Recent:
             if runner.ins:  # not a source
                 continue
             watermark, _ = self._watermarks.get(runner.index, (None, 0.0))
-            if watermark != runner.promised:
+            if watermark != runner.promised:  # the last watermark that the source has sent
                 self._watermarks[runner.index] = runner.promised, reading.seconds
 
     def seconds_without_progress(self, source: NodeRunner) -> float:
         """Return for at least how long the event time of a source has not advanced, without pauses. From any thread."""
-        promised, since = self._watermarks.get(source.index, (None, 0.0))
-        return self._core.held_clock.now() - since if promised == source.promised else 0.0
+        watermark, since = self._watermarks.get(source.index, (None, 0.0))
+        return self._core.held_clock.now() - since if watermark == source.promised else 0.0
 
     def growth(self) -> Reading:
         """Return by how much the counters have grown in the last two seconds or a little more. From any thread."""
@@ -98,7 +99,7 @@ class Recent:
         return Reading(
             core.held_clock.now(),
             [runner.seconds_run(now) for runner in runners],
-            [
+            [  # `runner.seconds` lacks the time of the present activity, from `runner.since` on
                 runner.seconds[BUSY]
                 + runner.seconds[BLOCKED]
                 + (now - runner.since if is_running and runner.activity is not IDLE else 0.0)

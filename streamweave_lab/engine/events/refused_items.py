@@ -45,12 +45,13 @@ class RefusalExamples:
 
     def __init__(self, texts: ItemTexts, clock: Clock) -> None:
         self._texts = texts
+        """Turns items, errors and tracebacks into the text that may be shown."""
         self._clock = clock
         self._samples: dict[tuple[str, ErrorKind], _Samples] = {}
         """By the name of the node and the kind of error."""
 
     def add(self, kind: ErrorKind, failures: Sequence[Failure[Any]]) -> None:
-        """Keep the first failures of a node and kind, and after that one a second, because writing them is slow."""
+        """Keep the first failures of a node and kind, and after that one a second, because making texts is slow."""
         node, now = failures[0].node, self._clock.now()
         samples = self._samples.get((node, kind))
         if samples is None:

@@ -7,6 +7,8 @@
 2. Tracing, for at most half a second. `tracer.py` follows the code line by line, to correct where samples have landed.
 
 The sampled times are then scaled up to the length of both phases. Afterwards the process is as it was.
+
+A *spot* is the line of the user's code to which time is charged. `Owners`, which knows whose each file is, finds it.
 """
 
 from __future__ import annotations
@@ -57,7 +59,7 @@ class Measurement(NamedTuple):
     seconds: float
     """The length of the profile."""
     busy: float
-    """For a node that works on several items at once, the mean over its slots."""
+    """How long the node was at work. If it works on several items at once, each in a *slot*, the mean over those."""
     on_loop: float
     """How long the node's async functions computed on the event loop."""
     computing: list[SpotTime]
@@ -131,6 +133,7 @@ class _Session:
         polled_at = self._clock.now()
         end = polled_at + seconds
         in_tasks_at_last_poll = 0.0
+        # `until` ends the sampling even if this loop is blocked, and so cannot end it.
         subscription = Subscription(frozenset(self._threads), self._on_sample, until=SYSTEM_CLOCK.now() + 2 * seconds)
         try:
             SAMPLER.add(subscription)
@@ -156,7 +159,8 @@ class _Session:
         threads = _threads_of(self._runner)
         try:
             if samples:
-                tracer.begin(seconds / _TRACED_SHARE)  # a long call, which holds the loop, is followed further
+                # Only an upper limit: a long call that blocks the loop is traced for more than `seconds`.
+                tracer.begin(seconds / _TRACED_SHARE)
                 trace_this_thread()
                 for thread in threads:
                     thread.before_call = trace_this_thread
@@ -173,7 +177,10 @@ class _Session:
         return not (self._runner.ended or self._run.lifecycle.over)
 
     def _on_sample(self, thread: int, frame: FrameType, instruction: int, seconds: float) -> None:
-        """Count a sample if the node was at work. This is called in a signal handler or in another thread."""
+        """Count a sample if the node was at work. This is called in a signal handler or in another thread.
+
+        `instruction` is the `f_lasti` of the frame when it was sampled, and `seconds` is what the sample stands for.
+        """
         if thread != self._loop_thread:
             if not any(each.f_code in _THREAD_ENTRY_POINTS for each in stack_of(frame)):
                 return
@@ -208,7 +215,7 @@ class _Session:
             owner = task.get_context().get(TASK_OF)
         else:  # Python 3.11 does not show a task's context to other threads
             return task in self._tasks()
-        # TASK_OF is a context variable, which names the run and the node that have started a task.
+        # The context variable TASK_OF names the run (by the id of its `clean_ups`) and the node that started a task.
         return owner == (id(core.clean_ups), self._runner.node.name)
 
     def _tasks(self) -> list[asyncio.Task[Any]]:
@@ -226,6 +233,7 @@ def _threads_of(runner: NodeRunner) -> list[OwnThread | WorkerQueue]:
     if isinstance(runner, DestinationRunner) and runner.driver is not None:
         return [runner.driver._thread]
     node = runner.node
+    # Such a source calls its reader through `_calls`, which may have a thread.
     if isinstance(node, SplitSource) and node._calls is not None and node._calls._thread is not None:
         return [node._calls._thread]
     return []

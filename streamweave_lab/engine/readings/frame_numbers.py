@@ -86,7 +86,7 @@ class NumberReader:
         now = core.clock.now()
         has_started = self.run.started_now is not None
         is_flowing = has_started and not core.paused
-        runner_in_turn = core.current
+        runner_in_turn = core.current  # the one that the scheduler is calling now, if any
         with_unsent_items = {core.runners[channel.sender] for channel in core.channels if channel.waiting}
         no_time = -inf  # how a runner says that an event time is not known yet
         newest = no_time
@@ -96,7 +96,7 @@ class NumberReader:
             frontier, activity = runner.frontier, runner.activity
             _, _, blocked_seconds = seconds
             if activity is BLOCKED and is_flowing:
-                blocked_seconds += max(0.0, now - runner.since)
+                blocked_seconds += max(0.0, now - runner.since)  # the part that `seconds` lacks so far
             its_newest = newest_of(runner) if is_source else runner.newest
             if its_newest > newest:  # quicker than a call of `max`
                 newest = its_newest

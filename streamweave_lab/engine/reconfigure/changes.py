@@ -10,6 +10,8 @@ steps on the run's event loop:
 A request that arrives during step 3 ends the watching early, unless it only repeats the change that is being watched.
 Each gets a `Reloaded` report. On workers, some may refuse a version that others have taken; the target lists that in
 `refusals()`, and the version is rolled back too.
+
+An *epoch* is the number of the barrier (a mark between the items) from which a version holds in the whole graph.
 """
 
 from __future__ import annotations
@@ -64,7 +66,7 @@ class ConfigRequest:
     undoes_harm: bool = False
     """Whether it undoes a change that did harm."""
     is_reload: bool = False
-    """Whether it reads the files again. A paused run does that later, because a signal's sender sees no refusal."""
+    """Whether it reads the files again. A paused run postpones this: the sender of SIGHUP would not see a refusal."""
 
 
 class _Before(NamedTuple):
@@ -95,7 +97,7 @@ def request_rollback(history: History, target: Version, present: Config) -> Conf
         return config
 
     _, notes = restore_version(present, target, target_config)
-    return ConfigRequest(restored, target.version, notes)
+    return ConfigRequest(restored, restores=target.version, notes=notes)
 
 
 class Changes:
@@ -201,7 +203,8 @@ class Changes:
             is_repeat = new == self._expected and request.restores is None
             if not is_repeat:
                 return await self._queue(request, new, verify)
-            # A repeated request must neither end the watching, nor bring back what is rolled back.
+            # A repeat is not queued, which would end the watching, or bring back what is rolled back. It is answered
+            # now if its values are in force and it need not be watched. Otherwise it waits for the last request.
             if not verify and new == self._run.config:
                 return self._record_unchanged(new, (*planned.notes, "it is still being watched"))
             report = await asyncio.shield(self._last_request)
@@ -211,6 +214,7 @@ class Changes:
         return await self._queue(request, new, verify)
 
     async def _queue(self, request: ConfigRequest, expected: Config, verify: float) -> Reloaded:
+        """Make this the last request, which should lead to the configuration `expected`, and wait for its report."""
         self._expected = expected
         self._last_request = asyncio.ensure_future(self._change_and_watch(request, verify))
         return await asyncio.shield(self._last_request)
@@ -273,7 +277,7 @@ class Changes:
             self._unjudged = None
             report = await self._change(request, verify)
             if not report.applied or report.version == before.version or before.config is None:
-                return report
+                return report  # nothing has changed, so there is nothing to watch
             verdict = await self._watch(before.health, verify)
             if verdict.cut_short and self._waiting:
                 self._unjudged = before
@@ -285,7 +289,7 @@ class Changes:
         if reasons := tuple(self._reasons_against_now(request)):
             return await self._refuse(reasons, is_wrong=False)
         new, planned = plan_change(request.make, self._present_config())
-        if not self._waiting:
+        if not self._waiting:  # this is the last request, so its outcome replaces the forecast
             self._expected = new
         if planned.refused:
             return await self._refuse(planned.refused, planned.changes)
@@ -430,7 +434,10 @@ class Changes:
         *,
         is_wrong: bool = True,
     ) -> Reloaded:
-        """Report and record a refusal. It counts as a rejected reload only if the configuration `is_wrong`."""
+        """Report and record a refusal. It counts as a rejected reload only if the configuration `is_wrong`.
+
+        `proposed` is the request's entry in the history, if it has one already.
+        """
         run = self._run
         if is_wrong:
             run.reloads.rejected += 1

@@ -56,7 +56,7 @@ def run_here(
                 loop.close()  # `runner.close` would wait for threads and tasks that may never end
             raise
         if any(node._call_timeout for node in nodes):  # a call that has timed out may still block its thread
-            _wind_down(task, lambda: None, None)
+            _wind_down(task, stop=lambda: None, interrupt=None)
             loop.close()
         else:
             runner.close()
@@ -78,14 +78,14 @@ def _wake_regularly(loop: asyncio.AbstractEventLoop) -> None:
 def interruptible() -> Iterator[None]:
     """Let SIGINT raise KeyboardInterrupt in this block.
 
-    The handlers of `asyncio.run` and of a kernel hand the signal to their loop, which is blocked here. A handler of the
-    program's own is kept where no loop runs.
+    The handlers of `asyncio.run` and of a kernel hand the signal to their loop, which is blocked here. So they are
+    replaced, as is Python's default handler. If no loop runs, any other handler is the program's own, and stays.
     """
     former_handler = signal.getsignal(signal.SIGINT)
     outer_loop = asyncio._get_running_loop()
     may_be_of_outer_loop = callable(former_handler) and outer_loop is not None
-    may_borrow = former_handler is signal.default_int_handler or may_be_of_outer_loop
-    if not may_borrow or threading.current_thread() is not threading.main_thread():
+    may_replace = former_handler is signal.default_int_handler or may_be_of_outer_loop
+    if not may_replace or threading.current_thread() is not threading.main_thread():
         yield
         return
 
@@ -143,6 +143,7 @@ class _CallersContextScheduler(Scheduler):
         self._context = copy_context()
 
     def _turn(self) -> None:
+        """Let the nodes work. The loop calls this method of the base class whenever the scheduler was woken."""
         self._context.run(super()._turn)
 
 
@@ -154,7 +155,10 @@ def _run_until_done(task: asyncio.Task[Any]) -> None:
 
 
 def _wind_down(main: asyncio.Task[Any], stop: Callable[[], None], interrupt: BaseException | None) -> None:
-    """Call `stop` on the loop, and run it until `main` and all other tasks have ended, or their time for that is up."""
+    """Call `stop` on the loop, and run it until `main` and all other tasks have ended, or their time for that is up.
+
+    `interrupt` is the error that the caller has caught, if any. It is ignored here if it comes again.
+    """
     loop = main.get_loop()
     loop.call_soon(stop)
     # Move `stop` to the front of the loop's queue, because another task that is due may be about to call the function

@@ -6,6 +6,8 @@ class that it meets is not described here: it is appended to the caller's list `
 placeholder stands for it. So `partial(scale, factor=2)` gives `("defined", [("factor", ("0x2", None))])`, and appends
 `scale`.
 
+`origin_of` says whose code a module is: the "user"'s, of this "package", or for example of an "installed" library.
+
 Fingerprints are stored in checkpoints. So the order and nesting of a description must not change.
 """
 
@@ -129,7 +131,8 @@ def _describe_container(container: Any, held_code: list[Any], depth: int) -> obj
     is_outermost = depth == _MAX_DEPTH
     descriptions = []
     for key, element in entries:
-        is_nested_sequence = is_outermost and type(element) in (list, tuple)  # such as a condition and a name
+        # The outermost container may hold its functions in pairs, such as (condition, name).
+        is_nested_sequence = is_outermost and type(element) in (list, tuple)
         if callable(element) or is_nested_sequence or _is_package_dataclass(element):
             key_text = plain_text(key)
             description = describe_code(element, held_code, depth - 1)

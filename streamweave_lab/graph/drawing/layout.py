@@ -32,7 +32,9 @@ MAIN_PORTS = ("in", "out")
 WEIGHT_BY_LANE_COUNT = (1, 2, 8)
 """A hop is kept straighter the more of its two ends are lanes, so that links bend next to nodes."""
 ORDER_ROUNDS = 12
+"""How many sweeps over the layers reduce crossings."""
 HEIGHT_ROUNDS = 12
+"""How many sweeps there and back straighten the links."""
 
 
 @dataclass(frozen=True)

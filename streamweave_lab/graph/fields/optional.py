@@ -60,7 +60,7 @@ def _presence_in_output(node: Node, field: str) -> Presence | None:
     """Return the presence of a field in the rows that a node sends; None if it passes on the fields that it gets."""
     if isinstance(node, Source):
         return _presence_in_source(node, field)
-    if not type(node).__module__.startswith(_OPERATOR_MODULES):
+    if not type(node).__module__.startswith(_OPERATOR_MODULES):  # not a built-in operator, so it may send anything
         return Presence.UNKNOWN
     # A Window or Reduce has a `_row_layout` if it sends rows with a fixed column for each aggregate.
     if node.kind in _FIXED_COLUMNS or getattr(node, "_row_layout", None) is not None:
@@ -69,7 +69,7 @@ def _presence_in_output(node: Node, field: str) -> Presence | None:
 
 
 def _presence_in_source(source: Source[object], field: str) -> Presence:
-    if isinstance(source, GivesColumns) and source._is_table():
+    if isinstance(source, GivesColumns) and source._is_table():  # all its rows have the same columns
         return Presence.IN_ALL_OR_NONE
     # A Replay keeps the items that it was given. If they are a list, they can be searched.
     rows = getattr(source, "_items", None)
@@ -78,6 +78,6 @@ def _presence_in_source(source: Source[object], field: str) -> Presence:
     for row in rows:
         if not isinstance(row, dict):
             return Presence.UNKNOWN
-        if field in row:
+        if field in row:  # this row has it, and the row that the engine asks about does not
             return Presence.IN_SOME
     return Presence.IN_ALL_OR_NONE

@@ -22,13 +22,13 @@ _PAGE = '{% block contents %}<div style="font:13px sans-serif;padding:8px">{{ sa
 _DOT = 5
 """The pixels of the dot for a point of a line that stands between two gaps."""
 _MOST_LETTERS = 100
-"""Labels are slanted if together they need more room."""
+"""The labels of the x axis are slanted if together they need room for more letters than this."""
 
 
 def page_of(name: str, figure_json: dict[str, Any], drawing: Drawing, trouble: str) -> str:
     """Return the page for the node `name`. `trouble` is HTML about the run's failure or losses, and may be empty.
 
-    `described` has the figure's Bokeh document as JSON, and under "sources" the id of each series' data source.
+    `figure_json` has the figure as Bokeh's JSON under "item", and the id of each series' data source under "sources".
     """
     document: Any = Document.from_json(figure_json["item"]["doc"])
     for series, source in enumerate(figure_json["sources"]):
@@ -47,7 +47,7 @@ def page_of(name: str, figure_json: dict[str, Any], drawing: Drawing, trouble: s
 
 def _columns(drawing: Drawing, series: int) -> dict[str, Any]:
     """Return the data source of one series. The hover tool shows the columns "label" for x and "text" for y."""
-    series_numbers, *coordinates = drawing.marks  # four rows, and a column for each point or bar
+    series_numbers, *coordinates = drawing.marks  # rows: series, x, y, width; a column for each point or bar
     own = np.array(coordinates)[:, series_numbers == series]
     x, y, width = own[:, np.argsort(own[0], kind="stable")]  # from left to right
     is_gap = np.pad(np.isnan(y), 1, constant_values=True)  # both ends count as gaps

@@ -24,7 +24,7 @@ from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.showing import show_error
 
 FOLDER = "JUPYTER_STREAMWEAVE_DIR"
-"""The variable in which the server names the folder. A kernel without it does not listen."""
+"""The environment variable in which Jupyter's server names the folder. A kernel without it does not listen."""
 
 Message = dict[str, Any]
 
@@ -32,7 +32,7 @@ _LONGEST_QUESTION = 1 << 20
 _CLIENT_SECONDS = 10.0
 """How long the kernel waits for a question to arrive, or for its answer to be taken."""
 _POLL_SECONDS = 3600
-"""How often the listener checks whether it should stop. It never stops, so it need not wake an idle kernel."""
+"""How often the listener checks whether it should stop. This is long, because it never stops."""
 
 
 class Listener:

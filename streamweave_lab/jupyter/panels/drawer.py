@@ -39,7 +39,7 @@ LEASE_SECONDS = 15.0
 _RETRY_SECONDS = 2.0
 """The wait after a question that failed, such as one that was over a server's rate limit."""
 _LAGS_SECONDS = 1.0
-"""The lags of all splits may be a thousand rows, so they are sent less often than frames."""
+"""The least time between two updates of the splits' lags (how far each is behind), which may be a thousand rows."""
 
 
 @dataclass
@@ -72,6 +72,7 @@ class DrawerService:
     """Answers all drawers of one console. It has no timer or task, and does nothing while no drawer is open."""
 
     verbs = frozenset({"drawer", "drawer-settings"})
+    """The values of "do" in the requests that the console passes to `handle`."""
 
     def __init__(
         self,
@@ -87,6 +88,7 @@ class DrawerService:
         self._insight = insight_into(run)
         """Passes questions to the run, wherever that is, and returns futures. None if the run cannot be asked."""
         self._views: dict[str, _View] = {}
+        """The open drawers, by the name that each has given itself."""
         # These three answer for the run when it has ended.
         self._last_refusals: dict[str, tuple[RefusalStatus, ...]] = {}
         self._last_splits: dict[str, SplitsStatus] = {}
@@ -101,14 +103,14 @@ class DrawerService:
         peek = Peek(name, str(message.get("port", "")), str(message.get("text", ""))[:LONGEST_TEXT])
         view = self._views.get(name)
         if view is None or view.turn < turn:
-            if not peek.port:
+            if not peek.port:  # stop an earlier peek; one with a port would replace it
                 self._close(name)
             refusing_nodes, source = list(map(str, message.get("refusers", ()))), str(message.get("splits", ""))
             view = self._views[name] = _View(turn, peek, refusing_nodes, source)
         view.until = self._clock.now() + LEASE_SECONDS
         self._send({"answer": message["id"], "stage": "done", "news": self._updates_for(view)})
         if self._run is None or not (view.peek.port or view.refusing_nodes or view.source):
-            del self._views[name]
+            del self._views[name]  # no further updates can come
 
     def updates(self) -> dict[str, Any]:
         """Close expired drawers, and return what has changed for each open one; nothing if nothing has."""
@@ -128,7 +130,7 @@ class DrawerService:
         if self._insight is not None and hasattr(self._run, "graph"):
             for node in nodes:
                 with suppress(Exception):  # the drawer then says that they are not known
-                    self._settings[node.name] = self._insight.ask(SettingsQuestion(node.name)).result(0)
+                    self._settings[node.name] = self._insight.ask(SettingsQuestion(node.name)).result(timeout=0)
         if last := self.updates():
             self._send(last)
         self._views.clear()
@@ -200,8 +202,8 @@ class DrawerService:
         if self._run is None:
             return self._last_refusals.get(node, ())
         if isinstance(self._run, LocalRun):  # a whole Status would take too long
-            state = self._run.execution.core.by_name.get(node)
-            return () if state is None else self._run.execution.events.examples.status(node, state.error_kinds)
+            runner = self._run.execution.core.by_name.get(node)
+            return () if runner is None else self._run.execution.events.examples.status(node, runner.error_kinds)
         return next((each.refusals for each in self._run.status().nodes if each.name == node), ())
 
     def _splits(self) -> dict[str, SplitsStatus]:

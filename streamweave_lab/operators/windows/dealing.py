@@ -98,6 +98,7 @@ def clock_windows(states: Sequence[Any], deal: Deal) -> dict[int, Any]:
 
     A state is `(start, end, sent until, promised frontier, latest event time, item count, panes, *overdue)`. It has one
     open window. If a shard gets several, the earlier ones are overdue: `(start, end, latest, item count, panes)`.
+    Every new shard gets the latest "sent until" of the old ones, and their earliest promised frontier.
     """
     parts: defaultdict[tuple[float, float], list[_Share]] = defaultdict(list)
     latest: defaultdict[tuple[float, float], float] = defaultdict(lambda: -inf)
@@ -136,7 +137,10 @@ def renumbered(parts: Iterable[Iterable[int]]) -> list[dict[int, int]]:
 
 
 def _shares(parts: list[_Share], deal: Deal) -> dict[int, _Share]:
-    """Divide a window among the shards that get panes of it. Items go in proportion, as no pane counts its own."""
+    """Divide a window among the shards that get panes of it.
+
+    A pane does not know how many items it has, so the item count is divided in proportion to the number of panes.
+    """
     items_left = sum(item_count for item_count, _ in parts)
     panes_left = sum(len(panes) for _, panes in parts)
     shares: dict[int, _Share] = {}

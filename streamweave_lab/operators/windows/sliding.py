@@ -7,7 +7,8 @@ only the earlier ones are. Aggregates that can be merged use the faster subclass
 
 The base class keeps the windows and sends them when they end. `node.holds` counts the items that wait in the node; an
 item counts there, and in the `item_count` of its last window, until that window is sent. To "touch" a key marks it as
-changed, so that the next checkpoint writes it.
+changed, so that the next checkpoint writes it. With allowed lateness, a window that was sent still accepts items for a
+while, and sends the key's pane again for each.
 """
 
 from __future__ import annotations
@@ -36,14 +37,15 @@ class SlidingState(EventTimeState):
     """Puts each item into a pane of every window that it belongs to and that still accepts items."""
 
     dealt = staticmethod(dealing.sliding_windows)
+    """Divides the saved windows when a run resumes on another number of shards."""
     rows_ahead: Mapping[Any, dict[int, Any]] = MappingProxyType({})
-    """A cache of `on_columns/few_rows.py`: for the latest block of columns, rows made of it by their indexes."""
+    """Only for `on_columns/few_rows.py`, which caches here the rows that it has made of the latest block of columns."""
 
     def take(self, batch: Batch) -> None:
         """Put each item into its panes. It is late if all its windows are closed."""
         if batch.times is None:
             self.reject_timeless(batch.items)
-        elif self.options.size.overlap < MANY_WINDOWS:
+        elif self.options.size.overlap < MANY_WINDOWS:  # the number of windows for each item
             self.take_rows(batch.items, batch.times)
         else:
             self.node.holds += len(batch.items)
@@ -59,7 +61,7 @@ class SlidingState(EventTimeState):
     def take_rows(self, items: list[Any], times: list[float]) -> None:
         """Put each item into its panes, without a pause."""
         size: Sliding = self.options.size
-        key, step = self.options.key, self.fold.step
+        key, step = self.options.key, self.fold.step  # `step(accumulator, item)` returns the new accumulator
         cell_seconds = size.cell_seconds
         cells: dict[float, _Cell] = {}  # a cache by `time // cell_seconds`; that may round, so the bounds are checked
         late: list[tuple[Any, float]] = []
@@ -69,7 +71,7 @@ class SlidingState(EventTimeState):
                 cell = cells.get(time // cell_seconds)
                 if cell is None or not cell.start <= time < cell.end:
                     cell = cells[time // cell_seconds] = self.cell_of(time)
-                if cell.last is None:
+                if cell.last is None:  # all its windows are closed
                     late.append((item, time))
                     continue
                 k = key(item)
@@ -143,7 +145,7 @@ class SlidingState(EventTimeState):
                 if not values:  # only for the first chunk; it is here because the user's function may raise
                     k = self.options.key(item)
                 for window in windows:
-                    if window.table is not None:
+                    if window.table is not None:  # it tracks the changed keys for checkpoints
                         window.table.touch((k,))
                     values.append(step(window.panes[k], item))
             except user_failure() as error:
@@ -160,6 +162,7 @@ class SlidingState(EventTimeState):
             self.node.holds -= 1
         else:
             last.item_count += 1
+        # Send the key's pane again in the windows that were sent before.
         yield from self._sending(pane for window in cell.sent for pane in panes_of(window, [k]))
 
     def _reject_held(self, item: Any, error: BaseException, time: float) -> None:

@@ -51,7 +51,7 @@ class Deployment:
     secrets: tuple[str, ...] = ()
     """The secret fields of the configuration that are passed in files, by dotted name."""
     left_out: tuple[str, ...] = ()
-    """The optional secrets of those servers for which none is passed. They are only mentioned in a note."""
+    """The optional secrets of each server that is passed no secret at all. They are only mentioned in a note."""
     cut_by_drain: tuple[str, ...] = ()
     """The nodes that send unfinished results at a drain."""
     workers: int = 0

@@ -194,7 +194,7 @@ def _command_lines(options: Systemd) -> list[str]:
 
 def _timeout_lines(options: Systemd) -> list[str]:
     times = options.deployment.shutdown
-    # Only Kubernetes has a preStop.
+    # `parts` has the seconds of each step of an orderly end. Only Kubernetes has the step preStop.
     terms = " + ".join(f"{name} {seconds:g}" for name, seconds in times.parts.items() if name != "preStop")
     lines = [
         f"# Seconds, more than {terms}.",
@@ -254,11 +254,8 @@ def _temporary_folder_problem(what: str, path: str) -> str | None:
 
 def _relative_path_problem(target: str, working_directory: str | None) -> str | None:
     file_or_module = target.rpartition(":")[0] or target
-    if (
-        not file_or_module.endswith((".py", ".ipynb"))
-        or PurePosixPath(file_or_module).is_absolute()
-        or working_directory
-    ):
+    is_file = file_or_module.endswith((".py", ".ipynb"))
+    if not is_file or PurePosixPath(file_or_module).is_absolute() or working_directory:
         return None
     return f"graph {target!r}: a unit starts in /; write the full path of the file, or give --working-directory"
 

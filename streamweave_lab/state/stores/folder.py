@@ -141,16 +141,15 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
             while ids := self._ids(graph):  # again if another process has pruned all of them meanwhile
                 reader = self._piece_reader(graph)
                 infos = [self._verified_info(number, reader) for number in ids]
-                there = set(self._all_ids())
-                if found := tuple(info for info in infos if info.id in there):
+                remaining_ids = set(self._all_ids())
+                if found := tuple(info for info in infos if info.id in remaining_ids):
                     return found
             return ()
 
     def graphs(self) -> tuple[str, ...]:
         """Return the names of the graphs that have readable checkpoints here."""
-        return tuple(
-            name for name in self._stored_names() if "@" not in name
-        )  # those with "@" are savepoints and notes
+        # Savepoints and notes are stored like graphs, under names with "@".
+        return tuple(name for name in self._stored_names() if "@" not in name)
 
     def _stored_names(self) -> tuple[str, ...]:
         with self._locked("read"):
@@ -216,7 +215,10 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
 
     @contextmanager
     def _locked(self, action: str) -> Iterator[None]:
-        """Have the lock, and raise errors of the filesystem as StateError. The methods below are called inside this."""
+        """Hold the lock, and raise errors of the filesystem as StateError. The methods below are called inside this.
+
+        `action`, such as "written", is for error messages.
+        """
         self._check_server_answers()
         with turn(self._lock, str(self.base)):
             try:
@@ -276,6 +278,7 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
         return self._graph_by_id[number]
 
     def _uncommitted_graph(self, number: int) -> str | None:
+        """Return the graph that the manifest names, unchecked, because the file with its checksum is missing."""
         try:
             graph = json.loads(self._files.read(f"{self._folder(number)}/{MANIFEST}") or b"")["graph"]
         except (ValueError, TypeError, KeyError):
@@ -332,18 +335,19 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
     # --- Writing ---
 
     def _create_with_pieces(self, checkpoint: Checkpoint) -> Checkpoint:
+        """Write a checkpoint's pieces to their logs, and then its folder. Return it with its id."""
         graph = checkpoint.graph
-        logs = _pieces_of(checkpoint)
+        pieces_by_node = _pieces_of(checkpoint)
         try:
-            self._logs(graph).write(logs, self.base)
+            self._logs(graph).write(pieces_by_node, self.base)
             return self._create(checkpoint)
         except (OSError, StateError):
             with suppress(OSError):  # else each attempt on a full disk could leave another log
-                self._delete_logs(graph, {pieces.log for pieces in logs.values()})
+                self._delete_logs(graph, {pieces.log for pieces in pieces_by_node.values()})
             raise
 
     def _create(self, checkpoint: Checkpoint) -> Checkpoint:
-        """Write the folder of a checkpoint under the next free id, unless it has an id. Return it with that id."""
+        """Write the folder of a checkpoint under its id, or the next free one if that is 0. Return it with that id."""
         for _ in range(_ID_ATTEMPTS):
             last = max(self._all_ids(), default=0)
             if checkpoint.id and checkpoint.id <= last:

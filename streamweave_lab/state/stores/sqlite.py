@@ -49,6 +49,7 @@ class SqliteStore(TransactionalStore):
     """
 
     _damage_errors = (sqlite3.DatabaseError, UnicodeDecodeError)
+    """Tells the base class what reading a damaged row may raise."""
 
     def __init__(self, path: str | PathLike[str], keep: int = 10) -> None:
         super().__init__(keep)
@@ -72,10 +73,12 @@ class SqliteStore(TransactionalStore):
 
     @property
     def _where(self) -> str:
+        """The place of the store, for messages."""
         return str(self.path)
 
     @property
     def _takes_pieces(self) -> bool:
+        """Whether large states can be written in pieces."""
         return True
 
     def transaction(self, *, alone: bool = True) -> AbstractContextManager[Database]:
@@ -114,7 +117,7 @@ class SqliteStore(TransactionalStore):
             self._open = None
 
     def _close_if_idle(self) -> None:
-        """On Windows, close the file unless a run has a lease, or a transaction is under way and will do this."""
+        """On Windows, close the file unless a run has a lease. During a transaction, its end closes the file."""
         if sys.platform == "win32" and str(self.path) != ":memory:" and self._lock.acquire(blocking=False):
             try:
                 is_in_use = any(lease.is_held for lease in self._leases.copy())
@@ -147,7 +150,7 @@ class SqliteStore(TransactionalStore):
     @contextmanager
     def _reading(self) -> Iterator[sqlite3.Connection]:
         """Read everything as of one moment, whatever another process writes and prunes meanwhile."""
-        with turn(self._lock, self._where):
+        with turn(self._lock, self._where):  # holds the lock; raises InUseError if this thread may not wait for it
             try:
                 db = self._connection()
                 db.execute("BEGIN")
@@ -165,16 +168,15 @@ class SqliteStore(TransactionalStore):
     def _writing(self, action: str, *, alone: bool = True, empty_wal: bool = True) -> Iterator[sqlite3.Connection]:
         """Write everything or nothing. `action`, such as "written", is for error messages.
 
-        `alone` is ignored, because SQLite has only one writer at a time anyway.
+        The base class passes `alone` to exclude other writers. It is ignored, as SQLite has only one at a time anyway.
         """
         with turn(self._lock, self._where):
             try:
                 db = self._connection()
                 db.execute("BEGIN IMMEDIATE")  # so that no other process takes the same id
                 try:
-                    if (
-                        self._upgraded_connection is not db
-                    ):  # not when the file is opened, because a reader changes nothing
+                    # This is done here and not when the file is opened, because a reader must change nothing.
+                    if self._upgraded_connection is not db:
                         _create_tables_for_pieces(db)
                     yield db
                     db.execute("COMMIT")
@@ -215,8 +217,8 @@ class SqliteStore(TransactionalStore):
         Both count, so that damage to the column `graph` cannot hide a checkpoint.
         """
         rows = db.execute(_IDS_AND_GRAPHS).fetchall()
-        there = {number for number, _ in rows}
-        self._manifest_graphs = {number: named for number, named in self._manifest_graphs.items() if number in there}
+        ids = {number for number, _ in rows}
+        self._manifest_graphs = {number: named for number, named in self._manifest_graphs.items() if number in ids}
         for number, stored_as in rows:
             if stored_as != graph and number not in self._manifest_graphs:
                 self._manifest_graphs[number] = _graph_in_manifest(db, number)
@@ -318,10 +320,10 @@ def _create_tables_for_pieces(db: sqlite3.Connection) -> None:
 
 def _create_or_check_tables(db: sqlite3.Connection, path: Path) -> None:
     """Create the tables in a file that has none of them, and check them in all others."""
-    there = {name for (name,) in db.execute("SELECT name FROM sqlite_master WHERE type = 'table'")} & _TABLES
-    if not there:
+    present = {name for (name,) in db.execute("SELECT name FROM sqlite_master WHERE type = 'table'")} & _TABLES
+    if not present:
         _create_tables(db)
-    elif missing := sorted(_TABLES - there):
+    elif missing := sorted(_TABLES - present):
         raise StateError(f"{path} is damaged: it has no table {' and '.join(missing)}; {DAMAGE_REMEDY}")
     about = dict(db.execute("SELECT key, value FROM streamweave_about"))
     if not (text := str(about.get("format_version"))).isdecimal():

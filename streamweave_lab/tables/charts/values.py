@@ -55,10 +55,10 @@ def time_of(value: Any) -> datetime | None:
 
 def natural_order(value: Any) -> tuple[Any, ...]:
     """Return a key by which any two values can be compared, and "s2" comes before "s10"."""
-    if isinstance(value, str):
+    if isinstance(value, str):  # of texts that differ only in their last digits, the shorter has the lower number
         return order_of(value.rstrip("0123456789")), len(value), value
     key = order_of(value)  # begins with 0 for numbers and 1 for text; None for a missing value
-    return ((2, 0),) if key is None else (key,)
+    return ((2, 0),) if key is None else (key,)  # missing values come last
 
 
 def numbers(column: Sequence[Any], secrets: Secrets) -> tuple[Floats, int]:
@@ -74,7 +74,8 @@ def numbers(column: Sequence[Any], secrets: Secrets) -> tuple[Floats, int]:
         unfit = sum(number is None and not is_missing(value) for number, value in zip(read, column, strict=True))
         floats = np.array(read, dtype=np.float64)
     is_undrawable = np.abs(floats) > _LARGEST
-    if secrets.any:  # a secret of the configuration may be a number, which must not be drawn
+    # A secret of the configuration may be a number, which must not be drawn. `hide` changes a text that has one.
+    if secrets.any:
         texts = list(map(repr, floats.tolist()))
         all_texts = " ".join(texts)
         if secrets.hide(all_texts) != all_texts:
@@ -86,7 +87,7 @@ def numbers(column: Sequence[Any], secrets: Secrets) -> tuple[Floats, int]:
 def milliseconds(column: list[Any], offset: timedelta) -> Floats:
     """Return times as BokehJS wants them: what a clock at `offset` from UTC shows, in milliseconds since 1970.
 
-    Times without a zone are not shifted. Each branch is a fast path for a column of one type; the last line takes any.
+    Times without a zone are not shifted. Each branch is a fast path for a column of one type; the end takes any.
     """
     shift = offset.total_seconds()
     if elapsed := seconds_since(_EPOCH, column):  # datetimes with a zone, as windows send them
@@ -101,13 +102,12 @@ def milliseconds(column: list[Any], offset: timedelta) -> Floats:
         with suppress(ValueError):
             column, kinds = list(map(datetime.fromisoformat, column)), {datetime}
     if all(issubclass(kind, datetime) and kind.__name__ != "NaTType" for kind in kinds):
-        for epoch, ahead in ((_EPOCH, shift), (_NAIVE_EPOCH, 0.0)):
+        for epoch, added_seconds in ((_EPOCH, shift), (_NAIVE_EPOCH, 0.0)):
             with suppress(TypeError):  # these have a zone and the epoch has none, or the other way round
                 spans = map(datetime.__sub__, column, repeat(epoch))  # many times faster than that of pandas
-                return _to_milliseconds(np.fromiter(map(timedelta.total_seconds, spans), np.float64), ahead)
-    return _to_milliseconds(
-        np.array([_shifted_seconds(time_of(each), shift) for each in column], dtype=np.float64), 0.0
-    )
+                return _to_milliseconds(np.fromiter(map(timedelta.total_seconds, spans), np.float64), added_seconds)
+    shifted = np.array([_shifted_seconds(time_of(each), shift) for each in column], dtype=np.float64)
+    return _to_milliseconds(shifted, ahead=0.0)
 
 
 def _to_milliseconds(seconds: Floats, ahead: float) -> Floats:

@@ -44,7 +44,7 @@ class PipeReader(TextReader):
         self._content = Pipe(Path(str(pipe.place)), follow=files.follow and pipe.place != STDIN)
         self._text = new_text(pipe, self._content.name)
         self._split = splits.add(pipe.name)
-        self._split.steps = self._read()
+        self._split.steps = self._read()  # `splits` advances this generator when it needs items
         splits.wake(self._split)
         self._has_left_bytes = False
         """Whether `stop_reading` may have left bytes unread."""
@@ -56,7 +56,10 @@ class PipeReader(TextReader):
         self._node.tell("source.lines_lost", f"{text}; to avoid this, write them to a file and follow it", "warning")
 
     def _read(self) -> Steps[None]:
-        """Parse bytes as they arrive, and yield the seconds to wait. The wait grows while the pipe is silent."""
+        """Parse bytes as they arrive, and yield the seconds to wait. The wait grows while the pipe is silent.
+
+        Here and below, `file.read` returns None if no bytes have come yet, and b"" at the end of the pipe.
+        """
         file = self._file = ThreadedInput(self._content)
         text = self._text
         first_bytes_at = last_bytes_at = SYSTEM_CLOCK.now()  # the writer lives in real time, also if the run does not
@@ -70,8 +73,8 @@ class PipeReader(TextReader):
             elif now - first_bytes_at >= _SAMPLE_WAIT:
                 text.parse_whole_lines()
                 if now - last_bytes_at >= text_file.QUIET_AFTER:
-                    text.flush(ended=False)
-            self._hand_over(text, self._split)
+                    text.flush(ended=False)  # the parser gives up waiting for more lines of a record
+            self._hand_over(text, self._split)  # moves the parsed items to the split
             yield 0 if chunk else min(_LONGEST_WAIT, THREAD_POLL_SECONDS + (now - last_bytes_at) / 4)
         text.flush(ended=True)
         self._hand_over(text, self._split)
@@ -84,7 +87,7 @@ class PipeReader(TextReader):
         file, text = self._file, self._text
         if file is None:
             return 0
-        self._content.finish.set()
+        self._content.finish.set()  # the thread reads only what is in the pipe now; then InterruptedError follows
         last_offset = file.offset + _FINAL_READ_BYTES
         last_bytes_at = SYSTEM_CLOCK.now()
         chunk = None
@@ -99,7 +102,7 @@ class PipeReader(TextReader):
             self._has_left_bytes = not self._content.was_emptied or file.compression is not None
             text.parse_whole_lines()
         text.flush(ended=has_ended)
-        self._splits.settle()
+        self._splits.settle()  # removes the items that were sent from the split
         self._hand_over(text, self._split)
         self._splits.wake(self._split)
         return len(self._split.items)
@@ -116,12 +119,12 @@ class PipeReader(TextReader):
                 has_more = True
                 text.feed(chunk, file)
             text.parse_whole_lines()
-        lost_items = len(self._split.items) + len(text.ready)
+        lost_items = len(self._split.items) + len(text.ready)  # handed over, or only parsed
         if text.has_unparsed:  # an unfinished line
             lost_items += 1
         if has_more:
             lost_items = max(lost_items, 1)
         if lost_items:
-            self._node._outbox_for("tell").left_in_pipe(lost_items)
+            self._node._outbox_for("tell").left_in_pipe(lost_items)  # the engine counts them as dropped
             message = f"the run has ended, and some lines that were written to {self._content.name} were not sent"
             self._node.tell("source.lines_lost", f"{message}; to avoid this, end the writer first", "warning")

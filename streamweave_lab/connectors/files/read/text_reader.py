@@ -57,13 +57,13 @@ class TextReader(Reader):
 
     @property
     def detected_format(self) -> dict[str, str]:
-        """The findings about the file that was parsed last."""
+        """What the parser has detected, such as the delimiter, in the file that was parsed last."""
         return self._current.detected_format if self._current else {}
 
     def _hand_over(self, text: TextFile, split: Split) -> None:
         """Move the parsed items to the split, with the state from which a resumed run would parse them again."""
         self._current = text
-        if text.ready:
+        if text.ready:  # the parsed items
             start = text.snapshot()
             split.put(text.take(), start, has_refused=text.has_refused)
 
@@ -83,7 +83,10 @@ class TextReader(Reader):
         self._set_parse_limit(text, split)
 
     def _set_parse_limit(self, text: TextFile, split: Split) -> None:
-        """Set how many bytes `text` parses at once, by the split's share of the memory for items."""
+        """Set how many bytes `text` parses at once, by the split's share of the memory for items.
+
+        That share is `split.portion`: 1 divided by the number of splits that are read in turns, or 0.
+        """
         if split.portion == 1:  # the file is read alone
             text.max_parse_bytes = None
         elif split.portion > 0:  # it takes turns with others; `room` is its share in items
@@ -105,11 +108,13 @@ class TextReader(Reader):
         return True
 
     def _open_input(self, file: File, text: TextFile) -> ByteInput:
+        """Open the bytes of a file: in a thread for a URL, and directly for a local file."""
         if isinstance(file.place, Url):
             content = self._content_of(file)
-            content.wants_data = text.parser.wants_data
+            content.wants_data = text.parser.wants_data  # if so, a download that is a web page is refused
             content.guesses_encoding = text.guesses_encoding
             return ThreadedInput(content)
+        # A pooled file may be closed between two reads, so that many files need few descriptors.
         return LocalInput(file.place, is_pooled=self._is_multi_file)
 
     def _sample_first_files(self, files: Callable[[], Iterable[File]]) -> Steps[None]:
@@ -118,6 +123,7 @@ class TextReader(Reader):
         The parsers note what they detect, such as the header, in the shared findings. Every shard samples the same
         files, so all shards read their own files alike.
         """
+        # A source sets this flag if a file's format may depend on other files. `known` has the findings so far.
         if not getattr(self._node, "_samples_first_files", False) or self._findings.known:
             return
         for file in islice(files(), SAMPLED_FILES):
@@ -125,12 +131,12 @@ class TextReader(Reader):
             text.max_parse_bytes = 1  # only the sample matters, so parse as little as possible
             # Errors are reported when the file is read, unless another file has settled the question by then.
             with suppress(OSError, ValueError, GraphError), closing(self._open_input(file, text)) as opened:
-                yield from opened.skip_to(0)
+                yield from opened.skip_to(0)  # needed before the first read; it detects the compression
                 while not text.has_begun and (chunk := opened.read(text_file.CHUNK_BYTES)) != b"":
                     if chunk:
                         text.feed(chunk, opened)
                     yield 0 if chunk else THREAD_POLL_SECONDS
-                text.begin(complete=True)
+                text.begin(complete=True)  # a file that is shorter than a sample is shown whole
 
 
 def state_at_last_sent(text: TextFile | None, split: Split | None) -> dict[str, Any] | None:
@@ -139,4 +145,4 @@ def state_at_last_sent(text: TextFile | None, split: Split | None) -> dict[str, 
     if unsent is None:
         return None if text is None else text.snapshot()
     start, sent = unsent  # the state that `_hand_over` gave with the oldest unsent items, and how many were sent since
-    return {**start, "taken": start["taken"] + sent}
+    return {**start, "taken": start["taken"] + sent}  # a resumed run skips the items that were "taken"

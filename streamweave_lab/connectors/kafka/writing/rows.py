@@ -28,6 +28,7 @@ _FRAMING_BYTES = 100
 """The most bytes that Kafka adds to a message that is alone in its batch."""
 _HEADER_FRAMING_BYTES = 10
 _LATEST_SECONDS = 2**62 / 1000
+"""Kafka keeps a time as milliseconds in a signed 64-bit number."""
 
 
 class TopicLimits(NamedTuple):
@@ -59,6 +60,7 @@ class TopicRows:
             headers = _as_headers(sink._headers(item))
         elif is_message:
             headers = _as_headers(item.headers)
+        # A tombstone is a message without a value, which deletes its key.
         value = None if is_tombstone(item) else sink._payload(item)  # encoded by the user's format=
         size = _FRAMING_BYTES + len(value or b"") + len(key or b"")
         if headers:
@@ -91,7 +93,7 @@ class TopicRows:
             raw_keys = list(map(sink._key, items))
             are_all_text = set(map(type, raw_keys)) == {str}
             keys: list[Any] = list(map(str.encode if are_all_text else _as_bytes, raw_keys))
-        except user_failure():
+        except user_failure():  # whatever the user's key function raises; `row` then finds the item
             return None
         if self._limits.needs_key and None in keys:
             return None

@@ -7,7 +7,8 @@ of the previous poll (the "saved cursor") would lose two kinds of rows:
 - A changed row: the cursor may be too coarse to tell two changes of one row apart.
 
 So the digests (hashes) of the newest rows are saved with each checkpoint, grouped by cursor. Their number is limited:
-rows below a cursor called the "floor" are forgotten, and can only be counted.
+rows below a cursor called the "floor" are forgotten, and can only be counted. In `compare_cursors` every cursor is
+above None, so a floor of None forgets nothing.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ Group = dict[str, str]
 MAX_ROWS = 10_000
 """How many rows are remembered, unless more have the highest cursor."""
 _SPARE_ROWS = 200
-"""How many are remembered although the API no longer gives them."""
+"""The limit instead of `MAX_ROWS` for rows that the API no longer gives."""
 
 
 class RecentRows(Generic[R]):
@@ -42,7 +43,7 @@ class RecentRows(Generic[R]):
     """
 
     def __init__(self, saved: dict[str, Any] | None, saved_cursor: Any) -> None:
-        if saved is not None and saved["cursor"] != saved_cursor:  # an earlier release has polled meanwhile
+        if saved is not None and saved["cursor"] != saved_cursor:  # an older release has moved only the cursor
             saved = None
         self._saved_cursor = saved_cursor
         self._is_learning = saved is None and saved_cursor is not None
@@ -126,11 +127,11 @@ class RecentRows(Generic[R]):
         groups = dict(self._saved_groups)
         for cursor, group in self._groups.items():
             groups[cursor] = groups.get(cursor, {}) | group
-        if self._is_learning and self._new_floor is None:
+        if self._is_learning and self._new_floor is None:  # nothing is known of rows below those that were seen
             self._new_floor = min(self._lowest_cursor, self._saved_cursor, key=cmp_to_key(compare_cursors))
         groups = self._prune(groups)
         count_below_floor = self._row_count - sum(self._row_count_by_cursor[cursor] for cursor in groups)
-        if self._new_floor == self._saved_floor:
+        if self._new_floor == self._saved_floor:  # keep the most that any poll has given below this floor
             count_below_floor = max(count_below_floor, self._saved_count_below_floor)
         return {
             "cursor": highest_cursor,
@@ -141,7 +142,7 @@ class RecentRows(Generic[R]):
         }
 
     def _count_into_group(self, cursor: Any) -> Group:
-        """Count a row of this poll, and return the group of its cursor."""
+        """Count a row of this poll, and return the group of its cursor; below the floor, one that is not kept."""
         if compare_cursors(cursor, self._saved_floor) < 0:
             self._lowest_cursor = cursor
             return {}
@@ -157,7 +158,7 @@ class RecentRows(Generic[R]):
         return self._groups.setdefault(cursor, {})
 
     def _judge_known_row(self, saved_entry: str, content: str, versus_saved: int) -> tuple[bool, str]:
-        """Return whether to send a known row again, and its new entry in the group."""
+        """Return whether to send a known row again, and its new entry in the group (see `Group`)."""
         sent, _, latest = saved_entry.partition(" ")
         if content == sent:
             return False, sent

@@ -80,6 +80,7 @@ class WebSocket(Greeting, ListeningSource[T]):
         self._set_greetings(send)
 
     def _listen(self, inbox: Inbox, position: Any) -> None:
+        """Connect, and put all messages into `inbox`. The base class calls this in the connection's thread."""
         from streamweave_lab.connectors.web.push.socket_client import listen
 
         listen(self, inbox, position)

@@ -32,7 +32,7 @@ _MOST_STARTS = 3
 
 
 class WorkerGoneError(Exception):
-    """The process has ended. `how` continues a sentence that begins with "it"."""
+    """The process has ended. `how` continues a sentence that begins with "it". `pid` is 0 if there is no process."""
 
     def __init__(self, pid: int, how: str) -> None:
         self.pid = pid
@@ -60,6 +60,7 @@ class Program:
         self.checked_function = refusing_coroutines("Map", function)
         """The function, wrapped to raise an error if it returns a coroutine."""
         self.body = as_bytes(function) if for_process else b""
+        """The pickled function; empty if it runs in threads."""
 
 
 class WorkerProcess:
@@ -75,6 +76,7 @@ class WorkerProcess:
         """The function that the present process has loaded."""
         self._lock = threading.Lock()
         self._killed = False
+        """Set by `kill`. No process is started after that."""
 
     def send(self, program: Program, items: list[Any]) -> None:
         """Send items, and before them the function if the process does not have it.
@@ -155,8 +157,6 @@ class WorkerProcess:
                 stream.close()
         return WorkerGoneError(process.pid, _describe_exit(process.returncode))
 
-    # Inside
-
     def _load(self, program: Program) -> None:
         """Have a process load the function, and start one if there is none. Raises: UnfitError."""
         for _ in range(_MOST_STARTS):
@@ -214,6 +214,7 @@ class WorkerProcess:
             raise self._gone_error() from None
 
     def _gone_error(self) -> WorkerGoneError:
+        """Clean up after a broken pipe, and return the error that says how the process ended."""
         return self.reap() or WorkerGoneError(0, "had ended before")
 
     def _kill(self) -> None:

@@ -105,14 +105,14 @@ def changes(graph: Graph, kept: Mapping[str, NodeSnapshot]) -> Iterator[Change]:
             continue
         now = marks_of(graph[name]).get(MARK, {})
         same_python = before["python"] == PYTHON
-        code = before.get(_CODE, {}) if same_python else {}
+        fingerprints = before.get(_CODE, {}) if same_python else {}  # they differ between versions of Python
         for argument in sorted(before.keys() & now.keys() - {"python", _CODE}):
             was = _Described(*before[argument])
             is_now = _Described(*now[argument])
             is_same_kind = _with_sorted_sets(was.kind) == _with_sorted_sets(is_now.kind)
-            is_edited = argument in code and code[argument] != now[_CODE].get(argument)
+            is_edited = argument in fingerprints and fingerprints[argument] != now[_CODE].get(argument)
             if not is_same_kind or not was.is_same_function(is_now, same_python=same_python, is_edited=is_edited):
-                yield Change(name, argument, str(was), str(is_now), is_same_kind)
+                yield Change(name, argument, str(was), str(is_now), may_fit=is_same_kind)
 
 
 def check_made_with(graph: Graph, kept: Mapping[str, NodeSnapshot], *, allow_changed: bool) -> None:
@@ -142,11 +142,12 @@ class _Described(NamedTuple):
         version of Python, so it can only be compared within one version.
         """
         has_same_name = _with_sorted_sets(self.function) == _with_sorted_sets(other.function)
-        if self.code is None or other.code is None:
+        if self.code is None or other.code is None:  # there is no code to compare, so the names must decide
             hides_an_edit = is_edited and _INCOMPLETE.search(self.function)
             return has_same_name and not hides_an_edit
         if has_same_name and not self.function.startswith(_LAMBDA):
-            return True
+            return True  # a function that keeps its name may be corrected
+        # What remains is a lambda or a renamed function. Its code must be the same, as far as that can be told.
         if not same_python:
             return True
         return not is_edited and _words(self.code) == _words(other.code)
@@ -174,7 +175,7 @@ def _with_sorted_sets(described: str) -> str:
 
 
 def _words(code: str) -> list[str]:
-    """Return the words of described code, sorted, because their order depends on that within its sets."""
+    """Return the words of described code, sorted, so that the order within its sets plays no part."""
     return sorted(_WORD.findall(_with_sorted_sets(code)))
 
 
@@ -183,7 +184,8 @@ def _function_in(value: object) -> object:
     if isinstance(value, Fold):
         if value.parts:
             return None
-        return value.of if value.name else value.step  # only built-in folds have a name
+        # Only built-in folds have a name, and their function is `of`, as in `sw.sum(of)`.
+        return value.of if value.name else value.step
     return value if callable(value) else None
 
 
@@ -207,7 +209,7 @@ def _describe(value: object) -> _Described:
 
 def _describe_function(f: Any) -> tuple[str, str | None]:
     """Return the name of a function, and a summary of its code if that can be seen."""
-    if (expression := expression_of(f)) is not None:
+    if (expression := expression_of(f)) is not None:  # it was made from field names or `sw.col`
         return repr(expression), None
     if isinstance(f, partial):
         bound = [
@@ -225,6 +227,7 @@ def _describe_function(f: Any) -> tuple[str, str | None]:
         if type(f).__module__ == "operator":
             return show(f), None
         return type(f).__name__, None
+    # The texts in its closure and defaults tell apart the functions of one factory, such as `by("city")`.
     cells = [cell.cell_contents for cell in f.__closure__ or () if _has_value(cell)]
     texts = {show(value) for value in (*cells, *(f.__defaults__ or ())) if isinstance(value, str)}
     name = _LAMBDA if f.__name__ == "<lambda>" else f.__name__

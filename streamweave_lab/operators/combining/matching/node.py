@@ -32,7 +32,7 @@ class JoiningNode(Node):
     def opened(self) -> None:
         """Start without knowing the inputs."""
         super().opened()
-        # Every shard sees the same examples, so one warning is enough.
+        # Every shard sees the same examples, so only the first warns. `_placement` is None in a run without shards.
         is_first_shard = self._placement is None or self._placement.shard == min(self._placement.shards)
         self._join_keys = JoinKeys(self, self._key_arguments, warns=is_first_shard)
         self._flat_rows = self._new_flat_rows()
@@ -50,7 +50,9 @@ class JoiningNode(Node):
         keys = JoinKeys(self, self._key_arguments, warns=False)
         rows = self._new_flat_rows()
         key_of = self._key_arguments[port].read
-        plain_key_types = keys.plain[port]
+        plain_key_types = keys.plain[
+            port
+        ]  # types that were seen and need no conversion; the set grows as `keys` learns
 
         def find_examples(items: list[Any]) -> list[Any]:
             with suppress(Exception):  # the node rejects an item on which the user's function fails
@@ -63,14 +65,14 @@ class JoiningNode(Node):
 
 def _learn_from(keys: JoinKeys, rows: FlatRows | None, port: str, item: Any) -> bool:
     """Learn from an item, and return whether it had a new field or a new type of key."""
-    shapes_before = keys.count(port)
+    key_types_before = keys.count(port)
     has_new_fields = False
     try:
         has_new_fields = rows is not None and rows.learn(port, item)
-        keys.of(port, item)
+        keys.of(port, item)  # reading the key makes `keys` learn its type
     except user_failure():  # the shard that gets the item rejects it
         pass
-    return has_new_fields or keys.count(port) > shapes_before
+    return has_new_fields or keys.count(port) > key_types_before
 
 
 def shard_key(read: Callable[[Any], Any]) -> Callable[[Any], Any]:

@@ -38,6 +38,7 @@ def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns:
     values_by_expression: dict[str, _Values] = {}  # so that aggregates of the same field share its values
     afters: list[Sequence[Any]] = []
     for part, accumulators in zip(parts, befores, strict=True):
+        # `part.of` reads the value to aggregate from a row, and was made from a field name or a `sw.col` expression.
         if (expression := expression_of(part.of)) is None:  # sw.count(), which reads no field
             afters.append(list(map(operator.add, accumulators, groups.sizes.tolist())))
             continue
@@ -46,6 +47,7 @@ def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns:
             values = _Values(by, groups, columns, skipped=values_of(value, columns).missing)
         else:
             name = repr(expression)
+            # Only plain fields are shared; a computed expression is evaluated for each aggregate.
             is_shared = (
                 name in values_by_expression
                 and expression.symbol == values_by_expression[name].expression.symbol == "field"
@@ -53,10 +55,10 @@ def folded(fold: Fold[Any, Any], before: Sequence[Any], groups: Groups, columns:
             if not is_shared:
                 values_by_expression[name] = _Values(expression, groups, columns)
             values = values_by_expression[name]
-        take = partial(_STEPS_WITH_FOLD[part.name], part) if part.name in _STEPS_WITH_FOLD else _STEPS[part.name]
+        step = partial(_STEPS_WITH_FOLD[part.name], part) if part.name in _STEPS_WITH_FOLD else _STEPS[part.name]
         try:
             with np.errstate(all="ignore"):
-                afters.append(take(accumulators, values))
+                afters.append(step(accumulators, values))
         except user_failure():
             raise NeedsRows(f"sw.{part.name} must take these values of {expression} row by row") from None
     for index, part in enumerate(parts):
@@ -148,7 +150,7 @@ def _count(before: Sequence[int], values: _Values) -> list[int]:
 def _sum(before: Sequence[Any], values: _Values) -> list[Any]:
     numbers = values.vector.values
     if values.vector.kind in ("bool", "int") and {int}.issuperset(map(type, before)):
-        if largest(numbers) * len(numbers) > EXACT:  # `bincount` adds in floats, which would round
+        if largest(numbers) * len(numbers) > EXACT:  # `bincount` adds in floats, which round above 2**53
             raise OverflowError
         totals = np.bincount(values.of_row, weights=numbers, minlength=values.group_count)
         return list(map(operator.add, before, totals.astype(int).tolist()))
@@ -193,7 +195,7 @@ def _last(before: Sequence[Any], values: _Values) -> list[Any]:
 
 
 def _extremes(values: _Values, order: Array, keep: np.ufunc) -> Array:
-    """Return the greatest or least number of `order` in each group."""
+    """Return the greatest or least number of `order` in each group. `keep` is `np.maximum` or `np.minimum`."""
     # Begin with a number that every value beats or equals.
     start = order.min(initial=0) if keep is np.maximum else order.max(initial=0)
     extremes = np.full(values.group_count, start)
@@ -211,7 +213,7 @@ def _extreme_values(values: _Values, keep: np.ufunc) -> list[Any]:
     """Return the greatest or least value of each group that has one."""
     if values.vector.kind in ("int", "float"):
         extremes: list[Any] = _extremes(values, values.vector.values, keep)[values.filled].tolist()
-        if 0 not in extremes:  # of 0.0 and -0.0, the earlier one must stay
+        if 0 not in extremes:  # else look at the rows: 0.0 and -0.0 are equal, and the earlier one must win
             return extremes
     return values.at(values.first_of(_extreme_rows(values, keep)))
 

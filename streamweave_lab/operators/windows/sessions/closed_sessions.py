@@ -20,10 +20,11 @@ from streamweave_lab.operators.windows.key_memory import KeyMemory
 class ClosedSessions(KeyMemory):
     """The ends of closed sessions. The base class saves both attributes in checkpoints.
 
-    `table` has the end of each key's last closed session, and `time` is the latest end that was forgotten.
+    `table.values` is a dict with the end of each key's last closed session, and `time` is the latest end that was
+    forgotten.
     """
 
-    saved_as = "closed"
+    saved_as = "closed"  # its key in the snapshot of a Window
 
     @staticmethod
     def combined_time(times: Sequence[float]) -> float:

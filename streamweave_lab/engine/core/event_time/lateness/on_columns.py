@@ -30,7 +30,8 @@ def seconds_of(times: Sequence[float]) -> Array:
 def watermarks_before(batch: SentBatch, lag: float, times: Sequence[float], *, has_all_items: bool) -> Array:
     """Return the watermark before each late item, given their `times` and the source's batch that had them.
 
-    `has_all_items` says that the node gets each item of that batch exactly once.
+    `batch.before` and `batch.after` are the source's watermarks before and after the batch. `has_all_items` says that
+    the node gets each item of that batch exactly once.
     """
     sent, late = seconds_of(batch.times), seconds_of(times)
     rows = np.flatnonzero(sent <= late.max())  # the rows of the batch that may be the late items
@@ -46,6 +47,7 @@ def watermarks_before(batch: SentBatch, lag: float, times: Sequence[float], *, h
     # Otherwise match by time. Of several rows with the same time, the last has the highest watermark.
     order = candidate_times.argsort(kind="stable")
     last = order[candidate_times[order].searchsorted(late, "right") - 1]
+    # An item whose time is in no row gets the watermark before the batch.
     result: Array = np.where(candidate_times[last] == late, watermarks[last], batch.before)
     return result
 
@@ -57,6 +59,7 @@ def count_by_step(rule: LateRule, times: Sequence[float], watermarks: Any, margi
     """
     late = seconds_of(times)
     closes: Any
+    # The rule gives the watermark that closes the window of a time. The same holds for all times before `until`.
     closes, until = rule.closes(late.min().item())
     if late.max() >= until:  # the items belong to several windows
         closes = _closings(rule, late)
@@ -77,6 +80,6 @@ def _closings(rule: LateRule, late: Array) -> Array:
         starts.append(ordered.item(index))
         closes, until = rule.closes(starts[-1])
         closings.append(closes)
-        index = max(index + 1, int(ordered.searchsorted(until)))
+        index = max(index + 1, int(ordered.searchsorted(until)))  # the first time of a later window
     result: Array = np.array(closings)[np.array(starts).searchsorted(late, "right") - 1]
     return result
