@@ -1,7 +1,8 @@
 """The functions that the coordinator, the process that has started a run, calls in a Dask worker process.
 
-A *job* is one start of a graph. A worker first loads it (`admit`), and then runs some of its shards (`run_shard`). The
-coordinator sends its orders with each `heartbeat`, and calls `forget` at the end.
+A *job* is one start of a graph, and a *shard* is a copy of that graph for a part of the keys. A worker first loads the
+job (`admit`), and then runs some of its shards (`run_shard`). The coordinator sends its orders with each `heartbeat`,
+and calls `forget` at the end.
 
 These functions are called in Dask's threads. All shards of a worker share one event loop in a thread of its own
 (`_loop`), so other threads copy a dictionary before they iterate over it.
@@ -37,7 +38,7 @@ from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.shards.combined import RECEIVE, SEND
 
 _COORDINATOR_EVENTS = ("run.", "config.", "checkpoint.", "node.failed")
-"""The coordinator reports these events once for the whole graph."""
+"""The coordinator reports events that begin so, once for the whole graph. Only shards report run.changed."""
 _FORGET_SECONDS = 300.0
 """A job without shards is forgotten when its coordinator has been silent for this long."""
 _CONNECTIONS = 4
@@ -54,6 +55,7 @@ class _HostedJob:
     def __init__(self, packed: PackedJob) -> None:
         job: Job = unpack(packed.data)
         self.packed = replace(packed, data=b"")
+        """The job's id, code and origin, without the pickled data."""
         self.job = job
         self.config = job.config
         self.orders = Orders()
@@ -96,7 +98,7 @@ class _HostedJob:
         if orders.number >= self.orders.number:
             self.orders = orders
         if is_new:
-            self.reader.hurry()
+            self.reader.hurry()  # polls more often for a while for items from other shards
             for shard in self.shards.values():
                 shard.changed.set()
 
@@ -124,6 +126,7 @@ class _HostedJob:
 
 _JOBS: dict[str, _HostedJob] = {}
 _MODULES = SentModules()
+"""Imports the user's modules from the texts that the coordinators have sent."""
 _ADMIT_LOCK = threading.Lock()
 PAUSED = threading.Event()
 """Set while Dask starts no tasks in this process. Shards that run already continue."""
@@ -163,13 +166,14 @@ def _admit(packed: PackedJob, *, has_store: bool = False) -> str | None:
         rivals = [job for job in tuple(_JOBS.values()) if packed.code.differs_from(job.packed.code)]
         active_rivals = [job.packed for job in rivals if job.is_active]
         for other in active_rivals:
-            if other.graph != packed.graph or (has_store and other.store != packed.store):
+            is_unrelated_run = other.graph != packed.graph or (has_store and other.store != packed.store)
+            if is_unrelated_run:
                 return (
                     f"the graph {other.graph!r} runs there with another version of the module "
                     f"{', '.join(packed.code.differs_from(other.code))}; end that run first, or use other workers"
                 )
         if active_rivals and not has_store:
-            return None
+            return None  # not refused, but not loaded yet
         return _load(packed, rivals)
 
 
@@ -180,9 +184,9 @@ def _load(packed: PackedJob, rivals: list[_HostedJob]) -> str | None:
             return refusal
         for rival in rivals:
             forget(rival.packed.id)
-        if machine() != packed.coordinator:  # else the user's own modules would be replaced
+        if machine() != packed.coordinator:  # in the coordinator's process, the user's own modules must stay
             others = [job.packed.code for job in tuple(_JOBS.values())]
-            _MODULES.make_way(packed.code, others)
+            _MODULES.make_way(packed.code, others)  # unloads other versions of these modules
             _MODULES.serve(packed.id, packed.code)
             SENT.update(packed.code.sources)  # so that profiles can quote notebook cells
         _JOBS[packed.id] = _HostedJob(packed)
@@ -193,9 +197,13 @@ def _load(packed: PackedJob, rivals: list[_HostedJob]) -> str | None:
 
 
 async def admit(packed: PackedJob, has_store: bool) -> Admission:
-    """Load a job. If its run `has_store` (the lease), earlier runs of the graph there have no coordinator any more."""
+    """Load a job, and say whether this worker can run it.
+
+    `has_store` says that the job's run holds the store's lease, the lock that admits one run of a graph at a time.
+    Earlier runs of the graph on that store then have no coordinator any more, and may be stopped.
+    """
     refusal = await asyncio.to_thread(_admit, packed, has_store=has_store)
-    return Admission(str(machine()), refusal, PAUSED.is_set(), packed.id in _JOBS)
+    return Admission(str(machine()), refusal, is_paused=PAUSED.is_set(), is_loaded=packed.id in _JOBS)
 
 
 def run_shard(packed: PackedJob, run: int, number: int) -> None:
@@ -205,7 +213,10 @@ def run_shard(packed: PackedJob, run: int, number: int) -> None:
 
 
 async def heartbeat(job_id: str, orders: Orders, event_count: int) -> WorkerAnswer | None:
-    """Take the orders, and describe the shards of a job, also while a node blocks their loop. None if it is unknown."""
+    """Take the orders, and describe the shards of a job, also while a node blocks their loop.
+
+    The coordinator has the first `event_count` events already. Return None if the job is unknown here.
+    """
     job = _JOBS.get(job_id)
     if job is None:
         return None

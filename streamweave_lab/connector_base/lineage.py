@@ -41,11 +41,11 @@ def generation_of(writer: str) -> int:
 
 
 def next_line(writers: Sequence[str], given_up: Iterable[str] = ()) -> str:
-    """Return the line of the writers that continue `writers`. `given_up` are later ones that are rolled back."""
+    """Return the line of the writers that continue `writers`. `given_up` are later writers, now rolled back."""
     highest = max(map(generation_of, (*writers, *given_up)))
     # There may be later writers that are not known. The time in milliseconds is higher than their generations too.
     generation = max(highest + 1, int(SYSTEM_CLOCK.wall() * 1000))
-    root = min(map(root_of, writers))
+    root = min(map(root_of, writers))  # if there are several roots, always choose the same one
     return f"{root}_{generation}"
 
 
@@ -68,7 +68,7 @@ class GivenUp(NamedTuple):
     states: Sequence[tuple[int | None, dict[str, Any]]]
     """The state to return to: (shard, snapshot) for each of its writers. The shard is None for an only writer."""
     writers: Sequence[str]
-    """The names of these writers. For one that had no name yet, this has its line."""
+    """The names of the writers in `states`. A writer that had no name yet is listed by its line."""
     line: str
     """The line of the writers that begin after the rollback. Their rows stay."""
 
@@ -89,6 +89,7 @@ class GivenUp(NamedTuple):
         given_up = []
         for writer in before_rollback - saved_names:
             _, _, line = writer.partition("_")
+            # A writer that had no name in the saved state has written all its rows after that state.
             if generation_of(writer) > saved_generation or line in lines_of_unnamed:
                 given_up.append(writer)
         return sorted(given_up, key=generation_of, reverse=True)

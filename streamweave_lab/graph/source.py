@@ -80,7 +80,7 @@ class Source(Node, Outlet[O_co]):
     """The seconds of `advance_when_silent`; None if event time moves only with items."""
 
     gives_marks: bool = False
-    """`poll` returns batches with event times, and watermarks, instead of items. For sources of this package."""
+    """Whether `poll` returns batches with event times, and watermarks, instead of items. For built-in sources."""
 
     position: int = 0
     """How many items this source has brought in. Count them in `poll` if you define `seek`."""
@@ -156,7 +156,7 @@ class Source(Node, Outlet[O_co]):
         return type(self).seek is not Source.seek or type(self).snapshot is not Node.snapshot
 
     def _is_known_to_end(self) -> bool:
-        """Return whether this source, as it is drawn, is sure to end by itself."""
+        """Return whether this source, by its arguments alone, is sure to end by itself."""
         return self.total is not None
 
     def _seconds_between_turns(self) -> float:
@@ -180,6 +180,7 @@ class Source(Node, Outlet[O_co]):
         return self._goes_back()
 
     def _tail(self) -> Out[O_co]:
+        """Return the port from which `source >> b` connects."""
         return self.out
 
 
@@ -223,7 +224,7 @@ def written_options(source: Source[Any]) -> dict[str, Any]:
     converted: dict[str, Any] = {}
     time = getattr_static(source, "time")  # this calls no property
     if is_named(time):
-        converted["time"] = time_function(source, time, None)
+        converted["time"] = time_function(source, time, zone=None)
     for name in ("lag", "idle_after"):
         value = getattr_static(source, name)
         is_written_as_duration = seconds_if_duration(source, name, value) is not value  # others come back unchanged
@@ -257,6 +258,7 @@ def ahead_of(source: Source[Any]) -> float | None:
 
 
 def _is_number(value: object) -> bool:
+    """Return whether this is a real number. A bool and NumPy's timedelta64 only pass for one."""
     return isinstance(value, Real) and type(value).__name__ not in ("bool", "timedelta64")
 
 

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 
 
 class Service(Protocol):
-    """Answers one group of requests from pages. It is called with the run, the loop, and a function that sends."""
+    """Answers one group of requests from pages. It is made from the run, the loop, and a function that sends."""
 
     @property
     def verbs(self) -> frozenset[str]:
@@ -99,10 +99,10 @@ class Console(BaseWidget):
 
     Limits:
 
-    - Items gets at most 25 items four times a second. The first 1,000 characters of an item and the first 20 elements
-      of a collection are shown and searched. A search takes at most a quarter of the run's time, and samples a stream
-      that is too fast for that. A run serves 16 such tabs at once.
-    - Refused tells ten kinds of error apart, by class and line, and counts the rest as "other errors".
+    - The tab Items gets at most 25 items four times a second. The first 1,000 characters of an item and the first 20
+      elements of a collection are shown and searched. A search takes at most a quarter of the run's time, and samples a
+      stream that is too fast for that. A run serves 16 such tabs at once.
+    - The tab Refused tells ten kinds of error apart, by class and line, and counts the rest as "other errors".
     - Arguments are shown if the node keeps them as `self.name` or `self._name`. An attached run cannot be asked for
       them after its end.
     - The history has at most 4 MB, so above about 40 nodes some moments are left out.
@@ -138,7 +138,7 @@ class Console(BaseWidget):
         self._text = f"console of run {run.name!r}"
         super().__init__(topology=frames.topology(status, getattr(run, "url", None)), **self._feed.everything(status))
         self._connect_to(run)
-        RUNS_WITH_CONSOLES.add(run)
+        RUNS_WITH_CONSOLES.add(run)  # so the engine knows that the user is shown the run's losses
         self.on_msg(self._on_message)
         if self._loop is None or status.state in ENDED or self._feed.recorded:
             self._release()
@@ -195,6 +195,7 @@ class Console(BaseWidget):
                 self.send({"answer": str(message.get("id")), "verb": verb, "stage": "refused", "reason": reason})
 
     def _on_visible(self, page: str, visible: bool, nodes: Iterable[str]) -> None:
+        """Note whether a page shows the console, and send everything if it is the first one to watch."""
         is_first_viewer = self._feed.viewers.note(page, visible, SYSTEM_CLOCK.now(), nodes)
         if self._loop is not None and self._run is not None and (is_first_viewer or self._timer is None):
             self._loop.call_soon_threadsafe(self._send_everything)
@@ -276,12 +277,13 @@ class Console(BaseWidget):
             self._switch_to(run)
 
     def _on_successor(self, run: LocalRun) -> None:
-        """Called on the loop of the new run."""
+        """Schedule `_show_successor`. Called on the loop of the new run."""
         if self._loop is not None and not self._loop.is_closed():
             self._loop.call_soon_threadsafe(self._show_successor, run)
 
     def _show_successor(self, run: LocalRun) -> None:
-        if self._loop is None or self._timer is None or self._is_dismissed:  # no page has it
+        """Switch to a successor, unless no page has ever shown the console, or its output was cleared."""
+        if self._loop is None or self._timer is None or self._is_dismissed:
             return
         if self._run is not None:  # the end of the run before is shown first
             self._loop.call_later(_SETTLE_POLL_SECONDS, self._show_successor, run)
@@ -331,7 +333,8 @@ class Console(BaseWidget):
         self._last_status = self._run.status()
         now = SYSTEM_CLOCK.now()
         self._send_changes(partial(self._feed.next_message, self._last_status, now), now)
-        if self._timer is not None and (coming := next_run(self._run, self._last_status)) is not None:  # a page has it
+        was_shown = self._timer is not None
+        if was_shown and (coming := next_run(self._run, self._last_status)) is not None:
             self._start_fetch(self._show_next_process(coming))
         self._release()
         whole = self._feed.everything(self._last_status)

@@ -1,9 +1,13 @@
 """Reduce, which keeps a running value for every key, and TopK, which keeps the best items of every key.
 
-Both keep their state in a dict by key, which the base class `ExpiringNode` wraps as `_key_table`. To "touch" a key is
-to note that it was used: for the next checkpoint, which saves only the changed keys, and for `expire_after`, which
-forgets idle ones. A fold is an aggregate such as `sw.mean("temp")`; a shard is one of several copies of the graph, each
-with a part of the keys.
+Both keep their state in a dict by key, which `_keep_by_key` of the base class `ExpiringNode` wraps as `_key_table`. To
+"touch" a key is to note that it was used. There are two such notes:
+
+- `_key_table.toucher()` gives a function that marks a key for the next checkpoint, which saves only the changed keys.
+- `_touching_keys` wraps the key function for `expire_after`, which forgets idle keys. Snapshots then have their ages.
+
+A fold is an aggregate such as `sw.mean("temp")`; a shard is one of several copies of the graph, each with a part of the
+keys. `_logic` is the user's function with the configuration bound, or the step of the fold.
 
 Reduce has one loop for each kind of value: numbers, other values, and folds. They run for every item and are measured
 by benchmarks, so they repeat code where a call would cost time.
@@ -85,8 +89,8 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     `expire_after` forgets a key that has had no item for that many seconds of the run's clock.
     """
 
-    keeps_times = True
-    one_value = True
+    keeps_times = True  # each result leaves at once, with the event time of its item
+    one_value = True  # `f` gives one result, so generator functions are refused
     _fold: Fold[Any, Any] | None = None
     """All folds combined into one; None if the node has a function instead."""
     _row_layout: RowLayout | None = None
@@ -151,17 +155,18 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         self._initial = initial
 
     def _bind(self, config: Any) -> Callable[..., Any]:
+        """Return the user's function with `config` as its last argument."""
         f = self._f
         return lambda value, item: f(value, item, config)
 
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
-        # `_values` is a plain dict, in which look-ups are faster. `_first_values` stays empty, and only supplies the
-        # initial value of a new key.
+        # `_values` is a plain dict, in which look-ups are faster. `_first_values` stays empty. It only checks a new
+        # key, and supplies its initial value.
         self._values: dict[Any, Any] = self._keep_by_key({}, self._fold.save if self._fold else None)
         self._first_values = Accumulators(self._fold.initial if self._fold else self._initial)
-        self._row_maker = self._row_layout and self._row_layout.maker(copies=True)
+        self._row_maker = self._row_layout and self._row_layout.maker(copies=True)  # None without folds
         self._has_warned_of_sharing = False
 
     def made_with(self) -> dict[str, object]:
@@ -182,7 +187,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         return [self._table_with_ages(), self._row_maker.snapshot()]
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        """Redistribute snapshots, in either form, among the shards of `deal`."""
+        """Redistribute snapshots, with or without the row maker's state, among the shards of `deal`."""
         tables = [state[0] if isinstance(state, list) else state for state in states]
         table_by_shard = super()._dealt(tables, deal)
         row_maker_states = [state[1] for state in states if isinstance(state, list)]
@@ -271,6 +276,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
                 if type(value) is last_scalar_type:
                     out.append(value)
                     continue
+                # PIECE is the most entries that are copied for one item.
                 if type(value) is last_tuple_type and len(value) <= PIECE:
                     for part in value:  # for a few parts, this takes half the time of `issuperset`
                         if type(part) not in SCALARS:
@@ -291,7 +297,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
 
     def _send_rows(self, maker: RowMaker, batch: Batch) -> None:
         """Add each item to the folds of its key, and send a row with their results so far."""
-        maker.learn(batch.items)
+        maker.learn(batch.items)  # it finds the columns and types of the rows from the very first item
         step = self._logic
         make_row = maker.make
         key_of = self._touching_keys(self._key or no_key)

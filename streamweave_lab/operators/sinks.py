@@ -5,7 +5,8 @@ there: `run["board"].items`. A notebook shows `run["board"]` as a live table. Ch
 resumed run continues with it.
 
 A run may have several shards, each a copy of the graph for a part of the keys. Then `gathered` merges their sinks into
-one for the user, and `_dealt` redistributes their snapshots when the number of shards changes.
+one for the user, and `_dealt` redistributes their snapshots when the number of shards changes. A sink with
+`spread = "anywhere"` may get any item on any shard.
 """
 
 from __future__ import annotations
@@ -136,7 +137,7 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
     def opened(self) -> None:
         """Start without keys."""
         super().opened()
-        self._items = self._keep_by_key({})
+        self._items = self._keep_by_key({})  # the base class also wraps this dict as `_key_table`
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Keep the last item of each key."""
@@ -175,7 +176,7 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
 
     @returns_copy
     def snapshot(self) -> Any:
-        """Return the last item of each key."""
+        """Return the last item of each key; with `expire_after`, also how long each key has been idle."""
         return self._table_with_ages()
 
     def restore(self, state: Any) -> None:
@@ -245,7 +246,7 @@ class ForEach(Sink[I_contra], FunctionNode):
     """
 
     guarantee = "at least once"
-    one_value = True
+    one_value = True  # generator functions are refused
 
     spread = "anywhere"
 
@@ -282,6 +283,7 @@ class ForEach(Sink[I_contra], FunctionNode):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Call the function for each item."""
+        # Both call the user's function. The first also raises if that returns a coroutine.
         f, unchecked = self._checked_logic, self._logic
         for index, item in enumerate(batch.items):
             try:

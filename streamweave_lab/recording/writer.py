@@ -42,8 +42,9 @@ _LEAST_SPARE_BYTES = 200_000
 """The room that the first write leaves instead, so that a run on a nearly full disk is recorded at all."""
 _MAX_WAITING_BYTES = 2_000_000
 _CLOSE_SECONDS = 10.0
-"""After so long without a write, the connection is given back."""
+"""After so long without a write, the connection to the storage is closed."""
 _MAX_FIRST_BAD_CHARACTERS = 400
+"""The longest description of how the first run of a crash loop ended."""
 
 _CLOSED_WRITERS: WeakSet[Writer] = WeakSet()
 
@@ -78,6 +79,7 @@ class Writer:
         for future in (self.first, self.done):
             future.set_running_or_notify_cancel()  # so that nobody who waits can cancel it
         self._log: SegmentLog | None = None
+        """The graph's record in the storage; None until it has been read."""
         self._changed = Condition()
         self._waiting: list[Entry] = []
         self._heartbeat: RunEnd | None = None
@@ -104,7 +106,7 @@ class Writer:
         """Queue entries, and the heartbeat that is to follow them. If too much waits, drop about half of it."""
         with self._changed:
             self._waiting += entries
-            # One write must stay a small part of the record, and the events in it a smaller one.
+            # One write may take a tenth of the record. Thinning spares events unless they fill half of `segment_bytes`.
             max_waiting_bytes = min(_MAX_WAITING_BYTES, self._target.max_bytes // 10)
             if sum(len(entry.content) for entry in self._waiting) > max_waiting_bytes:
                 self._waiting = thin_by_half(self._waiting, segment_bytes=self._target.max_bytes // 40)
@@ -198,8 +200,10 @@ class Writer:
             log = self._open_log()
             has_lease = log is not None
             has_ended = heartbeat.how != "running"
+            # Without its end, a run that has lost its lease would seem to have been killed. So the end is still
+            # written, unless another run has changed this run's part of the log.
             if not has_lease and has_ended and self._log is not None and self._log.is_untouched():
-                log = self._log  # without its end, a run that has lost its lease would seem to have been killed
+                log = self._log
             if log is None:
                 return
             self._check_room()
@@ -213,13 +217,13 @@ class Writer:
                     self._waiting = entries + self._waiting
                     self._heartbeat = self._heartbeat or heartbeat  # a newer one may have come
         if is_first:
-            log.delete_start_notes()
+            log.delete_start_notes()  # processes leave these while they start, before a run can record
         if has_lease and (is_first or not self._is_closed):  # after its end the run has no lease
             log.delete_old_runs(complete.bad_before)
             log.make_room()
 
     def _check_room(self) -> None:
-        """Raise StateError unless the checkpoints keep enough room. After the end they need none."""
+        """Raise StateError if the disk has too little room left for checkpoints. After the run's end they need none."""
         target = self._target
         spare = SPARE_BYTES + 2 * target.checkpoint_bytes() if self._has_written else _LEAST_SPARE_BYTES
         if not self._is_closed and (free := target.storage.free_bytes()) is not None and free < spare:
@@ -241,5 +245,6 @@ class Writer:
 def wait_for_last_writes() -> None:
     """Wait briefly until the ended runs of this process have written their last heartbeats."""
     with suppress(RuntimeError):  # the set has changed meanwhile
+        # A writer that has never had anything to write is not waited for.
         ending = [writer for writer in _CLOSED_WRITERS if writer._heartbeat or writer._has_written]
         wait([writer.done for writer in ending if not writer.is_slow(LAST_SECONDS)], LAST_SECONDS)

@@ -1,6 +1,7 @@
 """Decide which worker runs which shard, so that all workers have about equally many.
 
-Workers are given by their addresses, and `placed` maps each shard to its worker. The coordinator acts on the results.
+A shard is a copy of the graph that handles some of the keys. Workers are given by their addresses, and `placed` maps
+the number of each shard to its worker. The coordinator acts on the results.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ def next_move(workers: Sequence[str], placed: Mapping[int, str], fixed: Collecti
         return None
     loads = Counter(placed.values())
     target = idlest(workers, placed)
+    # With a difference of only one shard, a move would just swap the two loads.
     movable = [shard for shard, worker in placed.items() if shard not in fixed and loads[worker] > loads[target] + 1]
     if not movable:
         return None
@@ -39,7 +41,8 @@ def fixed_shards(plan: SpreadPlan) -> frozenset[int]:
 
 
 def _can_move(node: Node) -> bool:
-    """Return whether a node can continue in another process: it has no state, or its class can save or find it."""
+    """Return whether a node can continue in another process: it can seek, can save its state, or has none."""
     can_seek = isinstance(node, Source) and type(node).seek is not Source.seek
     can_snapshot = type(node).snapshot is not Node.snapshot
-    return can_seek or can_snapshot or node.spread == "anywhere"
+    is_stateless = node.spread == "anywhere"
+    return can_seek or can_snapshot or is_stateless

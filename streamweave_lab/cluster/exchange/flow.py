@@ -1,13 +1,13 @@
 """Flow control on an edge between shards: how many items one sender may have in flight (sent, and not yet read).
 
-Too few would starve the receivers, and too many would make a drain slow. So the limit is about as many items as the
-receivers read in a few seconds. Each `Send` node uses three things:
+Too few would starve the receivers, and too many would slow a drain (the end of a run that finishes all items first). So
+the limit is about as many items as the receivers read in a few seconds. Each `Send` node uses three things:
 
 - `Allowance` is the limit itself, which it adapts to the measured speed of the receivers.
 - `Credit` is a lower bound for it from the coordinator, which knows the speed of all nodes.
 - `Passage` counts an item as read only when it has also passed the later edges between shards.
 
-Items travel in numbered blocks, and a sender learns only at its own commits which blocks have been read.
+Items travel in numbered blocks, and a sender learns only at its own commits (checkpoints) which blocks have been read.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class Credit(NamedTuple):
 
 
 class _Departure(NamedTuple):
-    """The moment at which a block was closed, with the sender's totals of items at that moment."""
+    """The moment at which a block was closed, and how many of the sender's items were sent and read by then."""
 
     at: float
     sent: int
@@ -75,14 +75,16 @@ class Allowance:
     def learn(self, now: float, read: int, seconds: float, *, is_slow: bool = True) -> None:
         """Allow as many items as the receivers read in `seconds`. `read` counts all items until now.
 
-        `is_slow` is that of the `Credit`. Nothing changes unless another block has been read whole.
+        `is_slow` says that the nodes after the edge set the pace. Nothing changes unless another block has been read
+        whole.
         """
-        arrived = None
+        arrived = None  # the newest block that has been read whole
         while self._departures and self._departures[0].sent <= read:
             arrived = self._departures.popleft()
         if arrived is None:
             return
-        travel_seconds = max(now - arrived.at, seconds / 8)  # one quick block counts as at most 8 times its items
+        # The lower bound keeps one quick block from raising the limit to more than 8 times the items that were read.
+        travel_seconds = max(now - arrived.at, seconds / 8)
         # Without rounding up, a sender that may have one item on its way would need twice the speed to get a second.
         round_items = int if is_slow else ceil
         items = round_items((read - arrived.read) * seconds / travel_seconds)
@@ -106,8 +108,9 @@ class Passage:
     """Finds how many of a sender's items have passed all edges between shards that lie ahead of them.
 
     Counting what each receiver has read is not enough: items pile up before the slowest receiver, or on a later edge.
-    A commit that reads a block also publishes what came of it. So a block has passed one more edge once everything
-    that was on the later edges when it was seen to be read has been read too.
+    The commit that marks a block as read also publishes the results of its items, as blocks on the next edge. So when
+    a block is seen to be read, this class notes which blocks are unread on the later edges. Once those have been read
+    too, the items have passed one more edge.
     """
 
     def __init__(self, later_hops: int) -> None:

@@ -31,7 +31,7 @@ class NextRun:
         self.plan = plan
         self.shards = 1 if plan is None else plan.shards
         self.layout = None if plan is None else layout_of(plan)
-        """The shards of each node. It also has an entry for each edge between shards. None for one loop."""
+        """The shards of each node. Each edge between shards has an entry too, by its `repr`. None for one loop."""
 
     def shards_of(self, node: str) -> tuple[int, ...]:
         """Return the shards on which a node runs."""
@@ -42,9 +42,9 @@ class NextRun:
         return self.layout is not None and repr(edge) in self.layout
 
     def channel(self, edge: Edge) -> str:
-        """Return the name under which the target of an edge knows it.
+        """Return the name by which the target node knows an edge: "source.port -> target.port".
 
-        Between shards, the target gets the items from a hidden receiving node, whose name is part of this one.
+        Between shards, the target gets the items from a hidden receiving node, which takes the place of the source.
         """
         if self.is_exchanged(edge):
             return f"{exchange_name(edge)}{RECEIVE}.out -> {edge.target!r}"
@@ -70,7 +70,7 @@ class NextRun:
         if has_keys(node):
             key_of = _itself
         elif self.plan is not None:
-            key_of = self.plan.divided.get(node.name)
+            key_of = self.plan.divided.get(node.name)  # the key by which the node's items are divided, if any
         if key_of is None or len(shards) == 1:
             return Deal(shards, lambda _: shards[0])
         if isinstance(node, JoiningNode):

@@ -1,6 +1,6 @@
 """Read the current state of all shards of a graph, and keep named copies of such a state in the store's database.
 
-A shard is a copy of the graph that handles some of the keys. The last checkpoints of all shards and the unread blocks
+A shard is a run of the graph that handles some of the keys. The last checkpoints of all shards and the unread blocks
 (items on their way between shards) fit together at any moment, if they are read in one transaction. So each function
 takes `db`, a transaction that is under way, and `log`, which knows the store and the graph's name.
 
@@ -26,10 +26,11 @@ def read_current(log: ShardLog, db: Database) -> WholeState:
     """Return the state that the shards have committed. Raises: StateError naming the damage."""
     head = _read_current_head(log, db)
     parts = {shard: log.store.read_in(db, shard_name(log.graph, shard), id_) for shard, id_ in head.commits.items()}
-    return WholeState(head, parts, "the state of its shards")
+    return WholeState(head, parts, "the state of its shards")  # the text names this state in messages
 
 
 def _read_current_head(log: ShardLog, db: Database) -> Head:
+    """Return the layout of the shards, the checkpoint id of each one's last commit, and the unread blocks."""
     record = log.record_in(db)
     if record is None:
         raise StateError(f"{log.graph}: the store does not say how its shards were divided; start without resume=")
@@ -52,7 +53,7 @@ def copy_current(log: ShardLog, db: Database, name: str, *, as_savepoint: bool =
         log.store.copy_in(db, shard_name(log.graph, shard), id_, stored_name(log.graph, name, shard))
     stored = head.as_checkpoint(stored_name(log.graph, name))
     if as_savepoint:
-        stored = as_head_of_workers(stored, head.shards)
+        stored = as_head_of_workers(stored, head.shards)  # marks it as a savepoint that is divided among shards
     log.store.write_in(db, stored)
 
 

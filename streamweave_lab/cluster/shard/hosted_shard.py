@@ -1,11 +1,13 @@
 """One shard in a worker: take it over, run it as the coordinator's orders say, and start it again after an outage.
 
-A shard is a `LocalRun` of the graph for a part of the keys. To take it over, a worker raises the shard's *epoch* in the
-store; from then on, the store refuses commits of older copies ("fencing"). Each epoch gets a new `LocalRun`, which
-continues from the shard's last commit.
+A shard is a `LocalRun` of the graph for a part of the keys, and a *commit* is one of its checkpoints. To take a shard
+over, a worker raises its *epoch* in the store; from then on, the store refuses commits of older copies ("fencing").
+Each epoch gets a new `LocalRun`, which continues from the shard's last commit. A `LocalRun` is *settled* when it has
+ended, and its final status is ready.
 
-The first start of a whole run has two phases. Every shard opens its nodes and waits at a gate. Only when all are
-prepared does the coordinator switch the store to the new run and set `orders.is_begun`, and the gates open.
+All shards together form the whole run, which has a `run_number`. Its first start has two phases. Every shard opens its
+nodes and waits at a gate. Only when all are prepared does the coordinator switch the store to the new run and set
+`orders.is_begun`, and the gates open.
 """
 
 from __future__ import annotations
@@ -48,7 +50,9 @@ T = TypeVar("T")
 _STARTS_WITHOUT_BACKOFF = 3
 """A shard that has not survived this many starts in a row waits before the next one."""
 _LONGEST_WAIT_SECONDS = 60.0
+"""The longest wait before a start, and at the gate for a silent coordinator."""
 _STALE_ORDERS_SECONDS = 5.0
+"""After this long without orders, what they say about the progress of other shards is ignored."""
 _RETRY_SECONDS = 1.0
 _SLICE_SECONDS = 0.006
 """The time slice of the event loop. It is longer than in a notebook's kernel, because no cell waits for this loop."""
@@ -61,7 +65,9 @@ class Host(Protocol):
     store: TransactionalStore
     """The store of the job, with the connections of this process."""
     reader: BlockReader
+    """Fetches the blocks of items that other shards have sent."""
     pacer: Pacer
+    """Decides when the shards commit."""
     orders: Orders
     config: Config | None
     """The configuration in the orders."""
@@ -90,6 +96,7 @@ class HostedShard:
         self._run_number = run_number
         self.number = number
         self._log = ShardLog(host.store, host.job.plan.graph.name)
+        """The graph's rows and commits in the store."""
         self.run: LocalRun | None = None
         self.is_moving = False
         """Whether it should suspend and leave this worker, so that another one can continue it."""
@@ -105,6 +112,7 @@ class HostedShard:
         self._stored_wanted: Wanted = "run"
         """The order that the store had at the last takeover. It counts until the coordinator's orders arrive."""
         self.settings = ShardConfig(host.job.config)
+        """Tracks which version of the configuration the shard has, and which it has refused."""
         self._ending: asyncio.Future[Any] | None = None
         """The drain or suspend that is under way."""
         self._gate: asyncio.Event | None = None
@@ -113,14 +121,14 @@ class HostedShard:
         """Set when there are new orders, or the run has ended."""
 
     def answer(self) -> ShardAnswer:
-        """Return the state of the shard. An end is reported only once it is final."""
+        """Return the state of the shard for the coordinator. An end is left out while the shard may start again."""
         run = self.run  # read once, because the shard's own thread may replace it
         status = self.last_status
         problem = self._problem
         checkpointer = None if run is None else run.checkpointer
         outage = next(checkpointer.waits(), None) if checkpointer else None  # a store or sink for which the run waits
         if self._gate is not None:
-            problem = outage or problem
+            problem = outage or problem  # a shard that waits at the gate has no status yet
         elif status is None and run is not None and (run.core.sources_open or outage):
             status = run.status()
             # After an end, the shard may start again. Events travel separately, and the coordinator knows the config.
@@ -161,7 +169,10 @@ class HostedShard:
     # --- Starting ---
 
     async def _take_over(self) -> tuple[ClusterRecord, ShardRecord] | None:
-        """Begin a new epoch. Return None if the shard has ended, or belongs to another worker or a later run."""
+        """Begin a new epoch, and return the store's rows of the whole run and of this shard.
+
+        Return None if the shard has ended, or belongs to another worker or a later run.
+        """
         shard_row = await self._call_store(self._log.shard, self.number)
         if shard_row is None or shard_row.run != self._run_number or shard_row.last_status is not None:
             return None
@@ -193,6 +204,7 @@ class HostedShard:
             return True
         shard_row = await self._call_store(self._log.shard, self.number)
         last_commit = first.checkpoint  # if `first.is_staged`, the coordinator has made it from an earlier run's state
+        # Predict the epoch that `_take_over` will give below.
         epoch = 1 if shard_row is None else shard_row.epoch + 2  # one for the new run, and one for the takeover
         self._gate = gate = asyncio.Event()
         confirmed_at = None if first.is_staged or shard_row is None else shard_row.committed_at
@@ -210,7 +222,7 @@ class HostedShard:
         record, taken_row = records
         opened_id = None if last_commit is None else last_commit.id
         is_outdated = not first.is_staged and taken_row.checkpoint != opened_id
-        if taken_row.epoch != epoch or is_outdated:  # a shard of the earlier run was still working
+        if taken_row.epoch != epoch or is_outdated:  # a shard of the earlier run was still working, so open anew
             self.run = self._gate = None
             opened.run.execution.stop()
             return await self._run_once(record, taken_row)
@@ -233,7 +245,8 @@ class HostedShard:
         """Run the shard in one epoch. Return whether to start it again."""
         last_commit = await self._call_store(self._log.last_commit, taken_row)
         self.settings.choose(record, self._host.orders, self._host.config)
-        return await self._supervise(self._open(taken_row.epoch, last_commit, None, taken_row.committed_at))
+        opened = self._open(taken_row.epoch, last_commit, gate=None, confirmed_at=taken_row.committed_at)
+        return await self._supervise(opened)
 
     def _open(
         self, epoch: int, last_commit: Checkpoint | None, gate: asyncio.Event | None, confirmed_at: float | None
@@ -276,7 +289,7 @@ class HostedShard:
     async def _supervise(self, opened: _OpenShard) -> bool:
         """Run an open shard as the orders say. Return whether to start it again."""
         run, writer, _, blocks = opened
-        self._host.reader.add(blocks, run.core)
+        self._host.reader.add(blocks, run.core)  # from now on it delivers the items that other shards send
         commits = asyncio.create_task(self._host.pacer.commit_for(*opened))
         try:
             while not run.settled:
@@ -294,6 +307,7 @@ class HostedShard:
 
     @property
     def _wanted(self) -> Wanted:
+        """What the shard should do: the coordinator's order, or the store's until one has come."""
         orders = self._host.orders
         has_orders = orders.number > 0
         # The store's "stop" is final. It may come from the next run, while the orders are those of a dead coordinator.
@@ -308,7 +322,7 @@ class HostedShard:
             run.execution.stop()
         elif self._ending is not None:
             if run.execution.draining is not None:
-                run.execution.draining.hurry(orders.seconds)
+                run.execution.draining.hurry(orders.seconds)  # shortens the time that is left for the drain
         elif wanted in ("drain", "suspend") or self.is_moving:
             self.is_moving = wanted not in ("drain", "suspend")  # the end of the whole run cancels a move
             end = run.drain if wanted == "drain" else run.suspend
@@ -322,7 +336,10 @@ class HostedShard:
             self.settings.follow(run, orders, self._host.config)
 
     async def _after_end(self, run: LocalRun, writer: ShardWriter, *, refused: bool) -> bool:
-        """Decide what the end of a run means for the shard. Return whether to start it again."""
+        """Decide what the end of a run means for the shard. Return whether to start it again.
+
+        `refused` says that the run has failed with a new configuration, and so starts again with the old one.
+        """
         last_checkpoint = run.execution.last_checkpoint
         status = run.status()
         error = None if run.failure is None else run.failure.error
@@ -334,7 +351,7 @@ class HostedShard:
         if is_outage(error) and error is not None:
             await self._report_and_wait(run.execution.error_shown(error), _RETRY_SECONDS)
             return True
-        if refused:  # it has failed with a new configuration, and starts again with the old one
+        if refused:
             return True
         if error is None:
             with suppress(StateError, TimeoutError):  # a stop must work while the store is away

@@ -33,12 +33,12 @@ class Place:
     """How many items the reader has returned since the split began, or was last listed again."""
 
     def snapshot(self) -> list[Any]:
-        """Return the place after the items that were sent, as [position, skip, is_over, the split's own state]."""
+        """Return the place after the items that were sent, as [position, skip, is_over, the split's counters]."""
         unsent = self.split.unsent()  # None if the buffer is empty
         if unsent is None:
             return [self.position, self.skip, self.is_over, self.split.marks()]
         chunk_start, sent_of_chunk = unsent
-        position, skipped, position_after = chunk_start  # as `add_chunk` has made it
+        position, skipped, position_after = chunk_start  # the tuple that `add_chunk` has put into the buffer
         skip = skipped + sent_of_chunk
         if skip and position_after is not None:  # the reader can name the exact position inside the chunk
             position, skip = position_after(skip), 0
@@ -50,7 +50,7 @@ class Place:
         `may_refuse` says whether the chunk may contain `Refused` entries, which stand for undecodable input.
         """
         split, items = self.split, chunk.items
-        if chunk.gap is not None:  # the items to skip are among those that are missing
+        if chunk.gap is not None:  # the server has lost items before this chunk, and those to skip are among them
             self.skip = 0
         skipped = min(self.skip, len(items))
         chunk_start = (self.position, skipped, chunk.position_after)

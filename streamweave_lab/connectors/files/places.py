@@ -63,7 +63,7 @@ class Content:
         self.estimated_records: float | None = None
         """About how many records it has, once its reader can tell."""
         self.added_columns: Mapping[str, Any] = {}
-        """Columns that each row gets unless it has them: the partitions of its folders, and its name."""
+        """Columns that each row gets unless it has them: those from folders such as `month=7`, and the file's name."""
         self.warn: Callable[[str, str], None] = warn_nobody
         """Gets the event and the message of each warning, such as a retry, in the thread that reads."""
         self.wants_data = False
@@ -175,6 +175,7 @@ class Pipe(Content):
         """Whether the pipe was found empty after `finish`."""
 
     def _read(self, file: IO[bytes], stop: Event, *, may_block: bool) -> Iterator[bytes]:
+        """Yield the raw chunks until the writer ends; with `follow`, until `finish` or `stop` is set."""
         final_reads_left = 2  # one empties the system's buffer, and the next shows whether the writer has more
         while final_reads_left and not self.was_emptied:
             _check_stop(stop)
@@ -186,12 +187,11 @@ class Pipe(Content):
                 self.was_emptied = not chunk
             if chunk:
                 yield chunk
-            elif chunk == b"":
+            elif chunk == b"":  # the writer has ended; None would mean that it is only silent
                 if is_finishing or not self._follow:
                     return
-                stop.wait(
-                    _POLL_MILLISECONDS / 1000
-                )  # the pipe stays open, because a writer fails while it has no reader
+                # Wait for the next writer. The pipe stays open, because a writer fails while there is no reader.
+                stop.wait(_POLL_MILLISECONDS / 1000)
         raise InterruptedError("the run takes in nothing new")
 
 

@@ -1,7 +1,7 @@
 """Cluster: asks Kafka about topics, offsets and consumer groups, and commits the offsets of a group.
 
-It gives the source Kafka blocking calls in the place of the AdminClient's futures. Each method raises AwayError if the
-cluster may only be unreachable for now, and ServerError if another try would not help. None creates a topic.
+The Kafka source uses it to make blocking calls, where the AdminClient returns futures. Each method raises AwayError if
+the cluster may only be unreachable for now, and ServerError if another try would not help. No method creates a topic.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class Cluster:
             return {}
         level = IsolationLevel.READ_COMMITTED
         futures = self._admin.list_offsets(spec_by_partition, isolation_level=level, request_timeout=_TIMEOUT_SECONDS)
-        # Without a topic's name, `wait_for` takes an unknown partition as temporary. A new one may not be known yet.
+        # A broker may not know a new partition yet. So `wait_for` gets no topic name, and raises AwayError for that.
         offsets = {
             (each.topic, each.partition): self._clients.wait_for(self._admin, future).offset
             for each, future in futures.items()

@@ -83,14 +83,14 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
     ) -> None:
         with needing("Redis", "redis"):
             import redis  # noqa: F401 - only to say at once that it is missing
-        # The base class does not know these two forms of `types`, which are as for CSV. They are handled below.
-        is_own_kind_of_types = field is None and (types == "text" or isinstance(types, Mapping))
+        # The base class does not know "text" or a mapping as `types`, so these are handled below.
+        has_csv_only_types = field is None and (types == "text" or isinstance(types, Mapping))
         super().__init__(
             name,
             server,
             config=config,
             format=format,
-            types=None if is_own_kind_of_types else types,
+            types=None if has_csv_only_types else types,
             envelope=envelope,
             max_bytes=max_bytes,
             on_gap=on_gap,
@@ -112,7 +112,7 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
             raise GraphError(f"{self!r}: {problem}")
         if types is list and field is None:
             raise GraphError(f"{self!r}: types=list is for the JSON in one field; add field=")
-        # If a field is the event time, it cannot stay text. And beside given types, the others are guessed.
+        # Guess the types if the user has given only some, or if a field is the event time and so cannot stay text.
         if field is None and (isinstance(types, Mapping) or (types is None and named_time_of(self.time))):
             self.types = "guess"
         self._types_by_use = types is None and self.types is None and field is None
@@ -158,7 +158,8 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
             read_time = time_function(self, "start", zone)
             seconds = read_time({"start": start})  # type: ignore[misc]  # for a field's name, it is never None
             if 0 <= seconds < _LATEST_SECONDS and not isinstance(start, bool):
-                milliseconds = floor(round(seconds * 1000, 3))
+                milliseconds = floor(round(seconds * 1000, 3))  # rounding first removes the float's error
+                # An id is (milliseconds, sequence number).
                 last_id_before = (milliseconds - 1, MAX_ID_PART) if milliseconds else BEGINNING
                 return last_id_before, False
         except (ValueError, TypeError) as error:
@@ -180,7 +181,8 @@ class Redis(MessageSource[T, RedisServer], GivesTexts):
         def origin(index: int) -> Origin:
             return Origin(stream, ids[index].decode(), time=seconds_of_id(ids[index]))
 
-        if ids:  # this estimate limits the next read; it rises at once, and falls only gradually
+        if ids:
+            # The estimated size of an entry limits the next read. It rises at once, and falls only gradually.
             self._decoder.usual_bytes = max(1, size // len(ids), self._decoder.usual_bytes // 8)
         if self.field is not None:
             return self._items_in_field(fields, self.field.encode(), origin)

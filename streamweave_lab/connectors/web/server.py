@@ -2,6 +2,8 @@
 
 Users may paste a whole URL with secrets in it. The validators move each secret part (login, query, a key in the path)
 out of `address` into a field of type SecretStr, so `address` is safe to show. `url()` puts them together again.
+
+A field that is declared with `live(default)` may be changed while a graph runs.
 """
 
 from __future__ import annotations

@@ -4,8 +4,11 @@ A barrier is a marker that all sources send between two batches, and that travel
 it has arrived on all inputs. The node then takes the new configuration or the snapshot that the barrier asks for, and
 passes it on. So the snapshots of one barrier are consistent with each other, and form a checkpoint.
 
-A `last` barrier ends the nodes that meet it. With `suspend` they keep their windows open for a later run. The results
-are reported to the core's host as the facts `BarrierMet` and `AllEnded`.
+A `last` barrier ends the nodes that meet it. With `suspend` they keep their windows open for a later run.
+
+`Core` is the scheduler, which gives turns to the nodes, and a runner is its wrapper around one node. The core reports
+to its host, the object that drives it, by queueing *facts* with `_add`. Those of barriers are `BarrierMet` and
+`AllEnded`.
 """
 
 from __future__ import annotations
@@ -39,7 +42,7 @@ class BarrierTracker(FactCollector):
         super().__init__(host)
         self._unended_nodes = node_count
         self.epoch = 0
-        """The number of the newest barrier that the sources have sent."""
+        """The number (epoch) of the newest barrier that the sources have sent."""
         self.awaited = Barrier(0)
         """The newest barrier that is not a last one."""
         self.missing: set[int] = set()
@@ -67,7 +70,7 @@ class BarrierTracker(FactCollector):
         Return its epoch, or None if every node has ended.
         """
         working = {runner.index for runner in self.runners if not runner.ended}
-        if not working or self.halted:
+        if not working or self.halted:  # `halted`: the run has failed or was stopped
             return None
         self.missing = working
         self.awaited = Barrier(self.epoch + 1, config=config, snapshot=snapshot)
@@ -89,6 +92,7 @@ class BarrierTracker(FactCollector):
 
     def end_unneeded_sources(self) -> None:
         """End the sources whose items only reach nodes that need no more."""
+        # Begin with the nodes at the ends of the graph that still want items.
         needed = {runner.index for runner in self.runners if not runner.out_channels and not runner.needs_no_more}
         for runner in reversed(self.runners):  # from the sinks upstream
             if not runner.needs_no_more and any(channel.receiver in needed for channel in runner.out_channels):
@@ -155,7 +159,7 @@ class BarrierTracker(FactCollector):
                 self._send_from(source, barrier)
         finally:
             self._in_turn = was_in_turn
-        self.mark_changed((1 << len(self.runners)) - 1)
+        self.mark_changed((1 << len(self.runners)) - 1)  # all nodes
 
     def _send_from(self, source: SourceRunner, barrier: Barrier) -> None:
         """Have one source send a barrier. If that raises, the run fails."""

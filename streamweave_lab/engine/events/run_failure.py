@@ -1,7 +1,8 @@
 """Describe why a run has failed: as the error that its callers get, and as its last events.
 
 `Execution.failed` calls both functions. In both, `node` is "" if no single node is to blame, and `item` is NO_ITEM if
-no single item is. Items and errors are shown only as far as the graph's `redact` option allows.
+no single item is. Items and errors are shown only as far as the graph's `redact` option allows. An event's `quotes` is
+the part of its message that comes from an error, which a log may leave out.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ def add_failure_events(run: Execution, node: str, item: Any, error: BaseExceptio
         return
     if item is not NO_ITEM and node in run.core.by_name:
         kind = kind_of_error(error, run.core.by_name[node].error_kinds)
-        run.events.examples.add_fatal(kind, Failure(node, item, error))
+        run.events.examples.add_fatal(kind, Failure(node, item, error))  # keeps the item as an example of this error
     error_text = run.error_shown(error)
     message = f"{node}: {error_text}"
     if run.failure.why:
@@ -62,6 +63,7 @@ def add_failure_events(run: Execution, node: str, item: Any, error: BaseExceptio
 
 
 def _item_text(graph: Graph, node: str, item: Any) -> str | None:
+    """Return the item as a message may show it; None if there is no item."""
     if item is NO_ITEM:
         return None
     if graph.redact is show_item:  # nothing is redacted

@@ -60,6 +60,7 @@ def _cell_name(file: str) -> str | None:
 def own_line_of(thread: int, node: Node | None) -> str | None:
     """Return the user's line at which a thread stands, as "shop.py, line 12, in price"; None if it is at none."""
     owners = Owners(owner_rules_for(node))
+    # The spot is the innermost line of the user's code on the thread's stack.
     spot = owners.spot_of(stack_of(sys._current_frames().get(thread)), is_running=False)
     if spot.code is None:
         return None
@@ -79,7 +80,11 @@ def is_library(file: str) -> bool:
 
 
 def owner_rules_for(node: Node | None) -> OwnerRules:
-    """Return whose code is where. An installed package is the user's if the node's class or functions are from it."""
+    """Return pairs of a prefix of file names, and whose code such files are.
+
+    PACKAGE is this package, and SCHEDULER the part of it and of asyncio that calls the nodes. An installed package is
+    a LIBRARY, but counts as the USER's if the node's class or functions are from it.
+    """
     installed = [*site.getsitepackages(), site.getusersitepackages()]
     installed += [folder for folder in sys.path if Path(folder).name in ("site-packages", "dist-packages")]
     library_folders = {sysconfig.get_path("stdlib"), str(Path(os.__file__).parent), *installed}

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 MAX_SECONDS = 60
 _MAX_CHARACTERS = 200
-"""Of each text in a profile."""
+"""Each text in a profile is cut to this length."""
 _COMPREHENSIONS = re.compile(r"(\.<locals>)?\.<(listcomp|setcomp|dictcomp|genexpr)>")
 """The part of a qualified name that a comprehension adds. Its time is shown under the function around it."""
 
@@ -45,7 +45,7 @@ class ProfileQuestion(NodeQuestion[Profile]):
             )
 
     def duration(self) -> float:
-        """Return the seconds of the profile."""
+        """Return how long the answer takes, so that the caller waits long enough."""
         return self.seconds
 
     async def answer(self, run: Execution) -> Profile:
@@ -71,7 +71,7 @@ class ProfileQuestion(NodeQuestion[Profile]):
         ]
         divisor = measured.seconds or 1.0
         busy_share = measured.busy / divisor
-        loop_share = min(1, measured.on_loop / divisor)
+        loop_share = min(1, measured.on_loop / divisor)  # the time in which the node computed on the event loop
         summary_if_empty = (
             f"{self.node} did too little in {measured.seconds:.1f} s to be measured: "
             "it had few items or none, or no room for its results."
@@ -83,7 +83,7 @@ class ProfileQuestion(NodeQuestion[Profile]):
         return joined_profile(list(parts.values()))
 
     def without_nodes(self, status: Status) -> Profile:
-        """Say that the run has ended."""
+        """Answer for an ended run, of which only the Status is left."""
         return self._empty_profile("the run has ended; profile it while it runs")
 
     def _empty_profile(self, why: str) -> Profile:
@@ -111,7 +111,7 @@ def _profile_lines(run: Execution, times: Iterable[SpotTime], *, waits: bool) ->
             line=spot.line,
             function=safe_text(function),
             text=safe_text(source_line),
-            calls=safe_text(_public_name(spot.calls)),
+            calls=safe_text(_public_name(spot.calls)),  # the library function that the line was calling
             waits=waits,
             seconds=seconds,
             is_exact=is_exact,

@@ -37,7 +37,7 @@ class Proposal:
 
 @dataclass(frozen=True)
 class Applied:
-    """The nodes have a proposal, or will get it. Its version number is used up, even if a worker refuses it later."""
+    """The nodes have taken a proposal, or will. Its version number is used up, even if a worker later refuses it."""
 
     epoch: int | None = None
     """None on workers, where each copy of the graph counts its own epochs."""
@@ -66,7 +66,7 @@ class ConfigTarget(Protocol):
         """Return why a part of the run cannot work with the last proposal, while other parts may have taken it."""
 
     def failure(self) -> str:
-        """Describe a failed run without the text of the error, which may quote an item: journals keep this."""
+        """Describe a failed run. The text is stored, so it leaves out the error's message, which may quote an item."""
 
     def tell(self, event: str, message: str, level: str = "info") -> None:
         """Add an event to the run."""
@@ -94,14 +94,14 @@ class BarrierTarget:
         If the barrier is stuck behind a user's function that hangs, this returns earlier, with a note that says so.
         """
         run = self._run
-        # `held` gets the lock that allows one barrier at a time. A barrier that is stuck takes it over from this block.
+        # `held` gets the lock that allows one barrier at a time. If the barrier gets stuck, `met_unless_hanging` moves
+        # the lock to a background task, which releases it later.
         async with AsyncExitStack() as held:
             hang = await acquire_barrier_lock(run, held, insists=proposal.undoes_harm)
             if hang is not None:
                 return Refused((hang.sentence,))
-            await held.enter_async_context(
-                run.barrier_pending_for("configuration")
-            )  # so that the status names the barrier
+            # This makes the status say what the barrier is for.
+            await held.enter_async_context(run.barrier_pending_for("configuration"))
             if reasons := tuple(why_not_now(run.config, run.lifecycle.state)):
                 return Refused(reasons)
             barrier = run.send_barrier(config=proposal.config)

@@ -11,13 +11,10 @@ import types
 import typing
 from collections.abc import Callable
 from inspect import isabstract
-from typing import TYPE_CHECKING, Any, Literal, NewType, get_args, get_origin
+from typing import Any, Literal, NewType, get_args, get_origin
 
 from streamweave_lab.graph.checks.port_types import item_type
 from streamweave_lab.graph.port import Edge
-
-if TYPE_CHECKING:
-    pass
 
 
 def type_problem(edge: Edge) -> str | None:

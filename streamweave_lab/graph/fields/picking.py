@@ -57,7 +57,7 @@ def predicate_of(owner: object, argument: str, pick: Callable[..., Any] | str) -
         )
     function = picker(owner, argument, pick, needed=True)
     expression = expression_of(function)
-    return function if expression is None else expression._condition  # it gives True, False or None
+    return function if expression is None else expression._condition  # its form that gives True, False or None
 
 
 def is_named(pick: object) -> bool:
@@ -81,6 +81,7 @@ def names_of(f: object) -> tuple[str, ...] | None:
     expression = expression_of(f)
     if expression is None:
         return None
+    # An expression is a tree of a `symbol` and `operands`. The first operand of a "field" is its name.
     parts = expression.operands if expression.symbol == "tuple" else (expression,)
     return tuple(part.operands[0] for part in parts) if all(part.symbol == "field" for part in parts) else None
 

@@ -39,6 +39,7 @@ def with_parameters(notebook: dict[str, Any], parameters: Mapping[str, str]) -> 
 
 
 def _filled_in(source: str, values: Mapping[str, str]) -> str:
+    """Replace each `name = ""` at the start of a line by an assignment of the value for that name."""
     return re.sub(rf'(?m)^({"|".join(values)}) = ""', lambda found: f"{found[1]} = {values[found[1]]!r}", source)
 
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class QuestionService:
-    """Asks the run for the page. It does not keep the run alive, so an ended run answers while its user keeps it."""
+    """Passes questions on to a run, which it holds weakly. An ended run answers as long as the user keeps it."""
 
     verbs = frozenset({"question"})
 

@@ -78,7 +78,7 @@ class SinkWidget(BaseWidget):
         on_successor(origin.run(), self._on_successor)
         if run is not None:
             run.on_end(self._wake)
-        elif not finished:
+        elif not finished:  # the run is gone, but its last rows are still to be read
             self._wake()
 
     # --- What a subclass provides ---
@@ -119,7 +119,8 @@ class SinkWidget(BaseWidget):
     def _explain_read_error(self, error: Exception) -> str:
         """Return why the rows that are shown are not the newest."""
         run = self._origin.run()
-        if self._origin.remote is None or not isinstance(error, RemoteError | NotHereError):
+        is_in_this_process = self._origin.remote is None
+        if is_in_this_process or not isinstance(error, RemoteError | NotHereError):
             return f"The rows cannot be read: {self._safe_error_text(error)}"
         if not isinstance(error, UnreachableError) or getattr(run, "detached", False):
             return f"The rows cannot be read: {error}."
@@ -152,7 +153,7 @@ class SinkWidget(BaseWidget):
 
     def _keep_pictures_of_boxes(self) -> None:
         """Register a picture for each HBox or VBox around this widget: a cell's output knows only the outermost."""
-        if self._metadata:
+        if self._metadata:  # only in a kernel
             for widget in list(getattr(ipywidgets.widgets.widget, "_instances", {}).values()):
                 if isinstance(widget, ipywidgets.Box) and self in _sink_widgets_in(widget):
                     add_widget(widget, _picture_of_box)
@@ -179,7 +180,7 @@ class SinkWidget(BaseWidget):
             self._successor = None
         if run is not None:
             self._switch_to(run[self._name])
-            self.send({"stale": True})  # views that were told of the end no longer ask
+            self.send({"stale": True})  # makes the views ask again; they stopped when the earlier run ended
 
     def _wake(self) -> None:
         """End the thread's pause, or start the thread."""

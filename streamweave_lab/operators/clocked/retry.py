@@ -8,6 +8,9 @@ attempt takes one of two paths:
   `_end_attempt`. The engine begins first attempts itself, and `woken` asks it to begin later ones.
 
 Both paths pass failures to `_try_later`.
+
+From the base classes come `_logic` (the user's function, with the configuration bound), `_checked_logic` (the same, but
+it raises NotAwaitedError for a coroutine), and `_alarm`, which has `woken` called when the next item is due.
 """
 
 from __future__ import annotations
@@ -53,9 +56,9 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
     Raises: GraphError if a number is out of range, or `errors` is not an exception class or a tuple of them.
     """
 
-    one_value = True
+    one_value = True  # `f` gives one result, so generator functions are refused
     ordered = False
-    spread = "anywhere"
+    spread = "anywhere"  # on workers, any shard may take any item
 
     def __init__(
         self,
@@ -118,7 +121,7 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
             super().woken(now)
             return
         runner: Any = self._outbox  # the part of the engine that awaits this node's calls
-        due_items = self._take_due(self._alarm.woken(now))
+        due_items = self._take_due(self._alarm.woken(now))  # lazy, so items without room stay in the heap
         for item, time, attempts_made in islice(due_items, runner.room()):
             self._earliest.add(time)  # its event time holds later nodes back until the attempt has ended
             attempt = runner.begin_attempt(item, time)
@@ -128,7 +131,7 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
     def _end_attempt(self, attempt: object, item: Any, time: float | None, error: BaseException | None) -> bool:
         """Note the outcome of an awaited attempt, and return whether the item stays for another."""
         if attempts_made := self._in_flight.pop(attempt, 0):
-            self._earliest.remove(time)
+            self._earliest.remove(time)  # `woken` has added it; first attempts are not in `_in_flight`
         return error is not None and self._try_later(item, time, attempts_made + 1, error)
 
     def _release(self, item: Any, time: float | None, attempts_made: int) -> None:

@@ -53,7 +53,7 @@ class Merge(Step[T, T], HoldingNode):
 
     def __init__(self, name: str, *, every: Duration = 1.0, hold: int = 1_000_000) -> None:
         super().__init__(name)
-        self._advance_every(every, hold)
+        self._advance_every(every, hold)  # checks both, and keeps `hold` as `_hold`
 
     def opened(self) -> None:
         """Start without items."""
@@ -77,6 +77,7 @@ class Merge(Step[T, T], HoldingNode):
         self.holds = len(waiting)
 
     def _advance_to(self, reached: float) -> None:
+        """Send the items before the event time `reached`, if there are any."""
         if self._waiting and self._waiting[0][0] < reached:
             do_in_turns(self, self._sending(reached))
 
@@ -160,13 +161,14 @@ class Zip(Node, Outlet[P], Generic[L, R, P]):
         """Start without items."""
         self._waiting = {"left": TimedQueue(), "right": TimedQueue()}
         self._ended: set[str] = set()
+        # With `flat=True`, this turns pairs into rows. It gets the suffix of each side's columns, and no keys.
         self._flat_rows = FlatRows(self, {"left": "", "right": "_right"}, {}) if self._flat else None
         self.holds = 0
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Pair the items with waiting ones of the other side. The rest of them wait."""
         if self._flat_rows:
-            batch = self._flat_rows.with_fields(port, batch)
+            batch = self._flat_rows.with_fields(port, batch)  # rejects the items that have no fields
         other_port = "right" if port == "left" else "left"
         own_queue = self._waiting[port]
         other_queue = self._waiting[other_port]

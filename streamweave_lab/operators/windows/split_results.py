@@ -23,6 +23,7 @@ def warn_of_split_result(node: Node, size: Size, first_time: float, earlier_fron
     if not (isfinite(first_time) and isfinite(earlier_frontier)):
         return
     time = max(first_time, earlier_frontier)  # windows that had ended by that frontier were complete
+    # Find the start of the earliest window that contains `time`.
     if isinstance(size, Sliding):
         _, earliest_end = size.ends_around(time)
         earliest_start = earliest_end - size.seconds

@@ -23,9 +23,8 @@ _QUOTES_AND_BACKSLASH = frozenset("\"'\\")
 
 def command(program: str, arguments: list[str]) -> str:
     """Return the value of ExecStart= that runs `program`, an absolute path, with these arguments."""
-    if _QUOTES_AND_BACKSLASH & set(
-        program
-    ):  # systemd refuses these characters in a program's path, even if they are escaped
+    # systemd refuses these characters in a program's path, even if they are escaped, but accepts them in an argument.
+    if _QUOTES_AND_BACKSLASH & set(program):
         return " ".join(["/usr/bin/env", *map(_argument, [program, *arguments])])
     return " ".join([_quoted(escape_specifiers(program)), *map(_argument, arguments)])
 
@@ -70,6 +69,7 @@ def _quoted(text: str) -> str:
 
 
 def _escaped(character: str) -> str:
+    """Return a control character or an undecodable byte as a hexadecimal escape, and any other as it is."""
     if _is_undecodable_byte(character):
         return f"\\x{ord(character) & 0xFF:02x}"
     if _is_control(character) and character != STATE_FOLDER:

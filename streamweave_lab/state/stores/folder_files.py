@@ -3,6 +3,8 @@
 After a crash, a half-written or half-deleted folder must never pass for a complete one. `Files` is the protocol, and
 there are two ways to keep that promise. `LocalFiles` writes a temporary folder and renames it in one step.
 `RemoteFiles`, for S3 and the like, cannot: it writes one marker file last and deletes it first.
+
+`patiently(function, *arguments)` makes a call, and on Windows repeats it while another program has the file open.
 """
 
 from __future__ import annotations
@@ -124,7 +126,7 @@ class LocalFiles:
         with suppress(FileNotFoundError):  # another process has pruned it
             patiently((self.base / folder).rename, gone)
             shutil.rmtree(gone, ignore_errors=True)
-        if "/" in folder:
+        if "/" in folder:  # its parent is not the base; `rmdir` removes that only if it is empty
             with suppress(OSError):
                 (self.base / folder).parent.rmdir()
 
@@ -196,7 +198,7 @@ class RemoteFiles:
         """Return whether there is such a file."""
         with suppress(FileNotFoundError), _as_os_error():
             self._files.invalidate_cache(str(self._base / path))
-            self._files.info(str(self._base / path))  # `exists` takes every failure for a no
+            self._files.info(str(self._base / path))  # fsspec's own `exists` takes every failure for a no
             return True
         return False
 

@@ -48,7 +48,7 @@ class SmallFiles(Protocol):
 class RemoteLease(Lease):
     """A lease in the file `name`. A thread renews it while the run is alive or still writes.
 
-    `what` names the store in messages, and `write` is the store's method. `withdraw` deletes a checkpoint that was
+    `what` names the store in messages, and `write` saves a checkpoint. `withdraw` deletes a checkpoint that was
     written while the lease went to another run. `alive` returns whether the run still runs.
     """
 
@@ -68,13 +68,14 @@ class RemoteLease(Lease):
         self._withdraw = withdraw
         self._is_released = Event()
         self._file_lock = Lock()
+        """Keeps a renewal from writing the file again after its release."""
 
     def __del__(self) -> None:
-        self._is_released.set()
+        self._is_released.set()  # ends the renewing thread
 
     def leave(self) -> None:
         """Release the lease, in a thread: the network may take time that an event loop does not have."""
-        self._has_left = True
+        self._has_left = True  # at once, although the base class sets it too
         Thread(target=super().leave, name=f"releasing the store of {self.graph}").start()
 
     def _take(self) -> None:
@@ -101,6 +102,7 @@ class RemoteLease(Lease):
 
     def _is_alive(self, other: LeaseOwner) -> bool:
         """Return whether the owner in the file still has the lease. On this machine, that can be known at once."""
+        # An owner's `process` is its pid namespace and start time, and `seen` is its last sign of life.
         namespace = _namespace(self.me)  # "" if the system does not tell
         if namespace and other.host == self.me.host and _namespace(other) == namespace:
             if other.pid == os.getpid() and other.process == self.me.process:
@@ -138,7 +140,7 @@ class RemoteLease(Lease):
     def _renew_once(self) -> bool:
         """Show a sign of life, also during a long write. Return False if the lease is not this run's any more."""
         if not self._alive():
-            super().leave()  # not in another thread: this is one already
+            super().leave()  # our own `leave` would start a thread, but this is a background thread already
         with self._file_lock:
             if self._is_released.is_set():
                 return False

@@ -27,10 +27,11 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 SAMPLED_FILES = 16
-"""How many files of a folder every shard samples before it reads, so that all shards detect the same format."""
+"""How many files of a folder each shard (a parallel copy of the graph) samples, so that all detect the same format."""
 _PEER_POLL_SECONDS = 0.05
 """After how many seconds a shard that is far ahead asks the others again."""
 _BLOCKING_WAITS = 20
+"""How many times `result_of` blocks for a millisecond before it only polls."""
 
 
 class Reader:
@@ -55,11 +56,12 @@ class Reader:
         return content
 
     def _find(self) -> Listing:
+        """List the files that the source's path names now."""
         return self._files.find(self._stop, self._findings.warn)
 
     @property
     def detected_format(self) -> dict[str, str]:
-        """The findings about the file that was read last."""
+        """What was detected about the format of the file that was read last."""
         return {}
 
     def prepare(self) -> Steps[None]:
@@ -72,6 +74,7 @@ class Reader:
             peer_progress = self._splits.read_peer_progress()
             self._splits.update_watermarks(peer_progress, self._node.clock.now())
             yield from self._splits.read_and_merge()
+            # `is_waiting` means that there are items, but all are too far ahead in event time.
             if not self._splits.is_waiting:
                 return
             yield _PEER_POLL_SECONDS

@@ -91,6 +91,7 @@ class _LinesParser(GuessingParser[str]):
     wants_data = False  # the lines of a web page may be just what the user wants
 
     def parse(self, text: str, line: int) -> list[Any]:
+        """Split a block of whole lines. With `added` columns, such as the file's name, each line becomes a dict."""
         lines = text.replace("\r\n", "\n")[:-1].split("\n")
         return [with_added({"line": each}, self.added) for each in lines] if self.added else lines
 
@@ -141,6 +142,7 @@ class JSONLines(FileSource[Value]):
         if types is not list:
             check_types(self, types)
         self._types = types
+        # This tells the base class to sample the first files, because the format of one may depend on the others.
         self._samples_first_files = has_defaults(types)
         self.date_format = date_format
         if isinstance(types, type):
@@ -272,11 +274,12 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         self._csv_options = CSVOptions(
             given_dialect, header_options._replace(columns=self.columns), types, spelling, given_types
         )
-        self._samples_first_files = True  # also the header and the escape may come from another file
-        _declare_items(self, dict[str, Any] if types == "guess" else types or dict[str, str])
+        self._samples_first_files = True  # besides the types, the header and the escape may come from another file
+        row_type = dict[str, Any] if types == "guess" else types or dict[str, str]
+        _declare_items(self, row_type)
 
     def _new_parser(self) -> TextParser[Row]:
-        wanted = self._columns_wanted
+        wanted = self._columns_wanted  # set by the engine if later nodes take batches as columns; else None
         uses = self._uses.with_time(self.time)  # how the graph uses each column
         options = self._csv_options
         options = options._replace(named={*uses.by_name, *(options.given_types or ())})
@@ -292,10 +295,10 @@ class CSV(FileSource[Row], GivesColumns, GivesTexts):
         kinds = options.given_types or {}
         if isinstance(options.types, type):
             kinds = {field.name: field.kind for field in fields_of(options.types)}
-        return bare(kinds.get(name))[0] is str
+        return bare(kinds.get(name))[0] is str  # `bare` unwraps annotations such as `str | None`
 
     def _why_rows(self, wanted: Wanted) -> str | None:
-        """Return why this source must send rows although the graph wants columns; None if it can send columns."""
+        """Return why this source must send rows although the graph wants batches as columns; None if it need not."""
         if self._files.is_pipe:
             return "it reads a pipe"
         if wanted.becomes_rows:
@@ -313,7 +316,7 @@ def _declare_items(source: FileSource[Any], kind: Any) -> None:
 def _dialect_problem(dialect: dict[str, Any]) -> str | None:
     """Return what is wrong with the delimiter, quote and escape that the user gave; None if nothing is."""
     characters = {option: character for option, character in dialect.items() if option != "skip_spaces"}
-    in_effect = list(({"quote": '"'} | characters).values())
+    in_effect = list(({"quote": '"'} | characters).values())  # with the default quote
     for option, character in characters.items():
         if (
             not isinstance(character, str)

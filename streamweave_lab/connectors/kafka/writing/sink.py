@@ -61,7 +61,8 @@ class KafkaTopic(MessageSink[KafkaServer]):
     """
 
     _server_type = KafkaServer  # the base class turns an address into this
-    _has_place_for = ("keys", "headers", "tombstones")  # of a Message, so the base class warns of no loss
+    # Kafka can carry these parts of a Message, so the base class does not warn that they are lost.
+    _has_place_for = ("keys", "headers", "tombstones")
     _next_renewal_check = inf
     """When to check next; inf if there is no count to renew."""
 
@@ -122,7 +123,7 @@ class KafkaTopic(MessageSink[KafkaServer]):
         super().woken(now)
         if now >= self._next_renewal_check:
             self._schedule_renewal_check()
-            if self._is_commit_due():  # this asks the destination
+            if self._is_commit_due():  # the destination says whether its count must be renewed
                 self.ask_for_checkpoint()
 
     def _schedule_renewal_check(self) -> None:

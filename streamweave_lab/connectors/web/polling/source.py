@@ -35,7 +35,10 @@ T = TypeVar("T")
 
 @dataclass
 class PollingState:
-    """The state that outlives a reader. If a poll began anew after each 429, one with many pages might never end."""
+    """The state that outlives a reader.
+
+    A poll is one pass over all pages. If it began anew after each HTTP 429, one with many pages might never end.
+    """
 
     position: Any = None
     """The last position that a reader has given to the engine: the cursor, and the digests of sent rows."""
@@ -68,8 +71,8 @@ class HTTP(MessageSource[T, WebServer]):
     The API may also give rows whose cursor is not above the highest so far:
 
     - A new row is sent.
-    - A changed row that still has the highest cursor is sent again. With `key`, once a row has changed in two polls in
-      a row, a change is sent only when two polls have had it.
+    - A changed row that still has the highest cursor is sent again. With `key`, once a row has changed in two
+      consecutive polls, a further change is sent only when two polls have returned it.
     - A changed row below the highest cursor is skipped, with one warning `source.gap`; without a warning if `key` is
       the cursor. To get each change, name the changing fields in `key` too.
     - If there are more rows than before among those that are no longer remembered, they are skipped, with one warning.
@@ -144,6 +147,7 @@ class HTTP(MessageSource[T, WebServer]):
         super().opened()
 
     def _seconds_between_turns(self) -> float:
+        """Return the pause between two polls, so that a run does not take it for unusual silence."""
         return self.every
 
     def splits(self) -> list[str]:

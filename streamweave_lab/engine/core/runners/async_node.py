@@ -9,6 +9,9 @@ must not overtake items, so they wait in `slots` too. After a barrier nothing is
 exception is a checkpoint at a node without state: new calls begin meanwhile, so that frequent checkpoints do not leave
 the workers idle, and only their results wait.
 
+A `_Slot` is an entry of that queue. In the names `slot_count` and `slots_used`, however, a slot is one of the
+`concurrency` places for a call.
+
 The base class `NodeRunner` reads the inputs in `step`, gives each batch to `process`, and acts on marks in `mark`. The
 scheduler calls `assess` and `can_run` to decide who gets a turn. Admission, which rations the sources, reads
 `unfinished`, `done`, `latency` and `under_way`.
@@ -64,6 +67,7 @@ class _Slot:
         """The task that awaits its call now."""
 
     def suspects(self) -> list[Any]:
+        """Return the items to blame if the call hangs."""
         return [self.item]
 
 
@@ -96,13 +100,14 @@ class AsyncRunner(NodeRunner):
         self._in_use = 0
         """How many workers count as busy since `_work_since`."""
         self._work_since = 0.0
-        self.process = self.hand_out
+        self.process = self.hand_out  # the base class calls `process` with each batch
         self._finished_slots: list[_Slot] = []
         """Slots whose calls have ended since results were last sent."""
         self._sleeping: deque[asyncio.Future[None]] = deque()
         """A future for each worker that waits for an item."""
         self.workers: list[asyncio.Task[None]] = []
         self.calls = CallWatch(core, self, self._calls_under_way, self._time_out)
+        """Watches the calls for hangs and timeouts."""
 
     def assess(self) -> Activity:
         """Return BUSY while something is in flight, BLOCKED while results wait for room."""
@@ -119,7 +124,7 @@ class AsyncRunner(NodeRunner):
 
     @property
     def slots_used(self) -> int:
-        """How many slots have an item. All count if results that wait for an earlier one keep new items out."""
+        """How many workers have an item. All count if results that wait for an earlier one keep new items out."""
         used = self.in_flight + len(self.todo)
         if used >= self.slot_count or (used and self.room() <= 0):
             return self.slot_count
@@ -127,7 +132,7 @@ class AsyncRunner(NodeRunner):
 
     @property
     def unfinished(self) -> int:
-        """Items in calls, or waiting for a slot."""
+        """Items in calls, or waiting for a worker."""
         return self.in_flight + len(self.todo)
 
     @property
@@ -141,11 +146,11 @@ class AsyncRunner(NodeRunner):
 
     def under_way(self, since: float) -> int:
         """Return how many items in `slots` were taken in at the time `since` or later."""
-        overdue = takewhile(lambda slot: slot.came < since, self.slots)
-        return len(self.slots) - self._free_marks - sum(slot.mark is None for slot in overdue)
+        earlier = takewhile(lambda slot: slot.came < since, self.slots)
+        return len(self.slots) - self._free_marks - sum(slot.mark is None for slot in earlier)
 
     def account_work(self, now: float) -> None:
-        """Account for the time in which the workers had items, by the share of the slots that were in use.
+        """Account for the time in which the workers had items, by the share of the workers that were in use.
 
         Time in which the run is paused or results have no room does not count.
         """
@@ -162,11 +167,13 @@ class AsyncRunner(NodeRunner):
 
     def can_run(self) -> bool:
         """Return whether a result can leave or an item can be taken in."""
-        if any(channel.waiting for channel in self.out_channels):
+        if any(channel.waiting for channel in self.out_channels):  # earlier output has found no room yet
             return self._can_flush_waiting()
+        # A node is `finished` once it has sent its last barrier, and `ended` once no output waits for room.
         return not self.ended and (self.finished or (self._can_step() and self.has_room()))
 
     def _can_step(self) -> bool:
+        """Return whether there are results to send, or input that may be taken in."""
         return self._has_results() or (self.room() > 0 and not self._waits_for_barrier and super().has_input())
 
     def has_input(self) -> bool:
@@ -179,7 +186,7 @@ class AsyncRunner(NodeRunner):
         return self.in_slots() + super().holds
 
     def in_slots(self) -> int:
-        """Return how many items were taken in and neither left nor wait for room. From any thread."""
+        """Return how many items in `slots` are still to be handled or sent. Any thread may call this."""
         items = [slot for slot in tuple(self.slots) if slot.mark is None]
         if "out" in self.outs:
             return len(items)
@@ -195,7 +202,7 @@ class AsyncRunner(NodeRunner):
         if self._has_results():
             self._send_results()
             return 0
-        self.limit = self.room()
+        self.limit = self.room()  # the most items that the base class takes in this turn
         return super().step()
 
     def room(self) -> int:
@@ -230,6 +237,7 @@ class AsyncRunner(NodeRunner):
 
     def _may_work_past(self, barrier: Barrier) -> bool:
         """Return whether new calls may begin while this barrier waits: a checkpoint at a node without state."""
+        # `batch_size` is None unless the size of batches is fixed.
         if barrier.last or barrier.config is not None or self.core.batch_size is not None:
             return False
         return len(self.ins) == 1 and type(self.node) in (Map, MapAsync, ForEach)  # subclasses may have state
@@ -294,6 +302,7 @@ class AsyncRunner(NodeRunner):
         worker: Any = asyncio.current_task()
         self.core.clean_ups.begin_task(self.node.name)
         while not self._cancelled:
+            # `reopening` is set while the node is closed for a restart.
             while not todo or self.core.paused or self.reopening is not None:
                 sleeper = loop.create_future()
                 self._sleeping.append(sleeper)
@@ -312,6 +321,7 @@ class AsyncRunner(NodeRunner):
                 if self._cancelled:
                     raise
                 own_cancellations = 1 if slot.is_timed_out else 0
+                # A timeout cancels the worker once. Any further cancellation has come from elsewhere.
                 if worker.cancelling() > own_cancellations and is_loop_ending():
                     self.core.fail_cancelled(self.node.name, error, loop_is_closing=True)
                     raise
@@ -351,11 +361,12 @@ class AsyncRunner(NodeRunner):
         self.core.host.call_at(self.core.clock.now() + _GRACE_SECONDS, partial(self._abandon, slot))
 
     def _abandon(self, slot: _Slot) -> None:
-        """Go on without a call that ignores its cancellation."""
+        """Go on without a call that ignores its cancellation, unless too many such calls are still running."""
         if not slot.done and len(self.workers) < self.slot_count + MOST_ABANDONED:
             self._give_up(slot, None)
 
     def _leave_after_timeout(self, slot: _Slot, worker: asyncio.Task[None], failure: BaseException | None) -> None:
+        """Remove a worker whose call has timed out, and fail its item unless `_abandon` has done that."""
         if worker in self.workers:
             self.workers.remove(worker)
         if not slot.done:
@@ -382,6 +393,7 @@ class AsyncRunner(NodeRunner):
     # Sending results
 
     def _has_results(self) -> bool:
+        """Return whether a result or a mark can leave."""
         if not self.slots:
             return False
         return self.slots[0].done or (not self.node.ordered and bool(self._finished_slots))
@@ -407,7 +419,7 @@ class AsyncRunner(NodeRunner):
         while slots and (waiting := slots[0].mark) is not None:
             if self._is_free_mark(slots.popleft()):
                 self._free_marks -= 1
-            self.marking = True
+            self.marking = True  # tells the base class that a failure now must end the run
             try:
                 super().mark(*waiting)
             finally:
@@ -416,6 +428,7 @@ class AsyncRunner(NodeRunner):
             self.marking = False
 
     def _barrier_has_passed(self) -> None:
+        """Take items in again unless another barrier waits, and release the results that were held back for it."""
         self._waits_for_barrier = any(isinstance(slot.mark[1], Barrier) for slot in self.slots if slot.mark)
         self._before_checkpoint = None
         self._finished_slots = self._finished_early

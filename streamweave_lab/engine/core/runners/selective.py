@@ -32,6 +32,7 @@ class SelectiveRunner(NodeRunner):
 
     def has_input(self) -> bool:
         """Return whether the node would accept an entry now."""
+        # `wakeup_due`: the node needs a turn anyway, as for a timer.
         return self.wakeup_due or any(map(self._would_take, self.ins))
 
     def mark(self, channel: Channel, mark: Watermark | Barrier) -> None:
@@ -40,7 +41,7 @@ class SelectiveRunner(NodeRunner):
         others = (other for other in self.ins if other.port == channel.port and other is not channel)
         if ends and all(other.ended for other in others):
             self.node.ended(channel.port)
-            self.node.flush()
+            self.node.flush()  # sends what `ended` has emitted
         super().mark(channel, mark)
 
     def meet(self, barrier: Barrier) -> None:
@@ -61,7 +62,7 @@ class SelectiveRunner(NodeRunner):
 
     def _would_take(self, channel: Channel) -> bool:
         """Return whether the entry at the head of this input can be taken now. Only batches can be refused."""
-        if not channel.queue or channel.held:
+        if not channel.queue or channel.held:  # an input is held after a barrier, until the others have it too
             return False
         return not isinstance(channel.queue[0], Batch) or self._must_take() or self.node.accepts(channel.port)
 

@@ -33,16 +33,16 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.core.runners.node import NodeRunner
 
 _EQUAL_ANYWAY = (tuple, str, int, float)
-"""Named tuples and enums of texts or numbers are compared by their values."""
+"""Subclasses of these, such as named tuples and some enums, compare by value. So their versions do no harm."""
 
 _REPORTED: WeakKeyDictionary[Turns, set[tuple[str, str]]] = WeakKeyDictionary()
 """By run: the module and name of each class of which it has warned."""
 
 
 def fitted_to_the_items(runner: NodeRunner, state: Any) -> Any:
-    """Return a saved state with the classes that the node's items will have.
+    """Return a saved state, converted to the versions of its classes that the node's items will have.
 
-    That is known if the code and the data before the node have only one version of a class. Otherwise the run warns
+    A version is known if the node and those upstream use only one, in their code and data. In any case, the run warns
     when an item comes with another version than the state has.
     """
     saved = {cls for cls in classes_in([state]) if has_other_versions(cls)}
@@ -58,7 +58,7 @@ def fitted_to_the_items(runner: NodeRunner, state: Any) -> Any:
     if _may_have_keys(runner.node):
         watched = [cls for cls in saved if not issubclass(cls, _EQUAL_ANYWAY)]
         if watched:
-            runner.process = _VersionCheck(runner, watched).process
+            runner.process = _VersionCheck(runner, watched).process  # every batch now passes the check first
     return state
 
 
@@ -90,6 +90,7 @@ def warn_of_replaced_classes(runners: Iterable[NodeRunner], replaced: Collection
         if runner.finished or is_in_mid_work or not _may_have_keys(runner.node):
             continue
         try:
+            # `at_once` runs the copying generator to its end.
             held = classes_in([at_once(copying_snapshot(runner.node))])
         except user_failure():  # the next checkpoint or hand-over reports that
             continue

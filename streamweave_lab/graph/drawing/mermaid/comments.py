@@ -100,6 +100,7 @@ class Comments:
         Raises: GraphError if a comment is about a node that is not drawn.
         """
         drawn = list(names)
+        # For each node's real name: how the comment has written it.
         written_by_name = {self._node_name(node, drawn): node for node in (*self.kinds, *self.supervision)}
         for name, node in written_by_name.items():
             if name not in drawn:
@@ -164,6 +165,7 @@ class Comments:
             self.kinds[node] = properties["kind"]
         policy, group = properties.get("supervision_policy"), properties.get("supervision_group")
         if policy is not None or group is not None:
+            # NUMBERS names the numeric fields of a Supervision, such as max_restarts.
             numbers = {key: _parse_number(key, properties[key]) for key in NUMBERS if key in properties}
             self.supervision[node] = replace(_parse_supervision(policy or "restart", group), **numbers)
 
@@ -179,7 +181,7 @@ class Comments:
 def _parse_supervision(text: str, group: str | None) -> Supervision:
     """Return the Supervision for a policy as the Rust project writes it, such as "RestartGroup".
 
-    There, a node with a group always restarts together with it.
+    In that project, a node with a group always restarts together with its group.
     """
     snake_case = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", text).lower()
     policy = _one_of(get_args(Policy), snake_case, "a supervision policy")

@@ -4,8 +4,9 @@ An `Arithmetic` says how an accumulator starts, takes values, and gives a result
 with the values 3 and 5, and gives 4.0. `folds.py` makes a Fold of it, which reads the value from each item and leaves
 out missing ones. So no value here is None, and an accumulator of None means "no value yet".
 
-`owner` names the fold in messages, such as `sw.sum('price')`. The usual types take a fast path, and others, such as
-Decimal and timedelta, are handled after a TypeError.
+`owner` names the fold in messages, such as `sw.sum('price')`. Folds that compare get None instead if the user has
+chosen to compare texts, and then do not warn of it. The usual types take a fast path, and others, such as Decimal and
+timedelta, are handled after a TypeError.
 
 Checkpoints hold these accumulators, and the NumPy code for windows continues them bit for bit. So neither their shapes
 nor the order of the operations may change.
@@ -34,9 +35,9 @@ class Arithmetic(NamedTuple):
     add: Callable[[Any, Any], Any]
     """Returns the accumulator after one more value."""
     take: Callable[[Any, list[Any]], Any]
-    """The same for one or more values. If either raises, nothing has changed."""
+    """The same for a list of one or more values. If `add` or `take` raises, the accumulator has not changed."""
     result: Callable[[Any], Any] | None = None
-    """Returns the result for an accumulator; None if that is the result itself."""
+    """Returns the result for an accumulator. Without this function, the accumulator is the result."""
     merge: Callable[[Any, Any], Any] | None = None
     """Returns the accumulator for the values of two, as when two session windows become one."""
     check: Callable[[list[Any]], object] | None = None
@@ -69,7 +70,7 @@ LAST = Arithmetic(initial=None, add=lambda _known, value: value, take=lambda _kn
 
 
 def _add_totals(one: Any, other: Any) -> Any:
-    """Add two totals. Each begins as the number 0, also one of timedeltas."""
+    """Add two totals. An empty total is the number 0, even if the other is a timedelta."""
     try:
         return one + other
     except TypeError:
@@ -236,7 +237,7 @@ def item_with(owner: str | None, pick: Callable[[Any], Any] | None, *, greatest:
 
 
 def in_order(owner: str | None, *, last: bool) -> Arithmetic:
-    """Return the arithmetic that keeps the first or last of pairs `(place, value)` by their places."""
+    """Return the arithmetic that keeps the first or last of pairs `(by, value)`, as for `sw.first(…, by=…)`."""
     beats = ge if last else lt
 
     def plus(kept: Any, pair: tuple[Any, Any]) -> Any:

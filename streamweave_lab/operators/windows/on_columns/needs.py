@@ -25,13 +25,14 @@ _OF_PAIRS = ("first_by", "last_by")
 def fields_needed(size: Size, how: object, key: object) -> frozenset[str] | str:
     """Return the fields that a Window with these arguments reads, or else a text that says why it needs rows.
 
-    The text is the end of a sentence for the user.
+    `how` is the Window's fold or function. The text is the end of a sentence for the user.
     """
     if not isinstance(size, Tumbling | Sliding):
         return f"{type(size).__name__} windows take only rows"
+    # With `merges_slices`, an item is added only to one slice of time, and not to each window that contains it.
     if isinstance(size, Sliding) and size.overlap >= MANY_WINDOWS and not merges_slices(how):
         return f"each item is in {size.overlap:,} windows"
-    if not isinstance(how, Fold):
+    if not isinstance(how, Fold):  # a pane is one window of one key
         return "its function is given the items of each pane"
     key_expression = expression_of(key)
     if key is not None and key_expression is None:

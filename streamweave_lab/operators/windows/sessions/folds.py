@@ -2,8 +2,10 @@
 
 A fold aggregates item by item: `accumulator = step(accumulator, item)`. An item may bridge the gap between two
 sessions, which then become one. If the fold has no `merge`, as `sw.first` has not, the items must be folded again in
-the order in which they arrived. So `SessionState` gives the folds here pairs `(arrival number, item)`, and they keep
+the order in which they arrived. So the folds here take pairs `(arrival number, item)` from `SessionState`, and keep
 them: merging `[(0, a), (3, c)]` with `[(1, b)]` folds a, b, c.
+
+A fold's `save` copies an accumulator for a checkpoint, and its `load` makes a working one from that copy.
 """
 
 from __future__ import annotations

@@ -58,14 +58,14 @@ class Trail:
         """The watermark after the last batch that was dropped for lack of room."""
         self._batches: deque[SentBatch] = deque()
         self._behind: dict[float, float] = {}
-        """The cached result of `items_behind`."""
+        """The cached result of `items_behind`: by an item's time, the watermark that it was behind."""
         self._most_behind = _FEW
-        """The size at which that is pruned next."""
+        """The size at which `_behind` is pruned next."""
         self._checked = -1
         """The `first` of the last batch that `items_behind` has checked."""
 
     def add(self, times: Sequence[float], first: int, before: float, after: float) -> None:
-        """Note a batch with the fields of `SentBatch`, and forget those that have arrived."""
+        """Note a batch with the fields of `SentBatch`, and forget those whose watermarks all readers have passed."""
         batches = self._batches
         if batches:
             arrived = min([channel.watermark for channel in self.readers])
@@ -78,8 +78,8 @@ class Trail:
     def items_behind(self, arrived: float) -> dict[float, float]:
         """Return the times of items that were sent behind the source's watermark, each with that watermark.
 
-        Those with a watermark before `arrived` may be missing. This needs `keeps_all`. It is asked only when items are
-        late, and looks at each batch once.
+        `arrived` is the watermark that the asking node has received; entries with an earlier one may be missing. This
+        method needs `keeps_all`. It is called only when items are late, and looks at each batch once.
         """
         new = list(takewhile(lambda batch: batch.first > self._checked, reversed(self._batches)))
         for batch in reversed(new):
@@ -91,7 +91,10 @@ class Trail:
         return self._behind
 
     def batch_that_moved(self, watermark: float) -> SentBatch | None:
-        """Return the batch within which the watermark passed this time; None if there is none, or it had one item."""
+        """Return the batch within which the watermark passed this time; None if there is none.
+
+        A batch of one item may be missing, because the source adds those only with `keeps_all`.
+        """
         index = bisect_right(self._batches, watermark, key=_AFTER)
         batch = self._batches[index] if index < len(self._batches) else None
         return batch if batch is not None and batch.before <= watermark else None
@@ -119,7 +122,10 @@ def _find_behind(batch: SentBatch, lag: float) -> Iterator[tuple[float, float]]:
 
 
 def watermarks_by_time(batch: SentBatch, lag: float, latest: float) -> dict[float, float]:
-    """Return for each time up to `latest` the watermark before the last item that has it."""
+    """Return the watermark before each item whose time is at most `latest`, the newest time among the late items.
+
+    The keys are the items' times. Of several items with the same time, the last one counts.
+    """
     result: dict[float, float] = {}
     newest, watermark = -inf, batch.before
     for time in batch.times:
@@ -134,7 +140,7 @@ def watermarks_by_time(batch: SentBatch, lag: float, latest: float) -> dict[floa
 def watermarks_by_position(
     batch: SentBatch, lag: float, start: int, latest: float, count: int
 ) -> list[tuple[float, int]] | None:
-    """Return the watermarks before `count` late items, which are the next from index `start` with times up to `latest`.
+    """Return the watermarks before the first `count` late items from index `start` on. Late means at most `latest`.
 
     Each watermark comes with the number of consecutive late items that it applies to. None means that the batch has too
     few such items. This is faster than `watermarks_by_time`, because it stops after the last late item.
@@ -143,7 +149,8 @@ def watermarks_by_position(
     times = iter(batch.times)
     after = batch.after
     seen = 0  # late items since the watermark last moved
-    # This also consumes the times before `start`.
+    # `newest` is the greatest time so far, so the watermark is `newest - lag`. This line consumes the first `start`
+    # times of the iterator.
     newest = max(latest, batch.before + lag, max(islice(times, start), default=-inf))
     for time in times:
         if time <= latest:
@@ -152,6 +159,7 @@ def watermarks_by_position(
             if seen >= count:
                 break
             if seen:
+                # `min`, without the cost of a call.
                 result.append((newest - lag if newest - lag < after else after, seen))
                 count, seen = count - seen, 0
             newest = time
