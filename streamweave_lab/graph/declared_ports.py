@@ -25,6 +25,7 @@ class DeclaredPorts:
         inputs = list(dict.fromkeys(name for base in bases for name in base._in_names))
         outputs = list(dict.fromkeys(name for base in bases for name in base._out_names))
         for attribute, annotation in annotations_of(cls).items():
+            # `__origin__` is the class without its type argument. `as_written` gives the text of an annotation.
             match = _PORT_TYPE.match(as_written(getattr(annotation, "__origin__", annotation)))
             if match:
                 names = inputs if match[1] == "In" else outputs
@@ -50,7 +51,7 @@ def attribute_of(port: str) -> str:
 def _missing_attribute_message(node: Any, name: str) -> str:
     """Return what is wrong if a node has no attribute `name`, with the nearest name that it has."""
     kind = type(node)
-    if "inputs" not in vars(node):
+    if "inputs" not in vars(node):  # `Node.__init__` sets it
         return f"{kind.__name__}: call super().__init__(name) first in its __init__"
     port = name.removeprefix("on_")
     if name.startswith("on_") and port in node._in_names:

@@ -42,7 +42,7 @@ class Inlet(Generic[I_contra]):
 
         def __rrshift__(self, sources: object) -> object:
             """Explain why nothing can be drawn from `sources`. Python calls this if the left side is no Outlet."""
-            each = ", ".join(f"{name} >> {_as_in_source(self)}" for name in _ends_as_in_source(sources))
+            each = ", ".join(f"{name} >> {_as_code(self)}" for name in _ends_as_code(sources))
             hint = f"draw one edge from each of them: {each}" if each else "an edge leads from a node or an output port"
             raise GraphError(f"{sources!r} >> {self!r}: {hint}")
 
@@ -65,7 +65,7 @@ class Outlet(Generic[O_co]):
     def __rshift__(self, target: Any) -> Any:
         """Draw an edge to `target`. The result is a path, which continues from the `out` of `target` if it has one."""
         if not isinstance(target, Inlet):
-            raise GraphError(f"{self!r} >> {target!r}: {_hint_for_wrong_target(target, _as_in_source(self))}")
+            raise GraphError(f"{self!r} >> {target!r}: {_hint_for_wrong_target(target, _as_code(self))}")
         edges = (*self._edges_before(), Edge(self._tail(), target._head()))
         return Path(edges, target._tail()) if isinstance(target, Outlet) else ClosedPath(edges)
 
@@ -134,7 +134,7 @@ class ClosedPath:
 
         def __rshift__(self, target: object) -> object:
             node = self.edges[-1].target.node
-            if [*node.outputs] == ["error"]:
+            if [*node.outputs] == ["error"]:  # a sink has no other output
                 hint = f"{node.name} is a sink, where a path ends; draw {target!r} from a node before it"
             else:
                 hint = f"this path ends here; {named_outputs(node)}"
@@ -176,14 +176,14 @@ def _with_capacity(edges: tuple[Edge, ...], items: int) -> tuple[Edge, ...]:
 
 
 def named_outputs(node: Node) -> str:
-    """Return from which ports of a node without `out` an edge can be drawn."""
+    """Return a hint that names the output ports of a node that has no port `out`."""
     ports = [f'{node.name}["{port}"]' if not hasattr(node, port) else f"{node.name}.{port}" for port in node.outputs]
     return f"draw from {', '.join(ports)}" if ports else f"{node.name} has no output port"
 
 
 def _hint_for_wrong_target(target: Any, source: str) -> str:
     """Return what to draw from `source` instead of `target`, to which no edge can lead."""
-    if names := _ends_as_in_source(target):
+    if names := _ends_as_code(target):
         return "draw one edge to each of them: " + ", ".join(f"{source} >> {name}" for name in names)
     if isfunction(target):
         name = target.__name__ if target.__name__.isidentifier() else "f"
@@ -195,12 +195,12 @@ def _hint_for_wrong_target(target: Any, source: str) -> str:
     return f"say which of its inputs: draw to {' or '.join(ports)}"
 
 
-def _ends_as_in_source(several: object) -> list[str]:
-    """Return the nodes and ports in a list, tuple or set as programs write them."""
+def _ends_as_code(several: object) -> list[str]:
+    """Return the nodes and ports in a list, tuple or set as a user's code would name them."""
     ends = several if isinstance(several, list | tuple | set) else ()
-    return [_as_in_source(end) for end in ends if isinstance(end, Inlet | Outlet)]
+    return [_as_code(end) for end in ends if isinstance(end, Inlet | Outlet)]
 
 
-def _as_in_source(end: object) -> str:
-    """Return a node or port as programs write it."""
+def _as_code(end: object) -> str:
+    """Return a node or port as a user's code would name it."""
     return repr(end) if isinstance(end, Port) else getattr(end, "name", "…")

@@ -22,13 +22,13 @@ HISTORY_BYTES = 4_000_000
 _NEWEST_KEPT = 6
 """So many of the newest frames are never left out, because a page takes the present rates from them."""
 _MAX_EVENTS = 500
-"""The most rare events that are kept, and the most frequent ones."""
+"""The limit for each of the two queues of events: the rare and the frequent."""
 _FREQUENT = frozenset({"checkpoint.committed", "node.item_refused", "node.item_skipped"})
 """Events that may come every second. They are kept apart, so that they push out no others."""
 _FREQUENT_SECONDS = 10.0
 """Of each frequent event of a node, one in so many seconds is kept."""
 _MIN_GAP_SECONDS = 0.9
-"""Frames that are put before the first keep this distance from it."""
+"""`prepend` leaves out frames that are closer than this to the first one that is there."""
 
 Entry = dict[str, Any]
 """A summary or an event, ready for JSON."""
@@ -59,7 +59,10 @@ class History:
         return (moment.frame for moment in self._moments)
 
     def prepend(self, moments: Iterable[Moment], events: Iterable[tuple[float, Entry]]) -> None:
-        """Add what is older than the first frame, oldest first. The events that came with that frame are replaced."""
+        """Put earlier frames and events, oldest first, before those that are there.
+
+        Up to and including the time of the present first frame, `events` replace the kept ones; later ones are ignored.
+        """
         first = self._moments[0].at if self._moments else inf
         later = [(at, event) for at, event in (*self._rare, *self._frequent) if at > first]
         later.sort(key=itemgetter(0))
@@ -72,10 +75,11 @@ class History:
             self._add_event(at, event)
 
     def add(self, now: float, frame: bytes, summary: Entry, events: Iterable[Entry]) -> None:
-        """Keep a frame, and the events since the one before, oldest first."""
+        """Keep a frame, and the events since the previous frame, which are given oldest first."""
         first = bisect_left(self._moments, now - HISTORY_SECONDS, key=lambda moment: moment.at)
         kept = [*self._moments[first:], Moment(now, frame, summary)]
-        if len(kept) > max(HISTORY_BYTES // len(frame), 2 * _NEWEST_KEPT):
+        max_frames = max(HISTORY_BYTES // len(frame), 2 * _NEWEST_KEPT)
+        if len(kept) > max_frames:
             # Drop the frame that leaves the smallest gap, but neither the oldest nor one of the newest.
             del kept[min(range(1, len(kept) - _NEWEST_KEPT), key=lambda i: kept[i + 1].at - kept[i - 1].at)]
         self._moments = kept
@@ -85,7 +89,9 @@ class History:
     def _add_event(self, now: float, event: Entry) -> None:
         if event["event"] not in _FREQUENT:
             self._rare.append((now, event))
-        elif now >= self._next_kept_at.get(kind := (event["event"], event["node"]), now):
+            return
+        kind = event["event"], event["node"]
+        if now >= self._next_kept_at.get(kind, now):
             self._next_kept_at[kind] = now + _FREQUENT_SECONDS
             self._frequent.append((now, event))
 
@@ -102,7 +108,7 @@ class History:
                 changed = {name: value for name, value in summary.items() if i == 0 or before[name] != value}
                 changes[str(i)] = {"summary": changed}
                 before = summary
-        # By the time at which they were added, and then by their own.
+        # Sort by the time of adding, then by the event's own time. Each goes to the first frame that is not earlier.
         for at, event in sorted([*self._rare, *self._frequent], key=lambda added: (added[0], added[1]["at"])):
             index = bisect_left(moments, at, key=lambda moment: moment.at)
             changes.setdefault(str(index), {}).setdefault("events", []).insert(0, event)

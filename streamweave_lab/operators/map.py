@@ -3,9 +3,16 @@
 The engine gives each node its items in batches, with or without a parallel list of event times. An item on which the
 function raises leaves by the port `error`, and is not tried again.
 
-The user's function is `_logic` (see `FunctionNode`). The loops call its slower twin `_checked_logic`, which notices a
-function that should have been awaited, until one item has passed, and then switch to `_logic`. These loops run for
-every item, so Filter and FlatMap each have two of them, with and without event times.
+`FunctionNode._set_picker` stores the user's function, field name or expression as `_logic`, a function of one item. Its
+slower twin `_checked_logic` also notices a function that should have been awaited. Filter and FlatMap call the twin
+until one item of a batch has passed. For speed, each has two loops: with and without event times.
+
+The class attributes are flags for the engine and the base classes:
+
+- `one_value`: the function's result is a single value, so a generator function is refused.
+- `keeps_times`: each item leaves at once or not at all, and with its own event time.
+- `spread = "anywhere"`: the node has no state, so in a cluster any copy of it may take any item.
+- `awaits`: the engine awaits `work` for each item, instead of calling `on_batch`.
 """
 
 from __future__ import annotations
@@ -123,14 +130,15 @@ class Map(Step[I_contra, O_co], FunctionNode):
     def on_batch(self, port: str, batch: Batch) -> None:
         """Call the function for each item, and send the results. With workers, the engine calls `logic` instead."""
         f = self._logic if self._call_timeout is None else self._call_in_time
-        out, failed = call_each(f, batch.items)
-        if out and type(out[0]) is CoroutineType:
+        out, failed = call_each(f, batch.items)  # the results, and the (index, error) of each item that has none
+        if out and type(out[0]) is CoroutineType:  # the function should have been awaited
             out, failed = self._without_coroutines(out, dict(failed))
-        times = self._reject_failed(batch, failed) if failed else batch.times
+        times = self._reject_failed(batch, failed) if failed else batch.times  # the times of the good items
         self.send("out", out, times)
 
     @property
     def _can_time_out(self) -> bool:
+        """Whether `timeout` is allowed. Only a call in a worker can be given up."""
         return bool(self.workers)
 
     def _call_in_time(self, item: Any) -> Any:
@@ -207,7 +215,7 @@ class Filter(Step[T, T], FunctionNode, TakesColumns):
 
     keeps_times = True
     one_value = True
-    _sends_columns = True
+    _sends_columns = True  # a batch that arrives as columns also leaves as columns
 
     spread = "anywhere"
 
@@ -217,7 +225,7 @@ class Filter(Step[T, T], FunctionNode, TakesColumns):
     def __init__(self, name: str, f: Callable[[T, C], object], *, config: type[C]) -> None: ...
     def __init__(self, name: str, f: Callable[..., Any] | str, *, config: type[Config] | None = None) -> None:
         super().__init__(name)
-        self._set_picker(f, config, predicate_of)
+        self._set_picker(f, config, read=predicate_of)  # a name or an expression is read as a condition
 
     def _fields_needed(self) -> frozenset[str] | str:
         """Return the fields that the condition reads, or the reason why this node cannot work on whole columns."""
@@ -324,7 +332,7 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
             except user_failure() as error:
                 del out[len(out_times) :]  # the results that the iterable gave before it raised
                 self.reject(item, error, time)
-            out_times.extend([time] * (len(out) - len(out_times)))
+            out_times.extend([time] * (len(out) - len(out_times)))  # one for each new result
         self.send("out", out, out_times)
 
 

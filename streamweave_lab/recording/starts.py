@@ -31,6 +31,7 @@ from streamweave_lab.state.record_storage import RecordStorage
 from streamweave_lab.status.run_end import RunEnd
 
 MAX_STARTS = 20
+"""The most notes that are kept."""
 _NOTE_NAME = re.compile(rf"start-\d{{20}}-\d+\.v{VERSION}")
 """The start time in microseconds, padded so that names sort by age, and the process id."""
 
@@ -48,8 +49,8 @@ class StartNote:
 
     def begin(self) -> None:
         """Note that the process starts, and delete the oldest notes if there are too many."""
-        sizes = self._storage.sizes()
-        if segments_in(sizes):  # the files in which runs have recorded
+        sizes = self._storage.sizes()  # of all its files, by name
+        if segments_in(sizes):  # segments are the files in which runs have recorded
             self._write(memory_limit_bytes=vitals.memory_limit_bytes())
             earlier_notes = sorted(filter(_NOTE_NAME.fullmatch, sizes))
             room_for_earlier = MAX_STARTS - 1
@@ -72,6 +73,7 @@ class StartNote:
     def _write(self, **changes: Any) -> None:
         now = SYSTEM_CLOCK.wall()
         self._note = replace(self._note, heard_at=now, **changes)
+        # A note has the same format as a heartbeat, the entry by which a record says how its run stands.
         self._storage.append(self._file_name, pack_entries([Entry.of(HEARTBEAT, now, self._note)]))
 
 
@@ -82,7 +84,7 @@ def starts_in(storage: RecordStorage, graph: str) -> dict[str, RunEnd]:
     counts if the record has no other graph.
     """
     sizes = storage.sizes()
-    recorded_graphs = {segment.key for segment in segments_in(sizes)}
+    recorded_graphs = {segment.key for segment in segments_in(sizes)}  # a segment's key stands for its graph
     accepted_graphs = (graph, "") if len(recorded_graphs) == 1 else (graph,)
     notes = {}
     for name in sorted(filter(_NOTE_NAME.fullmatch, sizes)):

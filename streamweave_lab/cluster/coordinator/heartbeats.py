@@ -2,6 +2,9 @@
 
 The coordinator calls `beat` in each round. Every worker has at most one call under way, in a task of its own, so a
 worker that hangs delays no other. A new worker is first *admitted*: it loads the graph, or says why it cannot.
+
+A *job* is one start of a graph, packed for sending. It runs as several *shards*: copies of the graph that each handle
+some of the keys. The *orders* say what the shards should do, and with which configuration. The workers are Dask's.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ class Workers(Protocol):
         """Return the addresses of all workers."""
 
     async def submit(self, job: PackedJob, run: int, shard: int, worker: str) -> None:
-        """Have a worker run a shard, and another one if that worker dies. An earlier request for it is withdrawn."""
+        """Have `worker` run a shard; if it dies, another worker takes over. Withdraw earlier requests for the shard."""
 
     async def call(self, worker: str, function: Callable[..., Any], *arguments: Any, seconds: float = ...) -> Any:
         """Call a function in a worker process. Raises: RemoteError if it fails there."""
@@ -106,8 +109,9 @@ class Heartbeats:
     async def admit_all(self, *, has_store: bool) -> None:
         """Have all workers load the graph. Raises: GraphError if one cannot.
 
-        `has_store` says whether this run holds the store's lease. Until then, an earlier run of the graph may go on, so
-        a worker on which that run needs other versions of the user's modules does not load this one yet.
+        `has_store` says whether this run holds the lease, the lock that admits one run of a graph to the store. Without
+        it, an earlier run may still be going. If that run needs other versions of the user's modules on a worker, the
+        worker puts off loading the graph, and the caller must call again.
         """
         members = [member for member in self.members.values() if not member.is_loaded]
         await asyncio.gather(*(self._admit(member, has_store=has_store) for member in members))
@@ -127,21 +131,22 @@ class Heartbeats:
             admission = await self._workers.call(
                 member.address, admit, self._job, has_store, seconds=_CALL_TIMEOUT_SECONDS
             )
-        except UnreachableError:
+        except UnreachableError:  # it stays as it is, and is asked again later
             return
         except RemoteError as error:
             versions = f"Python {self._job.coordinator.python} and streamweave_lab {self._job.coordinator.package}"
-            admission = Admission(member.address, f"{error}; install {versions} on all workers")
+            admission = Admission(name=member.address, refusal=f"{error}; install {versions} on all workers")
         member.name = admission.name
         member.refusal = admission.refusal
         member.is_loaded = admission.is_loaded
         self._note_pause(member, admission.is_paused)
 
     async def beat(self, orders: Orders) -> None:
-        """Send the orders to every worker that owes no answer, and wait briefly for them."""
+        """Send the orders to every worker that owes no answer, and wait briefly for the answers."""
         calls = []
         for member in self.members.values():
-            if member.refusal is None and (member.pending_call is None or member.pending_call.done()):
+            is_free = member.pending_call is None or member.pending_call.done()
+            if member.refusal is None and is_free:
                 call = self._send_heartbeat(member, orders) if member.name else self._admit_newcomer(member)
                 member.pending_call = asyncio.create_task(call)
                 calls.append(member.pending_call)
@@ -164,8 +169,8 @@ class Heartbeats:
                 member.address, heartbeat, self._job.id, orders, member.event_count, seconds=_CALL_TIMEOUT_SECONDS
             )
             member.asked_at = None
-            if answer is None:  # a new process at the same address; without a name, it is admitted again
-                member.name = ""
+            if answer is None:  # it does not know the job, so it is a new process at the same address
+                member.name = ""  # makes the next `beat` admit it again
                 member.event_count = 0
             else:
                 member.event_count = answer.event_count

@@ -1,8 +1,10 @@
 """Read the blocks for all shards of this process in one thread, so that no event loop waits for the database.
 
-A block is a numbered group of items that one shard has committed to the store for another. The thread (`BlockReader`)
-lists the blocks in the store (`Listing`), fetches and decodes the new ones, and puts them into the inbox of the
-receiving shard (`ShardBlocks`). That shard's `Receive` nodes take them from there, on its event loop.
+A shard is a copy of the graph that handles some of the keys. A block is a numbered group of items that one shard has
+committed to the store for another; it stays there until the receiver commits that it has read it.
+
+The thread (`BlockReader`) lists the blocks in the store (`Listing`), fetches and decodes the new ones, and puts them
+into the inbox of the receiving shard (`ShardBlocks`). That shard's `Receive` nodes take them from there, on its loop.
 
 The thread polls, and less often while nothing changes. LISTEN would not work through a pooler, nor in SQLite.
 """
@@ -35,16 +37,18 @@ if TYPE_CHECKING:
 _POLL_SECONDS = 0.04
 _MAX_POLL_SECONDS = 0.2
 _QUIET_SHARE = 0.02
-"""Between these two, the wait is this share of the time since the last change."""
+"""The wait between polls is this share of the time since the last change, within the two limits above."""
 _RETRY_SECONDS = 0.5
 _MAX_WAITING_ITEMS = 200_000
 """At most this many items wait in memory for one edge of a shard; the others stay in the database."""
 _BLOCKS_AT_ONCE = 32
 
-# One row with a line of text for each block, because SQLite hands the GIL to the busy event loop for each row.
+# This returns a single row of two texts, with a line for each block and for each stopped receiver. With many rows,
+# SQLite would hand the GIL to the busy event loop after each. `{0}` is the database's function that joins texts.
 _LIST_BLOCKS = """SELECT (SELECT {0}(number || ' ' || receiver || ' ' || sender || ' ' || items || ' ' || edge, ?)
     FROM streamweave_blocks WHERE graph = ?),
     (SELECT {0}(receiver || ' ' || edge, ?) FROM streamweave_stopped WHERE graph = ?)"""
+# `{}` stands for rows of (index, number, receiver, sender, edge), which SQL names column1 to column5.
 _FETCH_BLOCKS = """SELECT column1, data FROM (VALUES {}) AS wanted CROSS JOIN streamweave_blocks
     WHERE graph = ? AND number = column2 AND receiver = column3 AND sender = column4 AND edge = column5"""
 
@@ -72,16 +76,17 @@ class Listing:
         self._stopped = {(edge, int(receiver)) for receiver, edge in pairs}
 
     def readings(self, shard: int, watched: Collection[str]) -> dict[str, Reading]:
-        """Return how far this shard's blocks have been read, as a commit of it would have reported."""
+        """Return by edge how far this shard's blocks have been read; on `watched` edges, those of all senders."""
         unread = (each for each in self._unread if each.sender == shard or each.edge in watched)
         return readings_from(unread, self._stopped, shard)
 
     @cached_property
     def _unread(self) -> Collection[Unread]:
+        """For each edge and sender, a summary of the blocks whose receivers still need items."""
         unread: dict[tuple[str, int], Unread] = {}
         for number, receiver, sender, items, edge in self.blocks:
             if (edge, receiver) not in self._stopped:
-                known = unread.get((edge, sender)) or Unread(edge, sender, 0, number, number)
+                known = unread.get((edge, sender)) or Unread(edge, sender, items=0, oldest=number, newest=number)
                 unread[edge, sender] = known._replace(items=known.items + items, newest=number)
         return unread.values()
 
@@ -92,9 +97,9 @@ class ShardBlocks:
     def __init__(self, shard: int) -> None:
         self.shard = shard
         self.waiting: dict[str, deque[tuple[int, Block]]] = {}
-        """By edge, with the senders."""
+        """By edge: pairs of the sending shard and its block."""
         self.fetched: dict[tuple[str, int], int] = {}
-        """By edge and sender: the last block that was read from the database."""
+        """By edge and sender: the number of the last block that was read from the database."""
         self.error: StateError | None = None
         """Why a block cannot be decoded. The shard must not continue without it."""
         self.core: Core | None = None
@@ -103,7 +108,11 @@ class ShardBlocks:
         self._is_wakeup_scheduled = False
 
     def new(self, edge: str, receiver: int, after: Mapping[int, int]) -> Sequence[tuple[int, Block]]:
-        """Return what has come since the last call, in order. `after` says what a resumed shard has read already."""
+        """Return the blocks that have come on an edge since the last call, in order, each with its sender.
+
+        `after` has, by sender, the number of the last block that the shard has already. `receiver` is unused, because
+        an inbox has only one.
+        """
         waiting = self.waiting.get(edge)
         if waiting is None:  # the first call: from now on, the thread fetches blocks of this edge
             for sender, number in after.items():
@@ -132,7 +141,7 @@ class BlockReader:
 
     def __init__(self, store: TransactionalStore, graph: str) -> None:
         is_sqlite = isinstance(store, SqliteStore)
-        self._store = copy(store) if is_sqlite else store  # reading must never wait for a write
+        self._store = copy(store) if is_sqlite else store  # own connection, so as not to wait for a write
         self._graph = graph
         self._list = _LIST_BLOCKS.format("group_concat" if is_sqlite else "string_agg")
         self._shards: tuple[ShardBlocks, ...] = ()
@@ -212,6 +221,7 @@ class BlockReader:
 
     @contextmanager
     def _timing_query(self) -> Iterator[None]:
+        """Note since when the store is being asked, so that `problem` can report a store that hangs."""
         self._query_began_at = SYSTEM_CLOCK.now()
         try:
             yield
@@ -228,7 +238,8 @@ class BlockReader:
         return listing
 
     def _fetch(self, db: Database, chunk: Sequence[_ListedBlock]) -> list[tuple[_ListedBlock, bytes]]:
-        self._query_began_at = SYSTEM_CLOCK.now()
+        """Return the data of these blocks."""
+        self._query_began_at = SYSTEM_CLOCK.now()  # the store has answered so far, so `problem` counts from here
         rows = [(index, each.number, each.receiver, each.sender, each.edge) for index, each in enumerate(chunk)]
         query = _FETCH_BLOCKS.format(", ".join(["(?, ?, ?, ?, ?)"] * len(rows)))
         data = dict(db.execute(query, [*(value for row in rows for value in row), self._graph]).fetchall())
@@ -245,12 +256,16 @@ def _blocks_to_fetch(listing: Listing, shards: Mapping[int, ShardBlocks]) -> Ite
     }
     for each in listing.blocks:
         inbox = each.receiver, each.edge
-        if room.get(inbox, 0) > 0 and each.number > shards[each.receiver].fetched.get((each.edge, each.sender), 0):
+        if room.get(inbox, 0) <= 0:  # the inbox is full, or no shard here reads it
+            continue
+        last_fetched = shards[each.receiver].fetched.get((each.edge, each.sender), 0)
+        if each.number > last_fetched:
             room[inbox] -= each.items
             yield each
 
 
 def _deliver(blocks: ShardBlocks, listed: _ListedBlock, data: bytes) -> None:
+    """Decode a block into the inbox. After one has failed, deliver no more, because the shard must not skip it."""
     if blocks.error is None:
         try:
             blocks.put(listed.edge, listed.sender, Block(listed.number, decode_entries(data)))

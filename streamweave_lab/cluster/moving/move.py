@@ -3,7 +3,8 @@
 A shard is a copy of the graph that handles some of the keys; one event loop counts as a single shard. An edge between
 shards is "exchanged": it has a hidden sending and receiving node with snapshots of their own, and its items travel in
 blocks. Besides its state, each snapshot has "marks": what the engine saves about the node, such as the event time and
-the item count of each input.
+the item count of each input. The marks know an input as a "channel": the name of its edge, or on an exchanged edge the
+name of the part after the hidden receiving node.
 
 `move_state` takes three steps:
 
@@ -39,7 +40,7 @@ _Snapshots = dict[int, dict[str, NodeSnapshot]]
 def move_state(saved: SavedRun, graph: Graph, plan: SpreadPlan | None) -> SavedRun:
     """Return the state from which `graph` continues on the shards of `plan`; without a plan, on one loop.
 
-    This changes nothing, also not `saved`. New nodes get no snapshot unless they need marks, and removed nodes are
+    `saved` is left unchanged. New nodes get no snapshot unless they need marks, and removed nodes are
     dropped. A snapshot that need not change is the same object as before.
 
     Raises: StateError if some nodes cannot move, or a migration fails; UnsettledError if unread items cannot move.
@@ -74,8 +75,8 @@ def move_state(saved: SavedRun, graph: Graph, plan: SpreadPlan | None) -> SavedR
             if repr(edge) not in kept_edges:
                 _align_counts(snapshots, next_run, edge)
 
-    with_snapshots = {shard: by_node for shard, by_node in sorted(snapshots.items()) if by_node}
-    return SavedRun(next_run.layout, next_run.shards, with_snapshots, blocks)
+    shards_with_state = {shard: by_node for shard, by_node in sorted(snapshots.items()) if by_node}
+    return SavedRun(next_run.layout, next_run.shards, shards_with_state, blocks)
 
 
 def _is_kept(edge: Edge, saved: SavedRun, next_run: NextRun, moving: set[str]) -> bool:
@@ -83,9 +84,10 @@ def _is_kept(edge: Edge, saved: SavedRun, next_run: NextRun, moving: set[str]) -
     sender, target = edge.source.node.name, edge.target.node.name
     if any(name in moving or saved.shards_of(name) != next_run.shards_of(name) for name in (sender, target)):
         return False
-    was_exchanged = repr(edge) in (saved.layout or ())
+    was_exchanged = repr(edge) in (saved.layout or ())  # a layout lists the exchanged edges; one loop has none
     if was_exchanged or next_run.is_exchanged(edge):
         return was_exchanged and next_run.is_exchanged(edge)
+    # An edge within a shard existed before if its target has saved it as an input.
     return any(repr(edge) in snapshot.marks["inputs"] for snapshot in saved.snapshots_of(target).values())
 
 
@@ -106,7 +108,7 @@ def _reset_inputs(
             if not entries_by_channel:
                 continue
             snapshot = _stateless_snapshot(node)
-        marks = without_inputs(snapshot.marks, kept_channels, entries_by_channel.keys())
+        marks = without_inputs(snapshot.marks, kept=kept_channels, refilled=entries_by_channel.keys())
         marks = with_counts_renamed(marks, channel_by_edge)
         marks = with_unread(marks, entries_by_channel)
         snapshots[shard][node.name] = snapshot if marks == snapshot.marks else replace(snapshot, marks=marks)
@@ -150,7 +152,7 @@ def _items_of_target(snapshots: _Snapshots, next_run: NextRun, edge: Edge) -> in
         target = by_node.get(edge.target.node.name)
         if target is not None:
             items += target.marks.get("counts", {}).get("edges", {}).get(channel, 0)
-            entries = target.marks.get(UNREAD, {}).get(channel, ())
+            entries = target.marks.get(UNREAD, {}).get(channel, ())  # each is [items, times] or [watermark]
             items += sum(len(entry[0]) for entry in entries if is_batch_entry(entry))
     return items
 

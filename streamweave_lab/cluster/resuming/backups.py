@@ -2,7 +2,8 @@
 
 A shard is a copy of the graph that handles some of the keys, and commits its own checkpoints. An older checkpoint of a
 single shard would not fit the others, so a backup copies the checkpoints of all at once. The run makes one at its start
-and every five minutes. In each function, `log` knows the store and the graph, and `db` is a transaction under way.
+and every five minutes. In each function, `log` gives access to the graph's rows in the store (it is unrelated to the
+piece logs below), and `db` is a transaction under way. A backup has a part for each shard, and a "head" for the rest.
 
 Backups are cheap, because large state is stored as a series of pieces (a "piece log"), which a backup shares with the
 checkpoint that it copies. But one damaged piece ruins all who share it. So the two newest backups are kept, and also
@@ -68,8 +69,8 @@ def keep_if_new(log: ShardLog, run: int) -> None:
     # The transaction is exclusive, so that no shard commits meanwhile. Shards are also blocked while it waits for its
     # lock, so it gives up soon.
     with impatiently(), log.store.transaction() as db:
-        record = log.record_in(db)
-        if record is not None and record.run == run:
+        record = log.record_in(db)  # the graph's row, with the number of its newest run
+        if record is not None and record.run == run:  # else a newer run has taken over
             back_up(log, db)
 
 
@@ -83,7 +84,7 @@ def back_up(log: ShardLog, db: Database) -> None:
     copy_current(log, db, name)
     piece_logs = _piece_logs_of(log, db, name)
     independent = next((each for each in older if piece_logs.isdisjoint(_piece_logs_of(log, db, each))), None)
-    for each in older[_NEWEST_KEPT - 1 :]:
+    for each in older[_NEWEST_KEPT - 1 :]:  # the new backup is one of those that are kept
         if each != independent:
             delete_copy(log, db, each)
 
@@ -100,7 +101,8 @@ def _has_new_commits(log: ShardLog, db: Database) -> bool:
     backups = names(log, db)
     if commits and backups:
         with suppress(StateError):  # a damaged backup counts as missing
-            return Head.of(read_part(log, db, backups[0])).commits != commits
+            newest_head = Head.of(read_part(log, db, backups[0], shard=None))
+            return newest_head.commits != commits
     return bool(commits)
 
 
@@ -108,8 +110,8 @@ def _piece_logs_of(log: ShardLog, db: Database, name: str) -> set[str]:
     """Return the names of the piece logs in which the shards of a backup have their large state."""
     piece_logs: set[str] = set()
     for checkpoint_id, stored_as in stored_under(db, stored_name(log.graph, f"{name}/")):
-        with suppress(StateError):
-            manifest = log.store._manifest(db, stored_as, checkpoint_id)
-            for references in logs_in(manifest).values():
+        with suppress(StateError):  # a damaged part counts as using none
+            manifest = log.store._manifest(db, stored_as, checkpoint_id)  # describes a checkpoint, without its state
+            for references in logs_in(manifest).values():  # by node
                 piece_logs.update(reference.log for reference in references)
     return piece_logs

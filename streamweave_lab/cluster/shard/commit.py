@@ -1,8 +1,10 @@
 """The transaction in which a shard saves its checkpoint and publishes its blocks (the items for other shards).
 
-`ShardLog` in tables.py, which defines the tables, calls `commit_in` for each checkpoint. A shard with nothing to save
-uses `confirm_in` instead. Both write only if the shard's row still has the caller's epoch. The epoch rises whenever a
-worker takes the shard over, so an old copy of the shard can change nothing.
+A shard is a copy of the graph that handles some of the keys. `ShardLog` in tables.py, which defines the tables, calls
+`commit_in` for each of its checkpoints. A shard with nothing to save uses `confirm_in` instead.
+
+Both write only if the shard's row is in use (`run > 0`) and still has the caller's epoch. The epoch rises whenever a
+worker takes the shard over, so the previous worker can change nothing.
 
 The statements run on SQLite and PostgreSQL. A `{}` in them is filled in before they run.
 """
@@ -22,11 +24,13 @@ from streamweave_lab.state.stores.sqlite import SqliteStore
 
 _DELETE_READ_BLOCKS = """DELETE FROM streamweave_blocks WHERE graph = ? AND receiver = ? AND EXISTS (
     SELECT 1 FROM (VALUES {}) AS done WHERE edge = done.column1 AND sender = done.column2 AND number <= done.column3)"""
+# `streamweave_stopped` lists the receivers that need no more items on an edge.
 _SELECT_UNREAD = """SELECT edge, sender, sum(items), min(number), max(number) FROM streamweave_blocks AS block
     WHERE graph = ? AND (sender = ?{}) AND NOT EXISTS (
     SELECT 1 FROM streamweave_stopped WHERE graph = block.graph AND edge = block.edge AND receiver = block.receiver)
     GROUP BY edge, sender"""
 # `starts` counts the starts since the shard last survived one. A shard with many waits before its next start.
+# `taken_at` is the time of the last start, when a worker took the shard.
 _MARK_ALIVE = "UPDATE streamweave_shards SET committed_at = ?, starts = CASE WHEN taken_at < ? THEN 0 ELSE starts END"
 _CONFIRM = """{} WHERE graph = ? AND shard IN (
     SELECT shard FROM streamweave_shards WHERE graph = ? AND run > 0 AND (shard, epoch) IN (VALUES {}) {})
@@ -63,12 +67,12 @@ def commit_in(
     Returns: the checkpoint's entry in the store, and by edge how far other shards have read this shard's blocks.
     Raises: StaleShardError if the shard was taken over; StateError if the store cannot be written.
     """
-    cut, blocks, read, stopped, watched, hold_event_loop = commit
-    checkpoint = cut.encoded()
+    snapshots, blocks, last_read_blocks, stopped_edges, watched_edges, hold_event_loop = commit
+    checkpoint = snapshots.encoded()
     # SQLite has one write lock, and releases the GIL several times in each statement. A busy event loop would take the
-    # GIL each time, while all other shards wait for the lock.
-    priority = hold_event_loop if isinstance(store, SqliteStore) else nullcontext
-    with store.transaction(alone=False) as db, priority():  # not `alone`: other shards may write at the same time
+    # GIL each time, while all other shards wait for the lock. So the shard's event loop is made to wait.
+    pausing_loop = hold_event_loop if isinstance(store, SqliteStore) else nullcontext
+    with store.transaction(alone=False) as db, pausing_loop():  # not `alone`: other shards may write meanwhile
         _limit_silence(store, db)
         # This locks the row, so a run that takes the shard over waits for this commit, and continues from it.
         own_row = db.execute(
@@ -87,14 +91,14 @@ def commit_in(
         ]
         # The blocks are there already if an earlier commit succeeded although its answer was lost.
         execute_for_rows(db, "INSERT INTO streamweave_blocks VALUES {} ON CONFLICT DO NOTHING", rows)
-        execute_for_rows(db, _DELETE_READ_BLOCKS, read, graph, shard)
-        for edge in stopped:
+        execute_for_rows(db, _DELETE_READ_BLOCKS, last_read_blocks, graph, shard)
+        for edge in stopped_edges:
             db.execute("INSERT INTO streamweave_stopped VALUES (?, ?, ?) ON CONFLICT DO NOTHING", (graph, edge, shard))
             db.execute(
                 "DELETE FROM streamweave_blocks WHERE graph = ? AND receiver = ? AND edge = ?",
                 (graph, shard, edge),
             )
-        return info, _query_readings(db, graph, shard, watched)
+        return info, _query_readings(db, graph, shard, watched_edges)
 
 
 def confirm_in(store: TransactionalStore, graph: str, epochs: Mapping[int, int], at: float) -> set[int]:
@@ -122,11 +126,16 @@ def end_stuck_commits(store: TransactionalStore, graph: str) -> None:
 
 
 def readings_from(unread: Iterable[Unread], stopped: Iterable[tuple[str, int]], shard: int) -> dict[str, Reading]:
-    """Return by edge how far the receivers have come. `stopped` has the edges and receivers that need no more."""
+    """Summarize by edge what is still unread: the items that `shard` has sent, and the block numbers of each sender.
+
+    `stopped` has pairs of an edge and a receiver that needs no more items on it.
+    """
     own_unread_items: dict[str, int] = {}
     blocks: dict[str, dict[int, tuple[int, int]]] = {}
     for edge, sender, items, oldest, newest in unread:
-        if not items:  # no sender should wait for the watermarks on an edge to an idle sink
+        if (
+            not items
+        ):  # these blocks have only watermarks, as on an edge to an idle sink; no sender should wait for them
             continue
         blocks.setdefault(edge, {})[sender] = oldest, newest
         if sender == shard:

@@ -25,6 +25,7 @@ class _Loader(Loader):
 
     def __init__(self, text: bytes | None) -> None:
         self.text = text
+        """None for a package without `__init__.py`."""
 
     def exec_module(self, module: ModuleType) -> None:
         """Run the text, and let tracebacks quote it."""
@@ -67,7 +68,7 @@ class SentModules:
     def make_way(self, code: UserCode, others: Iterable[UserCode]) -> None:
         """Unload the user's modules if one of them is not the version in `code`.
 
-        Modules that the `others` jobs use stay. The caller has checked that those agree with `code`.
+        `others` is the code of the other jobs here. Their modules stay; the caller has checked that they match `code`.
         """
         in_use = {name for other in others for name in other.modules}
         wanted = {name: sent for name, sent in code.modules.items() if sent.text is not None and name not in in_use}
@@ -80,7 +81,8 @@ class SentModules:
         for name in self._ever_sent - in_use:
             module = sys.modules.pop(name, None)
             parent, _, last = name.rpartition(".")
-            if module is not None and getattr(sys.modules.get(parent), "__dict__", {}).get(last) is module:
+            parent_attributes = getattr(sys.modules.get(parent), "__dict__", {})
+            if module is not None and parent_attributes.get(last) is module:
                 delattr(sys.modules[parent], last)  # else `from parent import last` would find it
 
     def find_spec(self, name: str, path: Sequence[str] | None, _target: ModuleType | None = None) -> ModuleSpec | None:
@@ -94,14 +96,14 @@ class SentModules:
         local_spec = next(filter(None, local_specs), None)
         if local_spec is not None:
             is_local_package = local_spec.submodule_search_locations is not None
-            is_sent_package = sent.folders is not None
+            is_sent_package = sent.folders is not None  # `folders` is its `__path__`
             if is_local_package != is_sent_package:  # it only has the same name
                 local_spec = None
-        if sent.text is None and local_spec is not None:
+        if sent.text is None and local_spec is not None:  # a package without `__init__.py` has no code to replace
             return local_spec
         local_file = None if local_spec is None else local_spec.origin
         spec = ModuleSpec(name, _Loader(sent.text), origin=local_file or sent.file)
-        spec.has_location = sent.text is not None
+        spec.has_location = sent.text is not None  # makes `origin` the module's `__file__`
         if sent.folders is not None:
             local_folders = None if local_spec is None else local_spec.submodule_search_locations
             spec.submodule_search_locations = list(local_folders or sent.folders)
@@ -113,7 +115,8 @@ class SentModules:
             return loader.text == sent.text
         import psutil  # comes with Dask
 
-        # The worker has imported it from a file, perhaps in `--preload`, which may have prepared it for the graph.
+        # The worker has imported it from a file. Keep it if possible, because Dask's `--preload` may have set it up for
+        # the graph. The file shows what was imported only if it has not changed since this process began.
         with suppress(OSError):
             file = Path(getattr(module, "__file__", None) or "")
             is_older_than_process = file.stat().st_ctime < psutil.Process().create_time()
@@ -124,7 +127,7 @@ class SentModules:
 def other_installation(code: UserCode) -> str | None:
     """Return why the packages that are installed here do not fit, or None."""
     for package, digest in code.installed.items():
-        if digest_of(package) not in (None, digest):
+        if digest_of(package) not in (None, digest):  # None: it is not installed, or cannot be compared
             return (
                 f"it has another version of the package {package} than the process that started the graph; install "
                 f"the same version everywhere, and restart the processes that have imported the old one"

@@ -1,5 +1,7 @@
 """MixedItems: the buffer of a split whose reader delivers columns as well as lists of rows.
 
+A split is one part of a source's input, such as a file or a partition. Its buffer holds items that wait to be sent.
+
 A `Columns` is a batch of items that is stored column by column. It is a sequence, but iterating over it builds a Python
 object (a row) for each item, which is slow. So this buffer keeps each batch as it came, as one *piece*.
 """
@@ -56,7 +58,7 @@ class MixedItems:
     def convert_some_to_rows(self, needed: int, step_size: int, limit: int) -> bool:
         """Do one step of turning the first `needed` items into rows. Return False if they were all rows already.
 
-        A step converts at most `step_size` items. It may go beyond the first `needed` items, but not beyond `limit`.
+        A step converts at most `step_size` items. It may go past the first `needed`, but not past the first `limit`.
         """
         offset = 0
         for index, piece in enumerate(self._pieces):

@@ -123,7 +123,10 @@ class LocalInput(ByteInput):
     """A regular file. It is read without a thread, so that a run in virtual time is the same each time."""
 
     def __init__(self, path: Path, *, is_pooled: bool = False) -> None:
-        """Open the file. A pooled file may be closed between two reads, so it is lost if somebody deletes it."""
+        """Open the file.
+
+        With `is_pooled` it may be closed between two reads to save descriptors, so it is lost if somebody deletes it.
+        """
         self._path = path
         self._unpacked_chunks: Iterator[bytes] | None = None
         """Yields the unpacked bytes; None if the file is not compressed."""
@@ -207,13 +210,14 @@ class ThreadedInput(ByteInput):
 
     def __init__(self, content: Content) -> None:
         self._content = content
-        self._read_ahead = ReadAhead(content.chunks, most=4)
+        """Its `chunks` yields the unpacked bytes, and its `compression` is detected on the way."""
+        self._read_ahead = ReadAhead(content.chunks, most=4)  # the thread keeps at most 4 chunks ready
 
     def close(self) -> None:
         """End the thread."""
         self._read_ahead.close()
 
     def _next_chunk(self, size: int) -> bytes | None:
-        chunk = self._read_ahead.take()
+        chunk = self._read_ahead.take()  # None if no chunk is ready
         self.compression = self._content.compression
         return b"" if self._read_ahead.ended else chunk

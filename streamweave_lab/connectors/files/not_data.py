@@ -93,7 +93,7 @@ def reason_by_name(name: str, pattern: str = "") -> LeftOut | None:
 
 
 def original_of(name: str) -> str:
-    """Return "a.csv" for "a - Copy.csv", "a (1).csv" and the like. These may have other rows, so they are read."""
+    """Return "a.csv" for "a - Copy.csv", "a (1).csv" and the like. Such copies are read, as their rows may differ."""
     return _COPY_MARKER.sub("", name)
 
 
@@ -106,7 +106,7 @@ class FolderRule:
     is_columnar: bool = False
     """Whether the source reads Parquet or Arrow. It then also reads subfolders such as "archive", like other tools."""
     outputs: tuple[Path, ...] = ()
-    """The full paths of the graph's sinks."""
+    """The full paths of the files that the graph's sinks write."""
 
     def reason(self, name: str, root: Path | None = None) -> LeftOut | None:
         """Return why `name` inside the folder `root` is not read; None if it is. A subfolder's name ends in "/"."""
@@ -114,7 +114,7 @@ class FolderRule:
             return why
         *folders, file = name.split("/")
         plain_folders = [folder for folder in folders if "=" not in folder]  # a folder such as month=7 always has data
-        if not plain_folders:
+        if not plain_folders:  # the remaining rules are only for files in subfolders
             return None
         if _CHECKPOINT_FILE.search(name):
             return LeftOut.BOOKKEEPING
@@ -128,7 +128,7 @@ class FolderRule:
 
     def _has_own_suffix(self, file: str) -> bool:
         """Return whether the suffix of a file suits the format of the source."""
-        suffix = PurePosixPath(name_before_rotation(file.lower())).suffix
+        suffix = PurePosixPath(name_before_rotation(file.lower())).suffix  # ".log" for "a.log.2.gz"
         if self.is_columnar:
             return suffix not in _NEVER_COLUMNAR
         for class_name in self.class_names:

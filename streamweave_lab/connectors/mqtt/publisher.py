@@ -52,6 +52,7 @@ class Publisher:
         self._client_id = sink.client_id or new_client_id()
         self._connection: Connection | None = None
         self._takeovers = TakeoverDetector(partial(self._warn, "sink.client_id_shared"))
+        """Warns if the broker keeps ending our connections, as it does when another client has the same id."""
         self._writer = ""
         """Identifies the run whose rows are in `_answers`. The rows of another run count from 0 again."""
         self._has_warned_of_headers = False
@@ -75,7 +76,7 @@ class Publisher:
         return row
 
     def item(self, row: list[Any]) -> Any:
-        """Return the payload, which stands for a refused item that was lost in a restart."""
+        """Return what leaves by `error` for a refused row whose item was lost in a restart: the payload."""
         return row[1]
 
     def check(self) -> None:
@@ -83,7 +84,10 @@ class Publisher:
         self._connected()
 
     def write(self, pending: Pending) -> Written:
-        """Publish the rows in their order."""
+        """Publish the rows in their order, and return the errors of the refused ones by row number.
+
+        The rows of `pending` have the numbers from `first` to before `end`; its `writer` names the run.
+        """
         earlier_answers = self._answers if pending.writer == self._writer else {}
         self._writer = pending.writer
         self._answers = {number: error for number, error in earlier_answers.items() if number >= pending.first}
@@ -102,7 +106,7 @@ class Publisher:
         connection, self._connection = self._connection, None
         self._in_flight.clear()
         if connection is not None:
-            if connection.was_closed_by_broker and self._sink.client_id:
+            if connection.was_closed_by_broker and self._sink.client_id:  # only an id that the user gave can be shared
                 self._takeovers.note_disconnect()
             connection.close()
 
@@ -111,12 +115,13 @@ class Publisher:
         old = self._connection
         if old is not None and SYSTEM_CLOCK.now() - old.pinged_at < _MAX_IDLE_SECONDS:
             with suppress(AwayError):  # if it has ended since the last write, no row must become a suspect
-                old.exchange(0)
+                old.exchange(timeout=0)  # handles what has arrived, and so notices a disconnect
                 return old
         self.close()
         server = self._sink.server
         self._connection = connection = connect(self._takeovers, server, self._client_id)
         connection.client.on_publish = self._on_answer
+        # `limits` has only the attributes that the broker has announced.
         if getattr(connection.limits, "MaximumQoS", 1) < 1:
             self.close()
             raise ServerError(f"the broker {server} allows only QoS 0, so it would not acknowledge any message")
@@ -148,11 +153,12 @@ class Publisher:
             try:
                 connection.wait_for(lambda: len(in_flight) <= allowed_in_flight)  # noqa: B023 - it is called at once
             except AwayError as error:
-                if isinstance(error.__cause__, ConnectionError):
+                if isinstance(error.__cause__, ConnectionError):  # a disconnect, and not just a timeout
                     self._suspects.update(number for number, _ in in_flight.values())
                 raise
 
     def _header_properties(self, connection: Connection, headers: list[Any]) -> Properties | None:
+        """Return the headers as properties of MQTT 5. With an older version, warn once and return None."""
         if connection.is_version_5:
             return publish_properties(headers)
         if not self._has_warned_of_headers:

@@ -50,7 +50,7 @@ class RedisServer(Server):
         parts = urlsplit(self.address)
         if parts.scheme == "unix":
             is_valid = bool(parts.path) and not parts.netloc
-        else:
+        else:  # `str(self)` is the address without its query
             is_valid = re.fullmatch(r"rediss?://(\[.+\]|[^:/]+)(:\d{1,5})?(/\d*)?", str(self)) is not None
         if not is_valid:
             raise ValueError(f"the address must be like {_EXAMPLES}")
@@ -70,7 +70,10 @@ class RedisServer(Server):
 
 
 def check_field(node: object, field: object, message_format: object) -> None:
-    """Check the arguments `field` and `format`, which the source and the sink both have. Raises: GraphError."""
+    """Check the arguments `field` and `format`, which the source and the sink both have. Raises: GraphError.
+
+    An entry of a Redis stream has named fields. `field` names the one with the payload, and `format` applies to it.
+    """
     if field is not None and not isinstance(field, str):
         raise GraphError(f"{node!r}: field must be the name of a field, not {show(field)}")
     if field is None and message_format != "json":

@@ -11,6 +11,10 @@ source without credit waits. If an edge is flooded with far more than was planne
 The capacity of an edge stays the hard bound. "Sized" edges, whose capacity the user has set, fill up to it. So do edges
 whose receiver waits for another input, because it may need items that the source has yet to bring in. A node with
 "slots" works on several items at once between its turns; all others work on the event loop.
+
+A *runner* is the engine's wrapper around a node, a *channel* is the queue of an edge, and a *turn* is one call of a
+node by the scheduler (the *core*). A run with a fixed `core.batch_size` is deterministic, so speeds limit nothing
+there. A node that `hears_marks` is a Send: the hidden sink that passes items to other shards of a cluster.
 """
 
 from __future__ import annotations
@@ -45,14 +49,15 @@ _LONG_CALL_SECONDS = 1.0
 _FEW_SLOTS = 4
 """A node with so few slots gets one item to spare, so that a source that it keeps up with never waits."""
 _START_SECONDS = 0.5
-"""For so long after the first item, a step makes few calls until the speed of the nodes after it is known."""
+"""For so long after the first item, a node whose speed is not known yet counts as slow."""
 _REVIEW_SECONDS = 0.1
 """How long a credit holds at least."""
 _REVIEW_SECONDS_A_NODE = 0.002
-"""In a large graph it holds so long for each node, because a review then takes milliseconds."""
+"""In a large graph a credit holds this long times the number of nodes, because a review then takes milliseconds."""
 _TIMER_SECONDS = 0.5
 """Seconds until a review that a timer brings about."""
 _ALWAYS_QUICK = (Count, Collect)
+"""Sinks whose speed never limits the sources."""
 _SLACK = 8
 """So many items more than expected on an edge are not worth a review."""
 
@@ -130,7 +135,7 @@ class Admission:
         """The fewest items that a node on the event loop is allowed."""
         self._loop_seconds = SHARD_LOOP_SECONDS if is_shard else LOOP_SECONDS
         self._queue_seconds = SHARD_QUEUE_SECONDS if is_shard else QUEUE_SECONDS
-        limited = _after_default_edges(core) if core.batch_size is None else set()
+        limited = _after_unsized_edges(core) if core.batch_size is None else set()
         self._receivers = [
             _Receiver(runner, is_limited=runner.index in limited and type(runner.node) not in _ALWAYS_QUICK)
             for runner in reversed(core.runners)
@@ -140,13 +145,14 @@ class Admission:
         self._flooded: set[Channel] = set()
         """The edges that got more items than the last review expected."""
         for channel in core.channels:
-            channel.on_flood = self._note_flood
+            channel.on_flood = self._note_flood  # called when it holds more items than its `expected`
         self._is_needed = any(receiver.is_limited or receiver.runner.node.hears_marks for receiver in self._receivers)
+        """Whether any node can limit the sources."""
         self.after_calls = sum(core.runners[index].bit for index in limited & _after_calls(core))
-        """A bit for each node on the loop whose items come from async calls. Those must go on while it works."""
+        """A bit mask of the nodes on the loop that get items from async calls, which must go on while they work."""
         self._review_seconds = max(_REVIEW_SECONDS, _REVIEW_SECONDS_A_NODE * len(core.runners))
         self._began = inf
-        """When a review first saw that a source had sent items."""
+        """When a review first saw that a source had sent items; inf before that."""
         self._expires = -inf
         """When the present credits must be calculated anew."""
         self._timer: Timer | None = None
@@ -155,7 +161,7 @@ class Admission:
         self._depends_on_time = False
         """Whether the last review would come out differently later, even if no item moves."""
         self.due = inf
-        """When to review next. The core does that once no node but a source can take a turn."""
+        """When to review next (-inf: at once; inf: never). The core first lets all nodes but the sources work."""
 
     def begin(self) -> None:
         """Note that the sources are open."""
@@ -197,7 +203,7 @@ class Admission:
     def _on_review_timer(self) -> None:
         self._timer = None
         self.due = self._expires = -inf
-        self._core.mark_changed(0)
+        self._core.mark_changed(0)  # no node has changed; this only makes the core look for work
 
     def _note_flood(self, channel: Channel) -> None:
         self._flooded.add(channel)
@@ -205,12 +211,14 @@ class Admission:
 
     def _grant(self, source: SourceRunner, outs: _Outs, rooms: dict[Channel, Room], now: float) -> None:
         """Give a source the least room of its edges as credit."""
-        room = self._room_of_ports(source, sum(source.items_out.values()), outs, rooms, source.waited, now)
+        items_read = sum(source.items_out.values())
+        # `waited` is how long an async source took for its last items.
+        room = self._room_of_ports(source, items_read, outs, rooms, latency=source.waited, now=now)
         items = room.items
-        if room.cost and room.edge is not None:
+        if room.cost and room.edge is not None:  # limit the work of all later nodes together, too
             items = min(items, _SLOW_NODES * self._loop_seconds / room.cost)
         source.grant(items, room.edge)
-        if items <= 0:
+        if items <= 0:  # the source waits, so review again as soon as the nodes have worked
             self.due = -inf
 
     def _find_rooms(self, receiver: _Receiver, rooms: dict[Channel, Room], now: float) -> None:
@@ -222,22 +230,26 @@ class Admission:
         rooms.update(dict.fromkeys(runner.ins, _STALLED))  # this stays for the inputs that the node does not read now
         if runner.activity is BLOCKED and any(_is_stalled(channel, rooms) for channel in runner.out_channels):
             return
-        done, unfinished = runner.done, runner.unfinished
+        done, unfinished = runner.done, runner.unfinished  # counts of the items that the node has taken
         slots = runner.slot_count or 1
         per_item = receiver.speed.seconds_per_item(runner.seconds_run(now), done, slots) if done else None
         allowed, rate, cost, batch = self._allowance(receiver, per_item, done)
+        # A selective node, such as Zip, refuses some of its inputs at times.
         read_inputs = [
             c for c in runner.ins if not c.ended and not (isinstance(runner, SelectiveRunner) and runner.refuses(c))
         ]
+        # `left` also counts the items that are `waiting` for room in a full channel.
         queued = sum([channel.left if channel.waiting else channel.queued for channel in read_inputs])
         sized_capacity = sum(
             [channel.capacity for channel in read_inputs if channel.is_sized and not runner.node.hears_marks]
         )
+        # An input has the lesser of two rooms: the node's own, and that of the nodes after it.
         own_room = allowed - unfinished
         if sized_capacity:
             own_room = max(0, own_room) + sized_capacity
         for port, channels, outs in receiver.ports:
-            after = self._room_after(runner, runner.items_in[port] - runner.under_way(-inf), outs, rooms, per_item, now)
+            passed_through = runner.items_in[port] - runner.under_way(since=-inf)  # without all that are still inside
+            after = self._room_after(runner, passed_through, outs, rooms, per_item, now)
             later_room = after.items
             if after.is_sized:
                 # Sized edges in a row fill from the slow node backwards, until the first sender waits with one item.
@@ -256,21 +268,24 @@ class Admission:
                     rooms[channel] = Room(items, min(rate, after.rate), cost + after.cost, edge, is_sized)
 
     def _allowance(self, receiver: _Receiver, per_item: float | None, done: int) -> _Allowance:
-        """Return what a node can take that has finished `done` items. `per_item` is None until it has finished one."""
+        """Return what a node can take that has finished `done` items.
+
+        `per_item` is its seconds of work for an item; None until it has finished one.
+        """
         runner = receiver.runner
         if runner.node.hears_marks:  # it sends to other shards, which say how much they can take
             items, rate = runner.node.room()  # type: ignore[attr-defined]  # only a Send has this flag
             if self._core.batch_size is not None:  # batches keep their size
-                return _Allowance(inf if items > 0 else 0, 0.0)
+                return _Allowance(items=inf if items > 0 else 0, rate=0.0)
             return _Allowance(items, rate)
         if not receiver.is_limited:
-            return _Allowance(inf, inf)
-        if per_item is None:
+            return _Allowance(items=inf, rate=inf)
+        if per_item is None:  # assume the worst at the start or while it is busy; later, an unused node is no limit
             self._depends_on_time |= self._is_starting
             rate = 0.0 if self._is_starting or runner.unfinished else inf
         else:
             rate = 1 / per_item if per_item > 0 else inf
-        if (needed := runner.room_needed) is not None:
+        if (needed := runner.room_needed) is not None:  # a sink may know how many items keep it busy
             return _Allowance(needed, rate)
         # The first few items say little about the others, so the allowance only grows with the items that are done.
         ramp = 2 * done
@@ -279,6 +294,7 @@ class Admission:
             waiting = int(min(rate * self._queue_seconds, ramp)) if is_quick else 0
             spare = 1 if slots <= _FEW_SLOTS else 0
             return _Allowance(slots + max(waiting, spare), rate)
+        # `cost.fixed` is the seconds that even the smallest turn takes, and `limit` is the most items of one turn.
         if runner.cost.fixed > TURN_SECONDS:  # it must get whole batches, however long they take
             batches = max(1, int(min(rate * self._loop_seconds, ramp)) // runner.limit)
             return _Allowance(max(batches * runner.limit, self._fewest), rate, batch=runner.limit)
@@ -298,20 +314,24 @@ class Admission:
         now: float,
     ) -> Room:
         """Return the room after a node, in items that enter it. The node has finished with `taken` items so far."""
-        latency = runner.latency(per_item)
-        if latency is None:
+        latency = runner.latency(per_item)  # the seconds for which an item stays in the node
+        if latency is None:  # not known yet
             latency = 0.0 if self._is_starting else inf
         room = self._room_of_ports(runner, taken, outs, rooms, latency, now)
         if room.items == inf:
             return room
-        under_way = runner.under_way(now - 2 * latency - _TIMER_SECONDS)
+        # Items inside the node will soon need some of that room. Calls that are overdue may hang, and do not count.
+        under_way = runner.under_way(since=now - 2 * latency - _TIMER_SECONDS)
         self._depends_on_time |= under_way > 0 and runner.slot_count > 0
         return room._replace(items=room.items - under_way) if under_way else room
 
     def _room_of_ports(
         self, runner: NodeRunner, taken: int, outs: _Outs, rooms: dict[Channel, Room], latency: float, now: float
     ) -> Room:
-        """Return the least room on the edges that leave a node or source, in items that it takes or reads."""
+        """Return the least room on the edges that leave a node or source, in items that it takes or reads.
+
+        This also sets each channel's `expected`: the number of queued items above which it counts as flooded.
+        """
         items = inf
         rate = inf
         cost = 0.0
@@ -328,8 +348,9 @@ class Admission:
             channel.expected = 2 * (channel.queued + max(0.0, may_send)) + _SLACK
             rate = min(rate, room.rate / gain)
             cost = cost + room.cost * gain
-            if (more := runner.needs_for(port, may_send, gain)) < items:
-                items, tightest = more, room
+            may_take = runner.needs_for(port, may_send, gain)  # the items to take in order to send so many
+            if may_take < items:
+                items, tightest = may_take, room
         return Room(items, rate, cost, tightest.edge, tightest.is_sized)
 
 
@@ -351,14 +372,13 @@ def _after_calls(core: _Core) -> set[int]:
     """Return the indexes of the nodes without slots that come after an async source or step, or after a Delay."""
     indexes: set[int] = set()
     for runner in core.runners:
-        if (
-            runner.index in indexes or isinstance(runner, AsyncSourceRunner) or runner.latency(1.0)
-        ):  # any latency at all
+        # Whatever the seconds per item, only a node that keeps items between its turns has a latency.
+        if runner.index in indexes or isinstance(runner, AsyncSourceRunner) or runner.latency(1.0):
             indexes.update(channel.receiver for channel in runner.out_channels)
     return {index for index in indexes if not core.runners[index].slot_count}
 
 
-def _after_default_edges(core: _Core) -> set[int]:
+def _after_unsized_edges(core: _Core) -> set[int]:
     """Return the indexes of the nodes that items reach by way of an edge that is not sized."""
     indexes: set[int] = set()
     for runner in core.runners:

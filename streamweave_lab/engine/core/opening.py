@@ -3,6 +3,8 @@
 A runner is the engine's wrapper around one node, and a channel is the queue of one edge. `Core`, the scheduler, creates
 both with the functions here. The code that starts a run then calls `open_nodes`, which also restores the state of a
 checkpoint. A run that replaces another one may try `open_early` before that. `take_apart` comes last of all.
+
+A *turn* is one call of a node by the scheduler. A *shard* is one of the copies of the graph in a cluster.
 """
 
 from __future__ import annotations
@@ -43,8 +45,11 @@ class Opened(Restorable, Turns, Protocol):
     """The members of the core that these functions use."""
 
     begun: bool
+    """Whether `open_nodes` has been called."""
     opening: str | None
+    """The name of the node that is being opened, and so is to blame for an error."""
     withheld: int
+    """A bit mask of the nodes that get no turn, by their indexes."""
     runners: list[NodeRunner]
     sources: list[SourceRunner]
     by_name: dict[str, NodeRunner]
@@ -62,11 +67,11 @@ def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
         return AsyncSourceRunner(core, index, node)
     if isinstance(node, InSplits):
         return SplitsRunner(core, index, node)
-    if isinstance(node, Source):
+    if isinstance(node, Source):  # `gives_marks`: it receives items and watermarks from other shards
         return ReceivingEndRunner(core, index, node) if node.gives_marks else SourceRunner(core, index, node)
     if isinstance(node, DestinationSink):
         return DestinationRunner(core, index, node)
-    if node.hears_marks:
+    if node.hears_marks:  # it sends items and watermarks to other shards
         return SendingEndRunner(core, index, node)
     if isinstance(node, Map) and node.workers and core.clock is SYSTEM_CLOCK:  # virtual time has no workers
         from streamweave_lab.engine.core.runners.pool_map import WorkersRunner  # processes are rare, and slow to import
@@ -74,13 +79,13 @@ def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
         return WorkersRunner(core, index, node)
     if isinstance(node, WaitingStep):
         return AsyncRetryRunner(core, index, node) if node.awaits else WaitingRunner(core, index, node)
-    if node.choosy:
+    if node.choosy:  # it decides from which inputs it takes items
         return SelectiveRunner(core, index, node)
-    if node.awaits:
+    if node.awaits:  # it has a coroutine for each item
         return AsyncRunner(core, index, node)
     runner = NodeRunner(core, index, node)
     if type(node) is FlatMap:
-        runner.cost = FlatMapCost(runner.items_in, runner.items_out)
+        runner.cost = FlatMapCost(runner.items_in, runner.items_out)  # also limits a turn by its output
     return runner
 
 
@@ -104,13 +109,13 @@ def open_nodes(core: Opened, config: Any, kept: Mapping[str, NodeSnapshot] | Non
     No node takes a turn before `Core.open_sources`.
     """
     core.begun = True
-    core.held_clock.go_on()
+    core.held_clock.go_on()  # the clock by which sources pace themselves; `open_early` may have stopped it
     _hold_turns(core)
     for runner in reversed(core.runners):
         _open(core, runner)
         if kept and runner.node.name in kept:
             restore(core, runner, kept[runner.node.name])
-        if config is not None and runner.config is None:
+        if config is not None and runner.config is None:  # `open_early` may have configured it
             _configure(core, runner, config)
         if runner.is_complete:  # its snapshot says that it had ended
             runner.stay_ended()
@@ -119,10 +124,10 @@ def open_nodes(core: Opened, config: Any, kept: Mapping[str, NodeSnapshot] | Non
 def open_early(core: Opened, config: Any) -> None:
     """Open sources and steps while the run waits for another one to end, to find out whether they can be opened.
 
-    Sinks stay closed, because the other run may still be writing there. `open_nodes` opens the rest. Pass None as
+    Sinks stay closed, because the other run may still write their output. `open_nodes` opens the rest. Pass None as
     `config` if the state has to be restored before the nodes are configured.
     """
-    core.held_clock.hold()
+    core.held_clock.hold()  # the wait must not count for sources that pace themselves
     _hold_turns(core)
     for runner in reversed(core.runners):
         if runner.index not in core.sinks:
@@ -158,7 +163,7 @@ def first_snapshot(core: Opened, runner: NodeRunner) -> NodeSnapshot:
     """
     snapshot = capture(runner)
     restored = core.newest_snapshots.get(runner.node.name)
-    if restored is not None and UNREAD in restored.marks:
+    if restored is not None and UNREAD in restored.marks:  # `marks` is the engine's part of a snapshot
         snapshot.marks[UNREAD] = restored.marks[UNREAD]
     return snapshot
 
@@ -172,6 +177,7 @@ def take_apart(core: Opened) -> None:
     """
     for runner in core.runners:
         if not isinstance(runner, AsyncRunner | AsyncSourceRunner):
+            # The node refers to its runner by `_outbox`, and by the runner's `send`, which was set on the instance.
             runner.node._outbox = None
             vars(runner.node).pop("send", None)
             vars(runner).clear()

@@ -68,9 +68,9 @@ class _RunParts(Protocol):
 
 
 class Recording:
-    """The record of a run in real time. Without a store that keeps one, it does nothing before `keep_recent`.
+    """Makes the record of one run. If no store keeps a record, nothing is sampled until `keep_recent` is called.
 
-    `status` returns the Status of `run`, to which this refers only weakly. Call the methods on the run's `loop`.
+    `status(run)` returns the run's Status. `run` is held only weakly. Call the methods on the run's `loop`.
     """
 
     def __init__(
@@ -117,7 +117,7 @@ class Recording:
         if storage is None or run is None:
             return
         destination = RecordTarget(storage, run.name, self._max_bytes, self._has_lease, self._checkpoint_bytes)
-        writer = Writer(destination, self._add_pending_events_soon)
+        writer = Writer(destination, notify=self._add_pending_events_soon)
         with self._lock:
             self._writer = writer
             self._ensure_recorder(run).writer = writer
@@ -156,7 +156,7 @@ class Recording:
         """Record that the process exits because its run cannot end, and wait briefly for the write. From any thread."""
         if self._recorder is not None and self._writer is not None:
             self._recorder.end_by_force(message)
-            wait([self._writer.done], FIRST_SECONDS / 2)
+            wait([self._writer.done], timeout=FIRST_SECONDS / 2)
 
     def end(self) -> None:
         """Record how the run ended."""
@@ -179,7 +179,8 @@ class Recording:
         if self.previous is None and before is not None and self._is_worth_mentioning(before):
             self.previous = before
             level = "warning" if before.is_bad else "info"
-            quotes = printable(before.error) if before.node and before.error else None  # a log leaves it out
+            # The part of the message that quotes a node's error. It is marked so that a log can leave it out.
+            quotes = printable(before.error) if before.node and before.error else None
             run.events.add("run.previous", f"the run before {replace(before, item=None)}", level=level, quotes=quotes)
         if writer.problem:
             self._warn(writer.problem)
@@ -203,18 +204,17 @@ class Recording:
         if self._recorder is None or not self._recorder.has_begun:
             return None
         entries = self._recorder.recent()
-        end = last_heartbeat(entries) or RunEnd(
-            "unknown"
-        )  # a pulse is the entry that says whether and how the run ended
+        # A heartbeat is the entry that says whether and how the run ended.
+        end = last_heartbeat(entries) or RunEnd("unknown")
         number = 1  # its place among the runs in the store
-        if self._writer is not None and self._writer.number:
+        if self._writer is not None and self._writer.number:  # 0 until the store has been read
             number = self._writer.number
         return RecordedRun(entries, replace(end, number=number))
 
     def _ensure_recorder(self, run: _RunParts) -> Recorder:
         """Return the recorder. A new one gets the events so far, and all later ones. Call this with the lock."""
         if self._recorder is None:
-            self._recorder = Recorder(self._read_status, self._check_writer)
+            self._recorder = Recorder(self._read_status, after_sample=self._check_writer)
             for event in reversed(run.events.newest):
                 self._record_event(event)
             run.events.observe(self._record_event)
@@ -246,6 +246,7 @@ class Recording:
             self._add_pending_events_soon()
 
     def _add_pending_events_soon(self) -> None:
+        """Have the run's loop call `add_pending_events`. This is for the two threads."""
         with suppress(RuntimeError):  # the loop is closed
             if self._loop is not None:  # without a loop, they are added at the run's beginning and its end
                 self._loop.call_soon_threadsafe(self.add_pending_events, context=Context())

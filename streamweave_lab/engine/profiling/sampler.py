@@ -47,7 +47,7 @@ class Subscription:
     threads: Collection[int]
     """The idents of the threads to sample."""
     on_sample: Callable[[int, FrameType, int, float], None]
-    """Gets a thread, its innermost frame, the `f_lasti` that this had, and the seconds that the sample stands for."""
+    """Gets a thread, its innermost frame, that frame's `f_lasti` then, and the seconds the sample stands for."""
     until: float
     """When sampling ends even if the event loop is blocked or gone."""
 
@@ -67,12 +67,13 @@ class Sampler:
         self._thread_with_timer: int | None = None
         """The ident of the main thread while we have the timer; else None."""
         self._expects_signal = False
+        """Whether the timer was set, and our handler has not run since."""
         self._signal_due_at = 0.0
         self._timer_mean_pause = 0.0
         """The mean of the distribution from which the timer's present pause was drawn, in seconds."""
         self._kept_alive_at = 0.0
         """When the main thread's event loop last showed that it is not blocked."""
-        atexit.register(self._give_timer_back)  # Python then drops our handler, and the next signal would kill it
+        atexit.register(self._give_timer_back)  # at exit our handler goes, and a signal would kill the process
 
     def add(self, subscription: Subscription) -> None:
         """Begin to take samples for a subscription."""
@@ -93,7 +94,7 @@ class Sampler:
         """Call this often. It starts the sampling thread when needed, also if the user's code has taken the timer."""
         if _is_main_thread():
             self._kept_alive_at = SYSTEM_CLOCK.now()
-            if self._kept_alive_at > self._signal_due_at + _OVERDUE_SECONDS:
+            if self._kept_alive_at > self._signal_due_at + _OVERDUE_SECONDS:  # the timer has stopped ringing for us
                 self._give_timer_back()
         with self._lock:
             if not self._has_sampling_thread and self._targets_of_sampling_thread():
@@ -104,7 +105,7 @@ class Sampler:
 
     def _borrow_timer(self) -> None:
         signal.signal(signal.SIGALRM, self._on_signal)
-        signal.siginterrupt(signal.SIGALRM, False)
+        signal.siginterrupt(signal.SIGALRM, False)  # system calls of the user's code restart after a signal
         self._thread_with_timer = threading.get_ident()
         self._kept_alive_at = SYSTEM_CLOCK.now()
         _SIGNAL_C_MODULE.signal = self._before_handler_changes
@@ -142,6 +143,7 @@ class Sampler:
         return _ORIGINAL_SET_HANDLER(number, handler)
 
     def _give_timer_back(self) -> None:
+        """Undo `_borrow_timer`, except for what somebody else has replaced since. Without the timer, do nothing."""
         had_timer = self._thread_with_timer is not None
         self._thread_with_timer = None
         if _SIGNAL_C_MODULE.signal == self._before_handler_changes:
@@ -158,7 +160,7 @@ class Sampler:
 
         Without our handler, Python would print an error for it, or call the next handler.
         """
-        never_set = threading.Event()
+        never_set = threading.Event()  # waiting for it is a plain sleep
         for _ in range(round(_OVERDUE_SECONDS / _MEAN_PAUSE_SECONDS)):
             if not self._expects_signal:
                 return
@@ -182,7 +184,7 @@ class Sampler:
             with self._lock:
                 targets = self._targets_of_sampling_thread()
                 if not targets:
-                    if sys.getswitchinterval() == our_interval:  # else the last run has ended, and has set it back
+                    if sys.getswitchinterval() == our_interval:  # else somebody has set another, such as an ending run
                         sys.setswitchinterval(old_interval)
                     self._has_sampling_thread = False
                     return

@@ -85,9 +85,9 @@ class Peeked:
 class Peek(Question[Peeked]):
     """The question of one reader for the items that have passed a port since it last asked."""
 
-    name = "items"
+    name = "items"  # its route is GET /items
     answer_type = Peeked
-    is_quick = True
+    is_quick = True  # an HTTP client waits only briefly for it, and also asks a run that has ended
 
     reader: str
     port: str
@@ -112,7 +112,7 @@ class Peek(Question[Peeked]):
         return f"no edge has the port {port[:80]!r}; GET /status lists the edges"
 
     def answer_at_once(self, run: Execution) -> Future[Peeked] | None:
-        """Answer if the caller is on the run's own loop, or if the run has ended."""
+        """Return a finished future if the caller is on the run's loop or the run has ended; else None, for `answer`."""
         if _is_running_here(run.loop):
             return outcome_of(lambda: run.peeks.take(self))
         if run.loop is None or run.lifecycle.over:  # its loop may be gone
@@ -124,7 +124,7 @@ class Peek(Question[Peeked]):
         return run.peeks.take(self)
 
     def combined(self, parts: Mapping[int, Peeked]) -> Peeked:
-        """Take the newest items from the shards in turn, so that each has a fair part of the answer."""
+        """Merge the answers of a cluster's shards. Take their newest items in turn, so that each has a fair part."""
         answers = parts.values()
         rounds = zip_longest(*(reversed(answer.items) for answer in answers))
         newest_first = [item for one_of_each in rounds for item in one_of_each if item is not None]
@@ -136,7 +136,7 @@ class Peek(Question[Peeked]):
         )
 
     def without_nodes(self, status: Status) -> Peeked:
-        """Return no items, because none pass any more."""
+        """Answer for an ended run whose nodes are gone: no items pass any more."""
         return Peeked()
 
 
@@ -156,7 +156,7 @@ class Budget:
         self._began_at = clock.now()
 
     def begin(self) -> bool:
-        """Return whether there is time for work that begins now."""
+        """Add the time earned since the last call, and return whether any is left for work that begins now."""
         now = self._clock.now()
         earned = (now - self._began_at) * TIME_SHARE
         self._seconds_left = min(_BURST_SECONDS, self._seconds_left + earned)
@@ -238,7 +238,9 @@ class Reader(_LatestItems):
         """Return the items that have passed since the last call, and forget them."""
         found_by_search = self._matches
         self._matches = []
-        self._examine_tails()  # a reader that searches has tails only from steps that were taken before it came
+        # This fills `_matches` anew, newest first. A reader that searches has tails only from `run.step()` calls that
+        # were made before it came, so they are older than what it has found.
+        self._examine_tails()
         items = (*reversed(self._matches), *found_by_search)
         peeked = Peeked(items, self.passed, skipped=self.passed - self._examined)
         self.tails.clear()
@@ -269,15 +271,16 @@ class Reader(_LatestItems):
         miss a match, all indexes are returned.
         """
         redact, hide_secrets = self._texts.redact, self._texts.secrets.hide
-        is_redacted = redact is not show_item
+        is_redacted = redact is not show_item  # the user has replaced the default
         all_indexes = range(len(items))
         try:
             shown = [redact(self.peek.port, item) for item in items] if is_redacted else items
+            # A quick estimate: the lengths of the items, and of the objects directly inside them.
             size = sum(map(length_hint, shown)) + sum(map(length_hint, get_referents(*shown)))
             if size > _MAX_REPR_SIZE:
                 return all_indexes
             texts = list(map(str if is_redacted else repr, shown))
-        except user_failure():
+        except user_failure():  # whatever the user's `redact` or `__repr__` raises
             return all_indexes
         joined = "\n".join(texts)
         if self._may_match_time and _TIME_IN_REPR.search(joined):
@@ -306,7 +309,9 @@ class Peeks:
         """By output port: the last items that `run.step()` has let through during the present pause."""
 
     def take(self, peek: Peek) -> Peeked:
-        """Return what has passed since this reader last asked the same. A new one gets the items of recent steps.
+        """Return what has passed since this reader last asked the same question.
+
+        A new reader gets the items that `run.step()` has let through in the present pause.
 
         Raises: ValueError if the run has too many readers.
         """
@@ -314,12 +319,13 @@ class Peeks:
         if name in self._readers and self._readers[name].reader.peek != peek:
             self._forget(name)
         if name not in self._readers:
+            # Items are seen where they are sent, so an input port stands for the outputs that lead to it.
             outputs = outputs_by_port(self._core.graph).get(peek.port)
             if outputs is None:
                 return Peeked()
             self._add_reader(peek, sorted(outputs, key=repr))
         peeked = self._readers[name].reader.take()
-        if self._core.halted:
+        if self._core.halted:  # the run has failed or was stopped
             self._forget(name)
         else:
             if name in self._forget_timers:

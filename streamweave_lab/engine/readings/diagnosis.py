@@ -100,7 +100,7 @@ def diagnose(
         recent,
         bottleneck=find_bottleneck(nodes, edges, loop_load, unreachable, hanging),
         standstill=_standstill(core, splits) if state == "running" else None,
-        to_drain=work_ahead(workloads(core, recent, not_reached=None)),
+        to_drain=work_ahead(workloads(core, recent, not_reached=None)),  # None stands for a drain of all nodes
         split=_holding_split(core, splits),
     )
 
@@ -113,7 +113,7 @@ def _share_of_time(seconds: float, recent: Reading) -> float:
 
 
 def _node_uses(core: Core, recent: Reading, *, has_rates: bool) -> list[NodeUse]:
-    """Return for each node in which share of the recent time it worked, and in which it was not idle."""
+    """Return for each node the share of the recent time in which it worked (load), and was not idle (occupied)."""
     uses = []
     for runner, worked_seconds, occupied_seconds in zip(core.runners, recent.worked, recent.occupied, strict=True):
         load = occupied = 0.0
@@ -153,7 +153,8 @@ def waiting_for_a_source(core: Core) -> set[Channel]:
     for runner in core.runners:
         if runner.activity is not BLOCKED and any(channel.sender in reachable for channel in runner.ins):
             reachable.add(runner.index)
-    # Upstream from the sinks: the full edges before such a waiting node, and before the nodes that it blocks.
+    # Upstream from the sinks: the full edges before such a waiting node, and before the nodes that it blocks. A node is
+    # BLOCKED when its output is full. Nodes such as Zip have a SelectiveRunner.
     waiting: set[Channel] = set()
     for runner in reversed(core.runners):
         awaits_input = isinstance(runner, SelectiveRunner) and len(runner.ins) > 1 and runner.index in reachable
@@ -215,13 +216,15 @@ def _wrong_event_times(source: SourceRunner) -> Standstill | None:
     name, newest = source.node.name, source.newest
     if newest == -inf:
         return None
-    # How late the last item was. Without any item of its own, a source on a worker has `newest` from other workers.
+    # How late the last item was. `deliveries` counts how often the source has sent items. It may be 0 here, because a
+    # source on a worker also learns `newest` from other workers.
     seconds_late = newest - source.source.lag - source.latest if source.deliveries else 0.0
     is_stuck = _is_stuck(source)
     sends_only_late_items = is_stuck and seconds_late > 0
     # This needs no stuck event time: items from the far future may keep coming, each a little later than the last.
     is_far_ahead = seconds_late > _DAY_SECONDS and newest > SYSTEM_CLOCK.wall() + _DAY_SECONDS
     advances = source.watermarker.advances  # the history of how `newest` has risen
+    # `was_stray` says whether a few items have leapt ahead of the rest of the stream.
     if is_far_ahead or (sends_only_late_items and advances.was_stray(source.latest)):
         return future_time(name, newest)
     if advances.has_overtaken_clock(newest):
@@ -252,7 +255,8 @@ def _lack_of_newer_items(core: Core, source: SourceRunner, splits: SplitsStatus 
 
 
 def _is_silent(source: SourceRunner, now: float) -> bool:
-    if source.silence is not None and source.newest > -inf:  # in silence, its event time advances with the clock
+    """Return whether a source has had no items for unusually long, and event time stands still because of that."""
+    if source.silence is not None and source.newest > -inf:  # `advance_when_silent`: event time follows the clock
         return False
     if source.activity is not IDLE and source.is_flowing:  # it has items, and only waits for room or for its turn
         return False
@@ -271,7 +275,7 @@ def _holder_is_overdue(core: Core, source: SourceRunner, holder_items: int) -> b
 
 
 def _unusual_gap_seconds(source: SourceRunner, last_arrival_at: float, arrivals: int) -> float:
-    """Return from how many seconds a gap is unusual, if items arrived so many times since the source's first item."""
+    """Return the seconds from which a gap is unusual, given `arrivals` from the first item until `last_arrival_at`."""
     first_arrival_at = source.first_sent_at
     usual_gap = 0.0 if first_arrival_at is None else (last_arrival_at - first_arrival_at) / max(1, arrivals - 1)
     return max(SILENT_SECONDS, _GAPS_UNTIL_SILENT * usual_gap)

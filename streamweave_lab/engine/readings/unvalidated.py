@@ -1,4 +1,4 @@
-"""Make the pydantic models of a Status quickly, without validating their values."""
+"""Make the pydantic models of a Status (the figures of a run at one moment) quickly, without validating values."""
 
 from __future__ import annotations
 

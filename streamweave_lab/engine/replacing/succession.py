@@ -32,7 +32,7 @@ class Succession:
         return None if self._successor is None else self._successor()
 
     def on_successor(self, callback: Callable[[Any], object]) -> None:
-        """Call `callback` with that run when it has begun, or now if it already has."""
+        """Call `callback` with the successor when it has begun, or now if it already has."""
         with self._lock:
             run = self.successor
             if run is None:

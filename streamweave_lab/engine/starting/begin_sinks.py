@@ -7,6 +7,10 @@ three phases, which StartSteps lists:
 2. *Beginnings*: sinks without saved state create their output. The first checkpoint records where it begins.
 3. *Undoings*: sinks that resume remove the rows from after their checkpoint, which the sources will send again. That
    comes last, when no newer checkpoint counts on those rows any more.
+
+A `Resume` describes the checkpoint from which a run continues. `kept` has the saved state of each node that continues.
+It `is_final` if the earlier run ended with it, and `is_older` if a later checkpoint was committed. It has a `way_back`
+if it is a savepoint, that is, a named checkpoint.
 """
 
 from __future__ import annotations
@@ -56,9 +60,10 @@ class StartSteps:
             if resume is not None and driver.is_resumed:
                 sources = _sources_of(core, runner)
                 not_replayed = [source.node.name for source in sources if not _can_send_again(source, resume)]
+                # With such sources, the sink keeps its later rows, because they would not come again.
                 self.undoings.append(Step(name, driver, partial(driver.go_back, not_replayed)))
                 if resume.way_back is not None:  # the run goes back to a savepoint
-                    driver.write_anew()
+                    driver.write_anew()  # number the rows from 0 again, so that none is skipped as written already
             else:
                 self.beginnings.append(Step(name, driver, driver.begin))
 
@@ -77,12 +82,12 @@ def needs_first_checkpoint(core: Core, resume: Resume) -> bool:
 
 def loss_warnings(core: Core, resume: Resume) -> Iterator[tuple[str, str, str]]:
     """Yield an event, a node and a sentence for each way in which a resume may lose items."""
-    for effect in resume.effects:
+    for effect in resume.effects:  # what becomes of rows that workers have written after the checkpoint
         yield effect.event, effect.node, effect.sentence
     may_have_read_on = resume.is_older or not resume.is_final  # the earlier run, after this checkpoint
     for runner in core.runners:
         name = runner.node.name
-        if name not in resume.kept or runner.is_complete:
+        if name not in resume.kept or runner.is_complete:  # the node starts anew, or had ended
             continue
         if isinstance(runner, SourceRunner) and may_have_read_on and not _can_send_again(runner, resume):
             message = f"{name} cannot send again the items that came after checkpoint {resume.id}"
@@ -112,7 +117,7 @@ def _can_send_again(source: SourceRunner, resume: Resume) -> bool:
     if source.node.name not in resume.kept:
         return False
     if resume.is_older or resume.way_back is not None:
-        return source.source._goes_far_back()  # further than to its last commit, where a server may have deleted items
+        return source.source._goes_far_back()  # to before its last commit; a server may have deleted those items
     return source.source._goes_back()
 
 

@@ -78,7 +78,8 @@ def function_of(expression: Expression, *, settle: bool = True) -> Function:
         return _calculation(expression)
     # All other symbols have one operand, which `read` evaluates. "part" is a nested field: sw.col("place")["city"].
     if symbol == "part" and operands[0].symbol == "field":
-        read = field_reader(operands[0].operands[0], settle=False, is_outer=True)
+        outer_name = operands[0].operands[0]  # "place" in the example; `is_nested` below marks "city"
+        read = field_reader(outer_name, settle=False, is_outer=True)
     else:
         read = function_of(operands[0], settle=False)
     if symbol == "is_null":
@@ -101,7 +102,7 @@ def condition_of(expression: Expression) -> Function:
 def is_condition(expression: Expression) -> bool:
     """Return whether an expression gives truth values, whatever the items are."""
     symbol, operands = expression.symbol, expression.operands
-    if symbol in BITS:
+    if symbol in BITS:  # beside a condition, the other side is taken for one too
         return any(map(is_condition, operands))
     if symbol == "value":
         return type(operands[0]) is bool
@@ -130,12 +131,14 @@ def of_one_value(expression: Expression) -> Function:
         "abs": abs,
         "round": lambda value: rounded(value, argument),
     }
+    # `_is_member` tests whether a value is among the constants.
     apply = expression._is_member if expression.symbol == "is_in" else functions[expression.symbol]
 
     def checked(value: Any) -> Any:
         try:
             return apply(value)
         except TypeError as error:
+            # One of the constants is enough to show whether they are text.
             other = next(iter(argument), None) if expression.symbol == "is_in" else None
             raise _type_error(owner, value, other, error) from None
 
@@ -214,8 +217,8 @@ def _bits_or_logic(expression: Expression) -> Function:
     def calculate(item: Any) -> Any:
         values = [value for value in (left(item), right(item)) if value is not None]
         try:
-            numbers = [number for number in map(bits_of, values) if number is not None]
-            if has_constant and len(numbers) < len(values) and numbers:
+            numbers = [number for number in map(bits_of, values) if number is not None]  # as ints
+            if has_constant and len(numbers) < len(values) and numbers:  # only one of two values is a number
                 raise TypeError("& and | with a number work on the bits of whole numbers")
         except TypeError as error:
             raise _type_error(owner, values[0], values[-1], error) from None
@@ -223,7 +226,7 @@ def _bits_or_logic(expression: Expression) -> Function:
             return apply(*numbers)
         # Two columns of 0 and 1 are conditions too, of which one may decide although the other is missing.
         is_lone_number = len(numbers) == 1 and len(values) == 1  # the other side is missing
-        if is_lone_number and (has_constant or numbers[0] not in (0, 1)):
+        if is_lone_number and (has_constant or numbers[0] not in (0, 1)):  # it is meant as bits
             return None
         if any(truth_of(owner, value) is decisive for value in values):
             return int(decisive) if is_lone_number else decisive
@@ -238,13 +241,14 @@ def _comparing(expression: Expression) -> Operator:
     compare = COMPARISONS[expression.symbol]
     right_operand = expression.operands[1]
     is_text = is_meant_as_text(expression)
+    # `comparer` converts the constant to the type of each value if it can, such as ISO text to a time.
     with_constant = comparer(owner, compare, right_operand.operands[0]) if right_operand.symbol == "value" else None
 
     def apply(one: Any, other: Any) -> Any:
         if type(one) is str and type(other) is str:
             if is_text:
                 return compare(one, other)
-            if is_order(compare) and time_in(one) is None:
+            if is_order(compare) and time_in(one) is None:  # <, <=, > or >= of texts that are not ISO times
                 warn_if_texts_misordered(owner, one, other)
             return compared_texts(compare, one, other)
         return compared(owner, compare, one, other) if with_constant is None else with_constant(one)
@@ -269,7 +273,8 @@ def _comparison(expression: Expression) -> Function:
         return of_two
     constant = right_operand.operands[0]
     plain = _plainly_compared(compare, constant)
-    float32 = float32_of(constant)  # what a column of float32 holds for it; the slow path takes the two for equal
+    # A column of float32 holds the constant rounded. That value must take the slow path, where it equals the constant.
+    float32 = float32_of(constant)
 
     def with_constant(item: Any) -> Any:  # most filters are this, and it saves a call
         value = left(item)
@@ -285,6 +290,7 @@ def _plainly_compared(compare: Operator, constant: Any) -> tuple[type, ...]:
     if type(constant) in _NUMBERS:
         return _NUMBERS
     if type(constant) is str:
+        # Text that shows a time or a number may be meant as one.
         is_ambiguous = time_in(constant) is not None or (is_order(compare) and may_be_misordered(constant))
         return () if is_ambiguous else (str,)
     return (bool,) if type(constant) is bool else ()
@@ -329,7 +335,8 @@ def _calculation(expression: Expression) -> Function:
             except ArithmeticError as error:
                 _reword_error(error, repr(expression), one, other)
                 raise
-            return value if value == value and type(value) is not complex else None  # NaN is missing too
+            # NaN, which does not equal itself, counts as missing. So does a complex result, as of (-1) ** 0.5.
+            return value if value == value and type(value) is not complex else None
         return None if one is None or other is None else slow_path(one, other)
 
     return calculate

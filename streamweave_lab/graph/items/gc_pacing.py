@@ -57,8 +57,8 @@ def collecting_less_often() -> Iterator[None]:
         yield
     finally:
         _active_threads.pop()
-        deferred = _deferred[:1]
+        deferred = _deferred[:1]  # a slice cannot fail if another thread has just cleared the list
         _deferred.clear()
         if before is None and deferred:  # somebody else had raised the threshold, and has left it to this thread
             before = deferred[0]
-        collect_as_before(before)
+        collect_as_before(before)  # puts it off again if other threads are still active

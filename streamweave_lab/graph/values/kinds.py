@@ -42,8 +42,8 @@ def kind_of_value(value: Any) -> str | None:
     """Return the kind of a value in words; None for objects whose class alone knows what they equal."""
     if isinstance(value, datetime) and value.tzinfo is not None:
         return INSTANT
-    kind: type = type(value)
-    return _kind_of_type(kind)
+    value_type: type = type(value)
+    return _kind_of_type(value_type)
 
 
 @lru_cache(maxsize=256)
@@ -62,7 +62,7 @@ def never_equal(one: Any, other: Any) -> str | None:
     if type(one) is tuple and type(other) is tuple:
         return next(filter(None, map(never_equal, one, other)), None)
     first, second = kind_of_value(one), kind_of_value(other)
-    if first is None or second is None or first == second or {first, second} == {NUMBER, TRUTH}:
+    if first is None or second is None or first == second or {first, second} == {NUMBER, TRUTH}:  # True == 1
         return None
     return f"{_with_article(first)} never equals {_with_article(second)}"
 
@@ -101,7 +101,7 @@ def time_in(text: object) -> datetime | None:
 
 def decimal_as_written(number: float) -> Decimal:
     """Return the decimal that people mean by a float: 0.1, and not the nearest binary fraction."""
-    return Decimal(float.__repr__(number))
+    return Decimal(float.__repr__(number))  # a subclass, such as NumPy's, has another repr
 
 
 def alike(one: Any, other: Any) -> tuple[Any, Any]:

@@ -46,7 +46,10 @@ class _Copy:
     drawing: Drawing = field(default_factory=Drawing)
 
     def with_change(self, change: Change) -> _Copy:
-        """Return the copy after `change`. A change without `since` has the whole drawing, not a difference."""
+        """Return the copy after `change`.
+
+        `change.since` is the version from which it differs. Without one, the change has the whole drawing.
+        """
         before = self if change.since else _Copy()
         ids, marks = before.ids, before.drawing.marks
         if change.removed or change.added:
@@ -56,7 +59,7 @@ class _Copy:
             stays = ~np.isin(ids, removed_ids)
             ids = np.append(ids[stays], added_ids)
             marks = np.ascontiguousarray(np.hstack([marks[:, stays], added_marks]))
-        return _Copy(change.version, ids, Drawing(marks=marks, **vars(change.texts)))
+        return _Copy(change.version, ids, Drawing(marks=marks, **vars(change.texts)))  # `texts` has all other fields
 
 
 class RemoteReader:
@@ -64,6 +67,7 @@ class RemoteReader:
 
     def __init__(self, remote: Remote, arguments: PlotArguments) -> None:
         self._remote = remote
+        """Stands for the node in the other process, and sends requests about it."""
         self._arguments = asdict(arguments)
         self._chart_id = token_hex(16)
         """By this the server finds what it has sent to this chart."""
@@ -106,10 +110,10 @@ class RemoteReader:
 
         If it does not arrive, return the drawing of all rows, with a note that says so.
         """
-        if zoom not in self._copies and len(self._copies) <= MOST_ZOOMS:
+        if zoom not in self._copies and len(self._copies) <= MOST_ZOOMS:  # one of the copies is not a zoom
             self._copies[zoom] = _Copy()
             with suppress(RemoteError, MisfitError):
-                # After its first pass the server has all points, so one request is enough.
+                # After its first pass the server has all points, so one request is enough. Before that, wait for it.
                 self.read(None, seconds=0.0 if self.is_repeating else inf)
         has_arrived = zoom in self._copies and self._copies[zoom].version != ""
         if zoom is None or has_arrived:
@@ -134,7 +138,7 @@ class RemoteReader:
         self.total = answer.total
         self.is_repeating = answer.is_repeating
         self.remote_cpu_seconds += answer.used
-        if answer.misfit:
+        if answer.misfit:  # why the arguments of `plot` do not fit the rows
             raise MisfitError(answer.misfit)
         if answer.is_all and not answer.changes:  # the node is empty, such as after a restart without a store
             self._copies = {None: _Copy()}

@@ -34,7 +34,7 @@ def answer_in_thread(
 
 
 def when_done(future: Future[Any], loop: AbstractEventLoop | None, answer: Callable[[Future[Any]], None]) -> None:
-    """Call `answer` with the future when it is done: at once, or else on `loop` while that runs."""
+    """Call `answer` with the future: now if it is done, and otherwise through `_call_on` when it is."""
     if future.done():
         answer(future)
     else:
@@ -47,6 +47,7 @@ def reason_of(error: Exception) -> str:
 
 
 def _call_on(loop: AbstractEventLoop | None, function: Callable[..., None], *arguments: Any) -> None:
+    """Call `function` on `loop`; if no loop runs, call it in this thread."""
     if loop is not None and loop.is_running():
         loop.call_soon_threadsafe(function, *arguments)
     else:

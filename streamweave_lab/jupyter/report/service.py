@@ -35,7 +35,7 @@ class Reports:
         self._loop = loop
         self._send = send
         self._feed = feed or Feed()
-        FEEDS[run] = self._feed  # so that `run.report()` has the history too
+        FEEDS[run] = self._feed  # `run.report()` looks the feed up there, so that it has the history too
 
     def handle(self, message: dict[str, Any]) -> None:
         """Begin to make the report, without waiting for it."""

@@ -1,9 +1,11 @@
 """The base classes of steps whose items wait for the clock, and Delay, the simplest of these steps.
 
-`WaitingStep` (for Batches, too) bounds the number of waiting items, and holds back the frontier: the event time that
-later nodes take as complete must not pass that of a waiting item. `PostponingStep` (for Delay and Retry) adds a heap of
-items by the time of day at which they are due. It sets an alarm for the first; the engine then calls `woken`, which
-passes each due item to the subclass's `_release`.
+`WaitingStep`, which the step `Batches` uses too, bounds the number of waiting items, and holds back the frontier: the
+event time that later nodes take as complete must not pass that of a waiting item.
+
+`PostponingStep` (for Delay and Retry) adds a heap of items by the time of day (wall time, not event time) at which they
+are due. It sets an alarm for the first; the engine then calls `woken`, which passes each due item to the subclass's
+`_release`.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ def with_times(batch: Batch) -> Iterator[tuple[Any, float | None]]:
 
 
 class WaitingStep(Step[I_contra, O_co]):
-    """A step whose items wait for the clock. They hold the frontier back, and `hold` of them make the sender wait."""
+    """A step whose items wait for the clock. They hold the frontier back. Once `hold` wait, the sender waits too."""
 
     choosy = True  # the engine asks `accepts` before each batch
 
@@ -44,7 +46,7 @@ class WaitingStep(Step[I_contra, O_co]):
         """Start without items."""
         self._alarm = Alarm(self)
         self._earliest = EarliestTime()
-        self.holds = 0
+        self.holds = 0  # the number of waiting items, which the engine reports
 
     def accepts(self, port: str) -> bool:
         """Return whether fewer than `hold` items wait."""
@@ -83,7 +85,8 @@ class PostponingStep(WaitingStep[I_contra, O_co], Divisible):
 
     def woken(self, now: float) -> None:
         """Process the items that are due."""
-        do_in_turns(self, self._releasing(self._alarm.woken(now)))
+        due_until = self._alarm.woken(now)  # as a time of day
+        do_in_turns(self, self._releasing(due_until))
 
     def finished(self) -> None:
         """Process the items that are left. A run leaves none, because it waits until they are due."""
@@ -103,7 +106,8 @@ class PostponingStep(WaitingStep[I_contra, O_co], Divisible):
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
         """Redistribute the waiting items among shards (copies of the graph), with new serial numbers.
 
-        The node has no keys, so `deal.shard_of` is given the item itself.
+        `states` are the snapshots of the old shards; the result has one for each new shard. The node has no keys, so
+        the item itself decides on its shard.
         """
         entries = [entry for state in states for entry in state]
         entries.sort(key=itemgetter(0, 1))
@@ -155,12 +159,12 @@ class Delay(PostponingStep[T, T]):
     Raises: GraphError if `seconds` or `hold` is out of range.
     """
 
-    spread = "anywhere"
+    spread = "anywhere"  # in a cluster, any shard may take any item
 
     def __init__(self, name: str, seconds: Duration, *, hold: int = 100_000) -> None:
         super().__init__(name, hold)
         seconds = seconds_above_zero(self, "seconds", seconds)
-        self._longest = seconds
+        self._longest = seconds  # every item waits this long
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Keep the items until they are due."""

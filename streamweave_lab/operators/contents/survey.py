@@ -3,6 +3,9 @@
 `engine/questions/state.py` calls this with the node's state views, which are read-only views of its dictionaries. The
 node is running meanwhile. So the long jobs are generators that yield after each short piece of work; the caller lets
 the run go on in between, and may stop early.
+
+A view's `parts()` are simpler views with the same contents. Their `sample()` yields `(key, value)` pairs in short
+lists, and stops early if the node adds or removes a key.
 """
 
 from __future__ import annotations
@@ -39,6 +42,7 @@ class Census:
     _measured_bytes: int = 0
     _least_keys: int = 0
     _has_dropped_keys: bool = False
+    """Whether `_bytes_by_key` was cut down to the largest keys, so that it no longer counts all."""
     _is_one_dictionary: bool = False
     """Whether each entry is another key, so that the number of keys is known without reading them."""
 
@@ -61,7 +65,7 @@ class Census:
                 self._measured_count += len(pairs)
                 self._least_keys = max(self._least_keys, len(bytes_by_key))
                 if len(bytes_by_key) > _MOST_COUNTED:
-                    yield
+                    yield  # finding the largest is a piece of work of its own
                     self._bytes_by_key = dict(self.largest(_LARGEST_KEPT))
                     self._has_dropped_keys = True
                 yield
@@ -126,7 +130,7 @@ def look_up(
 
 
 def search(text: str, views: Sequence[StateView], found: list[Any]) -> Generator[None, None, bool]:
-    """Search for the key that is displayed as `text`, among keys that cannot be typed, such as enums or dataclasses.
+    """Search for the key that is displayed as `text`, among keys that a user cannot type in, such as enums.
 
     Append the first match to `found`, which the caller can read even if it stops early. Return whether the answer is
     certain; it is not if the node changed its keys before all were compared.
@@ -152,5 +156,5 @@ def search(text: str, views: Sequence[StateView], found: list[Any]) -> Generator
 
 
 def keys_meant(text: str) -> list[Any]:
-    """Return the different keys that a typed text may mean."""
+    """Return the different keys that the user's text may mean, such as 7 and "7"."""
     return [*dict.fromkeys(meanings_of(text))]

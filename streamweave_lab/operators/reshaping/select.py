@@ -41,8 +41,10 @@ class Select(RowStep):
             self._sources[column] = self._field(field)
         if not self._sources:
             raise GraphError(f'{self!r} needs the columns to keep after its own name: Select("brief", "at", "sku")')
+        # Without `settle`, times are passed on as they are, and not adjusted to serve as keys.
         self._readers = [(column, field_reader(field, settle=False)) for column, field in self._sources.items()]
-        # An edited graph is recognised by its nodes' arguments, in which expressions are compared and texts are not.
+        # `_arguments` holds the positional and keyword arguments of a node, by which an edited graph is recognised.
+        # That comparison ignores texts but not expressions, so the field names are stored as expressions.
         self._arguments = (name, *map(col, self._sources.values())), {}
 
     def _field(self, value: Any) -> str:

@@ -7,8 +7,9 @@ The frontier is the event time before which no more items are expected. A result
 must not be late for the nodes after this one. So the frontier that is passed on is held back at the first item of the
 oldest open pane; a heap finds that one.
 
-The base class makes and sends the results. To "touch" a key marks it as changed for the next checkpoint, and
-`node.holds` counts the items in open panes.
+The base class makes and sends the results. Its `fold` is the aggregate: `initial` is an empty accumulator, `step` adds
+an item, and `save` converts one for a checkpoint. With `options.early`, unfinished panes are sent now and then too. To
+"touch" a key marks it as changed for the next checkpoint, and `node.holds` counts the items in open panes.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ _SPARE_HEAP_ENTRIES = 64
 class CountingState(WindowState):
     """Has one open pane for each key, until the pane has all its items."""
 
-    dealt = staticmethod(dealing.counted_panes)
+    dealt = staticmethod(dealing.counted_panes)  # divides saved panes anew among the shards of a cluster
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
         super().__init__(node, options)
@@ -61,6 +62,7 @@ class CountingState(WindowState):
     def _set_panes(self, panes: dict[Any, _OpenPane]) -> None:
         save = self.fold.save
         self._panes = panes
+        # The same dict, wrapped so that a checkpoint can save only the touched keys.
         self._table = KeyedTable(panes, save=None if save is None else partial(_converted, save))
 
     def take(self, batch: Batch) -> None:
@@ -104,7 +106,7 @@ class CountingState(WindowState):
             self._changed.pop(key, None)
             due.append(self._due_pane(key, earliest, latest, accumulator))
             sent += count
-            if first is not None and first < self._frontier:
+            if first is not None and first < self._frontier:  # this pane may have held the frontier back
                 self._release_frontier(due)
         self.node.holds += len(batch.items) - rejected - sent
         self.send(due)
@@ -112,7 +114,7 @@ class CountingState(WindowState):
     def _release_frontier(self, due: list[DuePane]) -> None:
         """Advance the frontier within the batch, now that the pane that may have held it back is complete.
 
-        Otherwise it would depend on the end of the batch which items are late further down.
+        Otherwise, which items are late for later nodes would depend on where the batch happens to end.
         """
 
         def send_before() -> None:
@@ -120,7 +122,8 @@ class CountingState(WindowState):
             due.clear()
 
         # The engine calls `send_before` first if it does pass the frontier on, so that the results precede it.
-        self.node._outbox_for("release_frontier").release_frontier(self.frontier_out(self._frontier), send_before)
+        engine = self.node._outbox_for("release_frontier")  # the text only names the action for an error message
+        engine.release_frontier(self.frontier_out(self._frontier), send_before)
 
     def _new_pane(self, key: Any, time: float | None) -> _OpenPane:
         """Return a pane without items. It is not stored yet, because its first item may be rejected."""
@@ -133,7 +136,7 @@ class CountingState(WindowState):
         self._firsts = []
         self._changed = {}
         self._set_panes({})
-        self.send_in_turns(self._closing(panes, firsts), len(panes))
+        self.send_in_turns(self._closing(panes, firsts), count=len(panes))
 
     def open_panes(self) -> int:
         """Return how many panes are not full yet."""
@@ -183,7 +186,7 @@ class CountingState(WindowState):
         return self.describe((start, end), accumulator)._replace(items=pane[_COUNT])
 
     def snapshot(self) -> Any:
-        """Return the frontier and the panes."""
+        """Return the next serial number, the frontier and the panes."""
         return self._next_serial, self._frontier, self._table
 
     def restore(self, state: Any) -> None:
@@ -198,12 +201,12 @@ class CountingState(WindowState):
 
     def _due_pane(self, key: Any, earliest: Any, latest: Any, accumulator: Any) -> DuePane:
         """Return a pane to send: key, start, end, accumulator, and the event time of the result."""
-        if earliest is None:
+        if earliest is None:  # items without times give no bounds
             return key, nan, nan, accumulator, None
         return key, earliest, latest, accumulator, latest
 
     def _register_pane(self, first: float | None, serial: int, key: Any) -> None:
-        """Use up a serial number for a new pane, and hold the frontier at its first item if it waits for others."""
+        """Use up a serial number for a new pane, and hold the frontier at its first item unless that fills the pane."""
         self._next_serial += 1
         if first is None or self._items_per_pane == 1:
             return

@@ -54,6 +54,7 @@ class _ResultPaths:
         layout = options.layout  # the columns of flat rows; None if results have the fields key, start, end and value
         self._key_fields = frozenset(("key",) if layout is None else layout.keys)
         self._value_fields = frozenset(("value",) if layout is None else layout.names) - self._key_fields - _BOUNDS
+        """The fields with the aggregates, which differ between versions."""
         self._has_sessions = isinstance(options.size, Session)
         """Sessions grow and merge, so a new version may have another start and end."""
         self._stable_fields = self._key_fields if self._has_sessions else self._key_fields | _BOUNDS
@@ -78,6 +79,7 @@ class _ResultPaths:
                 yield problem
 
     def _edges_from(self, node: Node) -> list[Edge]:
+        """Return the edges by which results go on from a node; the ports for failed and late items do not count."""
         return [edge for edge in self._edges if edge.source.node is node and edge.source.name not in ("error", "late")]
 
     def _may_drop_a_version(self, node: Node) -> bool:
@@ -96,7 +98,7 @@ class _ResultPaths:
         if isinstance(node, Collect):
             return f"{node.name} keeps every version in its items and to_pandas()"
         # `key` becomes the fields by which the node replaces items; None if a function hides them.
-        if isinstance(node, Latest):
+        if isinstance(node, Latest):  # a sink that keeps the last item of each key, or without `_key` a single item
             key = frozenset() if node._key is None else _fields_of(node._key)
         elif (key := _key_of_table(node)) is None:
             return f"{node.name} takes each version for a new item"
@@ -105,6 +107,7 @@ class _ResultPaths:
         if filter_name:
             return f"{node.name} keeps an old version if {filter_name} leaves the new one out"
         if key is not None and key <= self._key_fields:  # it has no start or end, so all windows of a key share a row
+            # Only a late item can make an earlier window be sent after a later one.
             is_at_risk = self._options.allowed_lateness > 0
             return f"{node.name} lets a correction overwrite the result of a later window" if is_at_risk else None
         return f"{node.name} keeps a session that has become part of another" if self._has_sessions else None
@@ -124,5 +127,5 @@ def _fields_of(pick: Callable[..., Any]) -> frozenset[str] | None:
 
 def _key_of_table(node: Node) -> frozenset[str] | None:
     """Return the columns by which a table of a database replaces rows; None for other nodes, and without a key."""
-    key = vars(node).get("key")
+    key = vars(node).get("key")  # such sinks keep the names of these columns as a tuple
     return frozenset(key) if isinstance(node, Sink) and isinstance(key, tuple) and key else None

@@ -45,6 +45,7 @@ def read_config_file(path: Path, config_class: type[Config] | None) -> ConfigFil
     # Loading validates the file. It also moves a password from an address (redis://me:pw@host) to its own field.
     config = config_class.load(path, environ=placeholder_secrets(config_class))
     loaded_values = flatten(config_class, dict(iter(config)))  # a model iterates over its (name, value) pairs
+    # The check above has found no secret in the file, so a password that is set now has come from an address.
     in_addresses = [name for name in secrets if _is_server_password(field_by_name[name]) and loaded_values.get(name)]
     if in_addresses:
         remedy = "remove it there, and pass it with --secret"
@@ -64,7 +65,7 @@ def placeholder_secrets(config_class: type[Config]) -> dict[str, str]:
 
 def _is_server_password(leaf: Leaf) -> bool:
     """Return whether a field is the password of a server, which may come from its address."""
-    return leaf.name.rpartition(".")[2] == "password" and leaf.info.default is None
+    return leaf.name.rpartition(".")[2] == "password" and leaf.info.default is None  # `info` is pydantic's FieldInfo
 
 
 def _secret_problem(secret: str, values_in_file: Mapping[str, Any], field_names: Container[str]) -> str | None:
@@ -73,9 +74,8 @@ def _secret_problem(secret: str, values_in_file: Mapping[str, Any], field_names:
     if secret in values_in_file:
         return f"{secret}: is a secret, and other users can read this file; {remedy}"
     file_setting = f"{secret}_file"
-    if (
-        file_setting in values_in_file and file_setting not in field_names
-    ):  # otherwise it is an ordinary setting with that name
+    is_ordinary_field = file_setting in field_names  # the class may have a field of its own with that name
+    if file_setting in values_in_file and not is_ordinary_field:
         return f"{file_setting}: names a file of this machine for the secret {secret}; {remedy}"
     return None
 

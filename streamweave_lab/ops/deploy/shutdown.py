@@ -24,7 +24,7 @@ class ShutdownTimes:
     checkpoint: float = 30.0
     """For the last checkpoint, which is written after the drain."""
     pre_stop: int = 0
-    """Whole seconds between the pod's removal from its Service and the signal."""
+    """In Kubernetes: whole seconds between the pod's removal from its Service and SIGTERM."""
     margin: float = 5.0
     """For the process itself to exit."""
 

@@ -67,7 +67,7 @@ def target(endpoint: str | None, environ: Mapping[str, str] = os.environ) -> Tar
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
         raise ValueError(f"{_without_secrets(url)!r} is not the address of a collector, such as {_DEFAULT_ENDPOINT!r}")
-    if endpoint and parts.path in ("", "/"):
+    if endpoint and parts.path in ("", "/"):  # the variable for metrics is used as it is
         url = urlunsplit(parts._replace(path=_METRICS_PATH))
     return Target(url, _without_secrets(url))
 
@@ -102,7 +102,7 @@ _CREDENTIAL_PROVIDER_VARIABLES = (
     "OTEL_PYTHON_EXPORTER_OTLP_HTTP_CREDENTIAL_PROVIDER",
 )
 _LONGEST_PROBLEM = 300
-"""Characters."""
+"""The most characters of the sentence about a failed push."""
 
 
 @dataclass(frozen=True)
@@ -111,7 +111,7 @@ class Pushed:
 
     problem: str | None = None
     rejected: int = 0
-    """Numbers that the collector refused although it took others."""
+    """How many data points the collector refused although it took others."""
     note: str = ""
     """The collector's remark, although it took everything."""
 
@@ -245,7 +245,7 @@ class Answer:
     problem: str = ""
     """Why the metrics were refused, or some of them. May be empty: the library has its own text for an error status."""
     rejected: int = 0
-    """Numbers that were refused although others were taken."""
+    """How many data points were refused although others were taken."""
     note: str = ""
     """The collector's remark, although it took everything."""
     pause: float = 0.0
@@ -264,19 +264,19 @@ def read_answer(status: int, headers: Mapping[str, str], body: bytes) -> Answer:
         pause = f"it asks for a pause of {seconds:.0f} s" if seconds else ""
         return Answer("; ".join(filter(None, (_refusal_text(headers, body), pause))), pause=seconds)
     is_page = headers.get("content-type", "").startswith("text/html")  # a page may happen to be valid Protobuf
-    answer = None if is_page and body else _decode_success(body)
-    if answer is None:
+    response = None if is_page and body else _decode_success(body)
+    if response is None:
         kind = headers.get("content-type") or "something else"
         return Answer(f"what answers there is not a collector: it sent {kind} with HTTP status {status}")
-    message = answer.partial_success.error_message
-    rejected = answer.partial_success.rejected_data_points
+    message = response.partial_success.error_message
+    rejected = response.partial_success.rejected_data_points
     if rejected > 0:
         return Answer(message[:_LONGEST_QUOTE] or "it gave no reason", rejected=rejected)
     return Answer(note=message[:_LONGEST_QUOTE])
 
 
 def _decode_success(body: bytes) -> ExportMetricsServiceResponse | None:
-    """Read Protobuf, or JSON, which some collectors answer to everything. Return None if the body is neither."""
+    """Decode a body as Protobuf, or as JSON, which some collectors always send. Return None if it is neither."""
     try:
         if body.lstrip().startswith(b"{"):
             return _from_json(json.loads(body))

@@ -14,6 +14,9 @@ SQL for the last two tables.
 A subclass supplies transactions, ids and the lease (the lock that admits one run of a graph). A method that takes `db`
 works inside the caller's transaction. Runs on workers use those, and some private methods, to commit checkpoints
 together with rows of their own.
+
+A checkpoint's id is also called its `number`. An id of 0 in a write means that the store assigns the next one. If a
+user has replaced `read_in` or `write_in` (`overrides` tells), the shortcuts that would bypass them are not taken.
 """
 
 from __future__ import annotations
@@ -99,13 +102,15 @@ class TransactionalStore(OwnNames, ABC):  # OwnNames keeps a user's subclass fro
 
     def write(self, checkpoint: Checkpoint) -> Info:
         """Write a checkpoint and prune the oldest, in one transaction. Raises: StateError."""
-        with self._writing("written", alone=checkpoint.id != 0) as db:  # an id of the caller's must not race
+        has_given_id = checkpoint.id != 0  # then no other writer may take an id between the check and the write
+        with self._writing("written", alone=has_given_id) as db:
             return self.write_in(db, checkpoint)
 
     def transaction(self, *, alone: bool = True) -> AbstractContextManager[Database]:
         """Return a context in which everything is written, or nothing. No other one runs at the same time.
 
-        With `alone=False` others may, so each must first change a row that those it conflicts with change too.
+        With `alone=False` others may. Transactions that conflict must then each begin by changing the same row, whose
+        lock makes them take turns.
 
         Raises: StateError.
         """
@@ -167,9 +172,8 @@ class TransactionalStore(OwnNames, ABC):  # OwnNames keeps a user's subclass fro
 
     def graphs(self) -> tuple[str, ...]:
         """Return the names of the graphs that have checkpoints here."""
-        return tuple(
-            name for name in self._stored_names() if "@" not in name
-        )  # those with "@" are savepoints and notes
+        # Names with "@" belong to savepoints and notes, which are stored like checkpoints.
+        return tuple(name for name in self._stored_names() if "@" not in name)
 
     def _stored_names(self) -> tuple[str, ...]:
         with self._reading() as db:
@@ -228,7 +232,7 @@ class TransactionalStore(OwnNames, ABC):  # OwnNames keeps a user's subclass fro
 
     @abstractmethod
     def _writing(self, action: str, *, alone: bool = False) -> AbstractContextManager[Database]:
-        """Write everything or nothing. Errors say that the store cannot be `action`.
+        """Write everything or nothing. `action`, such as "written", completes the message "the store cannot be …".
 
         If `alone`, no other transaction of this store runs at the same time, in any process.
         """
@@ -291,7 +295,7 @@ class TransactionalStore(OwnNames, ABC):  # OwnNames keeps a user's subclass fro
         if number not in ids_there:
             ids = ", ".join(map(str, ids_there)) or "none"
             raise StateError(f"{self._where} has no checkpoint {number} of graph {graph!r}; there are: {ids}")
-        if (row := db.execute(_MANIFEST, (number,)).fetchone()) is None:  # another transaction has committed
+        if (row := db.execute(_MANIFEST, (number,)).fetchone()) is None:  # another transaction has deleted it
             raise StateError(f"{self._describe(number)} was pruned just now")
         stored_as, text, digest = row
         manifest = read_manifest(as_bytes(text), digest, number, what=self._describe(number))

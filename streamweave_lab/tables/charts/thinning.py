@@ -4,6 +4,8 @@ A line is cut into strips, and keeps its lowest and its highest point in each, s
 is cut into a grid, and each series keeps its first point in each cell, so no outlier is lost. When there are too many
 points, cells become twice as large. Two small cells then make up one large cell exactly, so the points that were
 dropped are never needed again.
+
+Points travel as `PointArrays`: parallel arrays `x`, `y`, `series` (a number) and `place` (the index among all points).
 """
 
 from __future__ import annotations
@@ -19,6 +21,7 @@ from streamweave_lab.tables.charts.values import Floats
 MOST_POINTS = 8000
 """The most points that a chart draws."""
 MOST_IN_A_LINE = 2000
+"""The most points that a line chart draws, per series."""
 
 Zoom = tuple[float, float]
 """The lowest and the highest x that are in sight."""
@@ -46,7 +49,7 @@ class Thinner:
         self._points_seen = 0
         """The index of the first point that has not been looked at."""
         self._replacements_seen = 0
-        """How many entries of `points.replaced` have been handled."""
+        """How many entries of `points.replaced`, each an index and a former series, have been handled."""
         self._width = 0.0
         """The width of a cell; 0 as long as all points are kept."""
         self._height = 0.0
@@ -77,9 +80,9 @@ class Thinner:
         """Drop the points with these indexes, and go back to look at the points that they may have hidden."""
         gone = np.isin(self._kept.place, replaced)
         if self.thinned and gone.any():  # a point that was dropped may now be the highest of its cell
-            self._points_seen = min(
-                self._points_seen, self._points.first_index_from(self._left_edge(self._kept.x[gone]))
-            )
+            cell_start = self._left_edge(self._kept.x[gone])
+            self._points_seen = min(self._points_seen, self._points.first_index_from(cell_start))
+        # `catch_up` adds the points from `_points_seen` on again.
         self._kept = self._kept.take(~gone & (self._kept.place < self._points_seen))
 
     def _left_edge(self, x: Floats) -> float:
@@ -102,9 +105,9 @@ class Thinner:
         part = joined(self._kept, new)
         if self.thinned or len(part.x) > max_points:
             has_grown = self._grow_to_cover(part)
-            begin = 0
+            begin = 0  # the index from which points are thinned
             if not has_grown and not self._is_cloud:  # the strips to the left of the new points stay as they are
-                begin = int((part.x >= self._left_edge(new.x)).argmax())
+                begin = int((part.x >= self._left_edge(new.x)).argmax())  # the first True
             part = joined(part.take(slice(begin)), self._thin(part.take(slice(begin, None))))
         while len(part.x) > max_points:
             # A chart is wider than high, so the grid should have at most half as many rows as columns.
@@ -127,9 +130,8 @@ class Thinner:
 
     def _thin(self, part: PointArrays) -> PointArrays:
         """Return the points that stay at the present cell size."""
-        cells = (
-            _cell_numbers(part.x, self._width) * self._points.series_count + part.series
-        )  # one number for each strip and series
+        # One number for each combination of strip and series; for a cloud, the row is added below.
+        cells = _cell_numbers(part.x, self._width) * self._points.series_count + part.series
         if not self._is_cloud:
             return part.take(_extremes(cells, part.y))
         rows = _cell_numbers(part.y, self._height)
@@ -137,7 +139,7 @@ class Thinner:
 
 
 def _cell_size(values: Floats, cells: int) -> float:
-    """Return the smallest power of two of which `cells` cover the values."""
+    """Return the smallest cell size, a power of two, at which `cells` cells span the range of the values."""
     # The two lower bounds keep the size above 0, and within the precision of floats, if all values are equal.
     span = max(float(np.ptp(values)), abs(float(values[0])) * 1e-12, 1e-300)
     return float(2.0 ** ceil(log2(span / cells)))
@@ -151,7 +153,7 @@ def _cell_numbers(values: Floats, size: float) -> Indexes:
 
 
 def _extremes(cells: Indexes, y: Floats) -> Indexes:
-    """Return the places of the first lowest and the first highest point of each cell, in order.
+    """Return the indexes of the first lowest and the first highest point of each cell, in order.
 
     A cell without any value keeps one missing value, which is a gap in its line.
     """
@@ -170,7 +172,7 @@ def _extremes(cells: Indexes, y: Floats) -> Indexes:
 
 
 def _firsts(cells: Indexes, y: Floats) -> Indexes:
-    """Return the places of the first point of each cell, and of the lowest and the highest of all, in order."""
+    """Return the indexes of the first point of each cell, and of the lowest and the highest of all, in order."""
     # Sort numbers that have the cell in their high bits and the index in their low bits. That is several times faster
     # than np.unique.
     index_bits = len(cells).bit_length()

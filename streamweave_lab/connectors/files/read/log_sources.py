@@ -3,6 +3,9 @@
 Each format has a section below, with its patterns, its public source, and its parser. The source makes one parser for
 each file. A parser's `begin` sees a sample of the file, `_entry` converts one line, and `snapshot` and `restore` carry
 what it has learnt through a checkpoint. With `guess`, its base class detects the encoding.
+
+The patterns use possessive quantifiers (`++`, `*+`), which never backtrack. In error messages, `reader_hint` adds
+advice such as "; try connectors.CSV" if the line suits another source.
 """
 
 from __future__ import annotations
@@ -40,6 +43,7 @@ class _LogParser(GuessingParser[Entry]):
     """Makes one entry of each line that is not blank."""
 
     def parse(self, text: str, line: int) -> list[Entry | BadText]:
+        """Parse whole lines, of which the first has the number `line`. A bad one becomes a BadText."""
         entries: list[Entry | BadText] = []
         for number, raw in enumerate(text.replace("\r\n", "\n").split("\n"), line):
             if raw and not raw.isspace():
@@ -47,7 +51,7 @@ class _LogParser(GuessingParser[Entry]):
                     entries.append(self._entry(raw))
                 except ValueError as error:
                     entries.append(self.refuse(raw, number, error))
-        if self.added:
+        if self.added:  # columns that every entry of this file gets, such as the file's name
             return [each if isinstance(each, BadText) else with_added(each, self.added) for each in entries]
         return entries
 
@@ -68,6 +72,7 @@ def _none_if_dash(text: str | None) -> str | None:
 
 # --- logfmt ---
 
+# The groups are the key, a quoted value and a bare value. A key alone has neither value.
 _PAIR = re.compile(rf'([^\s="]++)(?:="({_IN_QUOTES})"|=(?!")(\S*+))?(?:\s++|$)')
 _ESCAPE = re.compile(r'(?:\\u[0-9a-fA-F]{4}|\\["\\/bfnrt])+')
 
@@ -97,7 +102,7 @@ class _LogfmtParser(_LogParser):
         return super().snapshot() | {"follows_uses": self._follows_uses}
 
     def restore(self, state: dict[str, Any]) -> None:
-        """Continue from a snapshot. One of an earlier release turns conversion off, since other nodes saved texts."""
+        """Continue from a snapshot. If it predates conversion, keep values as text, as later nodes have saved them."""
         super().restore(state)
         self._follows_uses = state.get("follows_uses", False)
 
@@ -107,7 +112,8 @@ class _LogfmtParser(_LogParser):
         at = len(line) - len(line.lstrip())
         while at < len(line):
             pair = _PAIR.match(line, at)
-            if pair is None or (not entry and pair.lastindex == 1):  # the first key must have a value
+            # The first key must have a value. `lastindex` is 1 if only the key's group has matched.
+            if pair is None or (not entry and pair.lastindex == 1):
                 raise ValueError(
                     f'key=value or key="value" is expected at column {at + 1}{reader_hint(line, "Logfmt")}'
                 )
@@ -210,6 +216,7 @@ class Syslog(FileSource[Entry]):
             raise GraphError(f'{self!r}: zone must be a name such as "Europe/Paris", not {zone!r}') from None
         self.year = year
         self.zone = str(zone)
+        # With `year`, the year of one file depends on the others, so the base class must sample files before reading.
         self._samples_first_files = year is not None
 
     def _new_parser(self) -> TextParser[Entry]:
@@ -228,6 +235,7 @@ class _SyslogParser(_LogParser):
     def begin(self, sample: str, *, complete: bool) -> None:
         super().begin(sample, complete=complete)
         if self._year is not None and (months := _WITHOUT_YEAR.findall(sample)):
+            # `findings` is shared by the source's parsers. From the months of all files, LogYears finds their years.
             LogYears(self._year, self.findings).note(self.path, [_MONTHS.index(month) + 1 for month in months])
 
     def snapshot(self) -> dict[str, Any]:
@@ -260,6 +268,7 @@ class _SyslogParser(_LogParser):
         }
 
     def _time(self, parts: Mapping[str, Any]) -> datetime | None:
+        """Return the time of a line from its groups. Only RFC 3164 has no "stamp", and only RFC 5424 has "data"."""
         if parts["stamp"] is None:
             self._note_format(format="RFC 3164", zone=str(self._zone))
             return self._with_year(_MONTHS.index(parts["month"]) + 1, f"{parts['day']:0>2}T{parts['clock']}")
@@ -277,9 +286,9 @@ class _SyslogParser(_LogParser):
                 year = LogYears(self._year, self.findings).first_year(self.path, month)
             else:  # around New Year, the lines of several hosts may go back and forth between December and January
                 year = self._year
-                if month - self._month < -1:
+                if month - self._month < -1:  # more than a month back is a new year, and not just disorder
                     year += 1
-                elif month - self._month == 11:
+                elif month - self._month == 11:  # from January back to December
                     year -= 1
             time = self._in_zone(f"{year}-{month:02}-{rest}")
             self._year, self._month = time.year, month
@@ -361,6 +370,7 @@ class _AccessParser(_LogParser):
         vhost = None
         form = "common" if agent is None else "combined"
         # A virtual host shifts the fields, so that `user` has two words. But a user's name may have a space too.
+        # A shift shows in the usual "-" of ident: it is missing from its place, or has moved into `user`.
         if " " in user and (ident != "-" or "-" in user.split(" ")):
             vhost, client, ident, user = self._with_vhost(client, ident, *user.split(" ", 1))
             form = f"vhost_{form}"
@@ -386,7 +396,7 @@ class _AccessParser(_LogParser):
         return entry if vhost is None else {"vhost": _none_if_dash(vhost), **entry}
 
     def _with_vhost(self, vhost: str, client: str, ident: str, user: str) -> tuple[str, str, str, str]:
-        """Check that the one field before the client is a virtual host. With another, the values would be shifted."""
+        """Return the fields as given. Raises: ValueError unless they look like vhost, client, ident and user."""
         is_address = _is_address(vhost)
         may_be_proxy_list = vhost.endswith((",", ":")) or (is_address and not self._has_vhosts)
         lacks_client = client == "-" or (ident != "-" and not _is_address(client))

@@ -3,10 +3,11 @@
 A reader calls `feed` with each chunk of bytes, `take` for the items, and `flush` when the file pauses or ends. The
 first bytes are a *sample*, from which the encoding, the line ends and the parser's format are detected. After that,
 blocks of whole lines go to the parser. A CSV parser may return a block as columns, which is faster than rows.
+The parser may hold back the lines of an unfinished record (`in_record`); its `quiet` and `end` release them.
 
 A record may span lines, so a run cannot resume at just any line. The *resume point* is the last offset at which no
 record was open and no item was waiting. A checkpoint has that point, and how many items were taken since. A resumed run
-parses again from there (the *replay*), and skips those items.
+parses again from there (the *replay*), and skips those items. "Version 1" is an older format of that checkpoint.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ class TextFile:
         self.parser = parser
         self.parser.path = path
         self.ready: Any = []
-        """A list, or a `Columns` if the parser `gives_columns`."""
+        """The items that wait for `take`: a list, or a `Columns` if the parser `gives_columns`."""
         self.on_row_fallback: Callable[[str], None] = lambda _: None
         """Called with the reason when a block could not become columns."""
         self.has_refused = False
@@ -157,6 +158,7 @@ class TextFile:
         """The findings about the file, for the Status."""
         if self._format is None:
             return {}
+        # Wide text (UTF-16 or UTF-32) reaches the parser as UTF-8. For other text, the parser knows the encoding best.
         encoding = self._format.encoding if self._format.is_wide else self.parser.encoding
         own = {"compression": self._compression, "encoding": encoding, "line ends": "CR" if self._format.cr else None}
         return {name: value for name, value in own.items() if value} | dict(self.parser.detected_format)
@@ -184,14 +186,15 @@ class TextFile:
     def feed(self, chunk: bytes, file: ByteInput) -> None:
         """Parse the lines that `chunk`, the last read of `file`, completes. Raises: ValueError for a huge line."""
         is_first_chunk = file.offset == len(chunk)
-        if is_first_chunk and (words := binary_format(chunk)):
-            raise ValueError(f"{self.parser.path} {words}")
+        if is_first_chunk and (complaint := binary_format(chunk)):  # such as "is a Parquet file; read it with …"
+            raise ValueError(f"{self.parser.path} {complaint}")
         self._edges = file.offset, file.head, file.tail
         self._compression = file.compression
         searched = max(0, len(self._unparsed) - 3)  # a line end of UTF-32 may begin in the last three bytes
         self._unparsed += chunk
         if self._format is not None:
-            self._parse_next_block(self._format, self._format.whole_lines(self._unparsed, searched))
+            whole_line_bytes = self._format.whole_lines(self._unparsed, start=searched)
+            self._parse_next_block(self._format, whole_line_bytes)
         elif len(self._unparsed) >= max(_SAMPLE, self.parser.sample_size) and (b"\n" in chunk or b"\r" in chunk):
             self.parse_whole_lines()
         if len(self._unparsed) > LONGEST_LINE and not self.has_lines_left:
@@ -235,19 +238,19 @@ class TextFile:
         while size + _GRACE < whole_line_bytes:
             if length := line_format.whole_lines(self._unparsed[:size]):
                 return length
-            size *= 2
+            size *= 2  # the first line is longer than that
         return whole_line_bytes
 
     def flush(self, *, ended: bool) -> None:
         """Ask the parser for the lines that it holds. If the file has `ended`, its last line needs no line end."""
-        if self._must_replay:  # its file is gone
+        if self._must_replay:  # the file was not found again after a restore, so there is nothing to parse
             return
         if ended:
             self.begin(complete=True)
             self.has_lines_left = False
             if not self._parse(len(self._unparsed), as_columns=True):
                 self._parse(len(self._unparsed))
-        if self._format is None or (self._offset, ended) in self._flushes:
+        if self._format is None or (self._offset, ended) in self._flushes:  # not begun, or flushed here already
             return
         if not ended and not self.parser.in_record:  # the parser holds nothing
             return
@@ -270,14 +273,14 @@ class TextFile:
             self._move_resume_point()
 
     def _parse(self, length: int, *, as_columns: bool = False) -> bool:
-        """Parse the next `length` bytes. Return whether that was done."""
+        """Parse the next `length` bytes. Return False if there are none, or they cannot be parsed `as_columns`."""
         if not length or self._format is None or (as_columns and not self._tries_columns):
             return False
         self._move_resume_point()
         data = bytes(memoryview(self._unparsed)[:length])
-        block = self._format.block(data, is_first=not self._offset)
+        block = self._format.block(data, is_first=not self._offset)  # the same lines, each ending in "\n"
         # Drop a line end that belongs to the last line of the previous block.
-        if self._after_cr and data[:4].lstrip(b"\0").startswith(b"\n"):
+        if self._after_cr and data[:4].lstrip(b"\0").startswith(b"\n"):  # in UTF-16/32, zeros may precede the LF
             block = block.removeprefix(b"\n")
         elif self._after_cut and block.startswith((b"\n", b"\r\n")):
             block = block.partition(b"\n")[2]
@@ -327,7 +330,7 @@ class TextFile:
         """Move the resume point to the current offset, if a run could resume there."""
         if self._format is None or self.ready or self._must_replay or self.parser.in_record:
             return
-        self._taken = self._items_to_skip
+        self._taken = self._items_to_skip  # 0, unless items after this point were sent before a resume
         self._flushes = []
         self._resume_point = {
             "offset": self._offset,
@@ -360,8 +363,9 @@ class TextFile:
         self._taken = self._items_to_skip = state["taken"]
         self._flushes = [(offset, ended) for offset, ended in state.get("flushes", ())]
         self._fingerprint = Fingerprint(state["read"], state["head"], state.get("tail"))
-        self._must_replay = self._offset < state["read"]
-        if state.get("columns", ()) is None and self._offset and not self._line:
+        self._must_replay = self._offset < state["read"]  # "read" is how many bytes had been read
+        lacks_header = "columns" in state and state["columns"] is None
+        if lacks_header and self._offset and not self._line:
             # Version 1 forgot the header and the lines of a short followed file while it waited for more.
             self._warm_up_bytes = self._offset
             self._offset = 0
@@ -392,7 +396,7 @@ class TextFile:
     def _replay(self, data: bytearray) -> None:
         """Parse the bytes after the resume point again, with the same flushes, so that they give the same items."""
         self._unparsed = data
-        # The items of this first part are all dropped, and do not count among those to skip.
+        # The items of the warm-up (only for version 1) are all dropped, and do not count among those to skip.
         skip, self._items_to_skip = self._items_to_skip, 0
         self._parse(self._warm_up_bytes)
         self.ready = []

@@ -52,7 +52,8 @@ class Retries:
         is_new_outage = self._outage_began_at is None
         if self._outage_began_at is None:
             self._outage_began_at = now
-        seconds_left = self._retry_seconds - max(now - self._outage_began_at, self._waited_seconds)
+        outage_seconds = max(now - self._outage_began_at, self._waited_seconds)
+        seconds_left = self._retry_seconds - outage_seconds
         self._raise_if_hopeless(outage, seconds_left)
 
         backoff = min(seconds_left, self._backoff_seconds * self._random.uniform(0.75, 1.25))

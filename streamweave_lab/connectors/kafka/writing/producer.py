@@ -1,7 +1,7 @@
 """TopicProducer: sends rows to a Kafka topic, and finds out what became of them.
 
-Both destinations of the sink KafkaTopic use it, in the sink's thread: `send` with a batch, and then `wait`. A row is a
-tuple (value, key, headers), perhaps with a timestamp as its fourth part. `wait` has one of these outcomes:
+The sink KafkaTopic uses it in its own thread, with or without transactions: `send` with a batch, and then `wait`. A row
+is a tuple (value, key, headers), perhaps with a timestamp as its fourth part. `wait` has one of these outcomes:
 
 - It returns the messages that the broker has refused; usually there are none.
 - StalledError: nothing gets through. Call `wait` again to go on waiting for the same rows.
@@ -38,6 +38,7 @@ _CURED_BY_A_NEW_PRODUCER = {
     *("CONCURRENT_TRANSACTIONS", "_INCONSISTENT", "_UNKNOWN_PARTITION", "_PURGE_QUEUE", "_PURGE_INFLIGHT"),
 }
 _FENCED = {"_FENCED", "PRODUCER_FENCED", "INVALID_PRODUCER_EPOCH"}
+"""The broker has shut this producer out: its transaction has timed out, or another producer has its id."""
 _MISSING_RIGHTS = {"TRANSACTIONAL_ID_AUTHORIZATION_FAILED", "GROUP_AUTHORIZATION_FAILED"}
 _FOLLOW_UP_ERRORS = {"_PURGE_QUEUE", "_PURGE_INFLIGHT", "_STATE", "_FATAL"}
 """These only follow from another error."""
@@ -90,6 +91,7 @@ class TopicProducer:
     """A producer for the topic of a sink. Close it after a refusal, and after any error but a StalledError."""
 
     def __init__(self, sink: KafkaTopic, limits: TopicLimits, **fixed: Any) -> None:
+        """`fixed` are settings of the client that the user's options cannot override, with "_" for "." in names."""
         self.server = sink.server
         self._topic = sink.topic
         self._clients = Clients(self.server)
@@ -106,7 +108,7 @@ class TopicProducer:
 
         defaults: dict[str, Any] = {
             "partitioner": "murmur2_random",  # Java's; librdkafka's own would send a key elsewhere
-            "message.max.bytes": min(max(limits.max_bytes, 1000), 1_000_000_000),
+            "message.max.bytes": min(max(limits.max_bytes, 1000), 1_000_000_000),  # librdkafka's allowed range
             "batch.size": min(max(limits.max_bytes, 1), 1_000_000),  # a broker applies its limit to whole batches
             "message.timeout.ms": 0,  # never give up
             "enable.idempotence": True,
@@ -132,12 +134,12 @@ class TopicProducer:
         while True:
             try:
                 has_queued = self._enqueue()
-                undelivered = self._producer.flush(0.1)
+                undelivered = self._producer.flush(0.1)  # waits up to 0.1 s, and counts what is left
             except KafkaException as error:  # the producer has given up, and the failed deliveries may say why
                 self._poll()
-                self._failures.append(_Failure(error.args[0], None, None))
+                self._failures.append(_Failure(error.args[0], value=None, key=None))
                 break
-            self._clients.raise_if_refused()
+            self._clients.raise_if_refused()  # a refused login or certificate
             if not undelivered and self._next_index == len(self._rows):
                 break
             if has_queued or undelivered < fewest_undelivered:  # there is progress
@@ -195,6 +197,7 @@ class TopicProducer:
         for error in causes:
             if error.name() not in _MESSAGE_ERRORS:
                 raise self._translate_error(error)
+        # Follow-up errors explain nothing, so every refusal names the first real cause.
         return [Refusal(each.value, each.key, causes[0].name()) for each in self._failures]
 
     def _hidden_cause(self) -> KafkaError | None:

@@ -4,6 +4,9 @@ The engine calls `add` once and then `read` again and again, all in one thread. 
 returns it as a chunk: items, and the position to save in a checkpoint. That position is a dict of the highest "cursor"
 and the digests of sent rows ("seen" and "recent"). It advances only with the last page of a poll, so a resumed run
 repeats an unfinished poll. A page that cannot be read becomes an item for the port `error`, and ends its poll.
+
+A cursor is a field that grows from row to row, such as a time of change, by which a poll tells new rows from old ones.
+The engine thinks of a source as several *splits*, such as partitions; this source has only one.
 """
 
 from __future__ import annotations
@@ -37,7 +40,9 @@ class Poll:
     """A poll that has not come to its last page."""
 
     pages: Pages
+    """Its `url` is that of the next page; None after the last."""
     rows: NewRows
+    """Selects the rows that earlier polls have not sent."""
     began_at: float
 
 
@@ -54,7 +59,9 @@ class PollReader(SplitReader):
         self._source = source
         self._state = state
         self._client = WebClient(source.server)
-        self._decoder = Decoder(source.format, None, source._context, envelope=False, max_bytes=source.max_bytes)
+        self._decoder = Decoder(
+            source.format, types=None, context=source._context, envelope=False, max_bytes=source.max_bytes
+        )
         """Parses a whole page by the user's format=. types= and envelope= apply to its rows, and so are left out."""
 
     def add(self, split: str, position: Any) -> None:
@@ -63,7 +70,7 @@ class PollReader(SplitReader):
         if position is None or position is not state.position:
             state.position = position or {"cursor": self._source.start, "seen": {}}
             state.poll = None
-            state.next_poll_at = -inf
+            state.next_poll_at = -inf  # at once
 
     def read(self, splits: Sequence[str], limit: int, timeout: float) -> list[Chunk]:
         """Return the next page as one chunk. Between two polls, wait for up to `timeout` and return nothing."""
@@ -87,7 +94,9 @@ class PollReader(SplitReader):
             state.poll = None
             state.next_poll_at = poll.began_at + source.every
             if not has_failed:
-                items += self._to_items(poll.rows.recent.resolve_ambiguous())
+                # An unknown row without a key may be late, or an old one that has changed. Only the whole poll tells.
+                late_rows = poll.rows.recent.resolve_ambiguous()
+                items += self._to_items(late_rows)
                 position["cursor"], position["seen"], position["recent"] = poll.rows.result()
                 self._report_skipped(poll.rows.recent)
         state.position = position
@@ -96,7 +105,7 @@ class PollReader(SplitReader):
             items,
             position,
             ended=ends_poll and not source.follow,
-            backlog=0 if ends_poll else None,
+            backlog=0 if ends_poll else None,  # the items left on the server; None is unknown
             position_after=lambda _: old_position,  # a checkpoint in the middle of a page repeats the poll
         )
         return [chunk]
@@ -115,6 +124,7 @@ class PollReader(SplitReader):
         return Poll(Pages(self._client, params or {}), rows, SYSTEM_CLOCK.now())
 
     def _report_skipped(self, recent: RecentRows[Row]) -> None:
+        """Warn of rows that the poll has not sent although they were new or changed."""
         if recent.unrecognised_count:
             self._warn_once(
                 "unknown",
@@ -146,7 +156,7 @@ class PollReader(SplitReader):
         if not body:
             return self._take_rows_and_advance(None, [], answer, poll)
         (page,) = self._decoder.items([body], lambda _: Origin(str(source.server)))
-        if type(page) is Refused:
+        if type(page) is Refused:  # it could not be decoded
             return self._failed_page(body, poll, page.error.__cause__ or page.error)
         try:
             values = self._rows_of_page(page)
@@ -167,9 +177,10 @@ class PollReader(SplitReader):
         items = self._to_items(poll.rows.select_new(values))
         try:
             poll.pages.advance(self._client, answer.url, self._next_page_pointer(page, answer), has_rows=bool(values))
-        except ServerError:
+        except ServerError:  # this fails the run, and not only the poll
             raise
         except user_failure() as error:
+            # A plain ValueError, such as ours about a bad address, is a sentence already.
             why = error if type(error) is ValueError else f"next_page= has failed ({show_error(error)})"
             return self._failed_page(page, poll, why, items_before=items)
         return _PageResult(items, has_failed=False)
@@ -178,13 +189,13 @@ class PollReader(SplitReader):
         """Return the address or the parameters of the next page; something empty after the last."""
         if (next_page := self._source.next_page) is None:
             return next_link(answer.headers.get("Link", ""))
-        if page is None:
+        if page is None:  # an empty body
             return None
-        if not isinstance(next_page, str):
+        if not isinstance(next_page, str):  # next_page= is a function, or else the name of a field
             return checked_address(next_page(page))
         if not isinstance(page, Mapping):
             raise TypeError(f"the answer is a {type(page).__name__}, and has no field {next_page!r}")
-        if next_page not in page and not self._state.has_checked_next_field:
+        if next_page not in page and not self._state.has_checked_next_field:  # on the first page, it may be a typo
             message = (
                 f"{self._source.name}: the first page has no field {next_page!r}, only {show(list(page), 200)}, so it "
                 f"counts as the last; if not, check next_page="

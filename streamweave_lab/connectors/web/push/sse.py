@@ -36,7 +36,7 @@ class SSE(ListeningSource[T]):
     """
 
     _retry_seconds: float | None = None
-    """The seconds between two connections, if the server has named them."""
+    """The seconds between two connections, if the server has named them. The `EventStream` sets and reads this."""
 
     def __init__(
         self,
@@ -91,18 +91,20 @@ class SSE(ListeningSource[T]):
         # On workers, each shard (copy of the graph) has this source, but only one connects. The others lose nothing,
         # so they must not weaken the guarantee that the whole run reports.
         own_shard, shard_count = self._part or (0, 1)  # `_part` is None unless the run is on workers
-        if self.shard_of(self.splits()[0], shard_count) != own_shard:
+        only_split = self.splits()[0]  # the base class divides sources into splits, and gives each to one shard
+        if self.shard_of(only_split, shard_count) != own_shard:
             self.guarantee = "effectively once"
 
     def restore(self, state: dict[str, Any]) -> None:
         """Continue after the id of a `snapshot`."""
         super().restore(state)
-        for place in self._places.values():  # the base class has restored one for the only split
-            # A position is a list that begins with the last id.
+        for place in self._places.values():  # by split: where to continue
+            # Its position is a list that begins with the last id.
             last_id = place.position[0] if place.position else ""
             self._set_guarantee_by_id(last_id)
 
     def _listen(self, inbox: Inbox, position: Any) -> None:
+        """Put the events after `position` into `inbox`, from which the run takes them."""
         from streamweave_lab.connectors.web.push.event_stream import EventStream
 
         EventStream(self, inbox, position).listen()

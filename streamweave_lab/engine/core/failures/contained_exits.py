@@ -22,14 +22,19 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import Turns
 
 _GUARD: ContextVar[Guard | None] = ContextVar("guard", default=None)
+"""The Guard of the node from which the present task descends; None outside a kernel."""
 _IS_CONTAINED: ContextVar[bool] = ContextVar("is_contained", default=False)
 _ADOPT: ContextVar[Callable[[asyncio.Task[Any]], None] | None] = ContextVar("adopt", default=None)
+"""The callback that `adopt_closing_generators` was given."""
 
 
 def start_task(core: Turns, node: str, coroutine: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
-    """Start a task of a node. In a kernel, an interrupt ends it and the tasks that it starts if they block the loop."""
+    """Start a task of a node. `core` is the scheduler of its run.
+
+    In a kernel, an interrupt ends this task, or one that it starts, if that task is blocking the loop.
+    """
     loop = asyncio.get_running_loop()
-    if not lets_interrupts_in():
+    if not lets_interrupts_in():  # not in a kernel
         return loop.create_task(coroutine, name=name)
     guard, context = Guard(core, node), copy_context()
     context.run(_GUARD.set, guard)

@@ -6,7 +6,9 @@ and the base class sends them on in order. It also makes watermarks and barriers
 slots before them.
 
 From the base class come `slots` (everything inside the node, in order), `todo` (the slots that no worker has yet),
-`in_flight` (the batches with workers) and `calls`, which watches for timeouts and calls `_time_out`.
+`in_flight` (how many batches are with workers), `_calls_done` (how many items the workers have finished) and `calls`,
+which watches `_calls_under_way` for timeouts and calls `_time_out`. `core.mark_changed(self.bit)` tells the scheduler
+that this node may have work. A `WorkerQueue` stands for one worker, with the batches that it was given.
 """
 
 from __future__ import annotations
@@ -53,16 +55,18 @@ class _Slot:
 class WorkersRunner(AsyncRunner):
     """Sends the batches of a node to workers.
 
-    Each worker has at most `BATCHES_PER_WORKER` batches, and as many again wait, are done, or have no room to leave.
+    The node holds at most twice `BATCHES_PER_WORKER` batches for each worker. The worker has up to half of them; the
+    others wait for it, or are done and wait to leave.
     """
 
     def __init__(self, core: Turns, index: int, node: Map[Any, Any]) -> None:
         super().__init__(core, index, node)
-        node.awaits = True  # the run's copy only: run_to_end() of the drawn node needs no event loop
+        # This marks the node as needing an event loop. It is the run's copy, so the user's node stays as it is.
+        node.awaits = True
         assert node.workers is not None  # noqa: S101 - `create_runner` has checked it
         self.map = node
         self.worker_count = node.workers
-        self.slot_count = node.workers
+        self.slot_count = node.workers  # for the engine: how many items are worked on at once; unrelated to `_Slot`
         node.concurrency = BATCHES_PER_WORKER * self.worker_count * LARGEST_WORK_BATCH
         self.queues: list[WorkerQueue] = []
         self.work_batch_size = 1
@@ -70,12 +74,13 @@ class WorkersRunner(AsyncRunner):
         self.items_inside = 0
         """Items taken in and not sent on."""
         self._batches_at_once = BATCHES_PER_WORKER if self.calls.timeout is None else 1
-        """How many batches a worker gets at once. One that times out must have no other item."""
+        """How many batches a worker gets at once. With a timeout it gets a single item, so that only that one fails."""
         self._abandoned: set[WorkerQueue] = set()
         """Workers that have timed out, and have not ended."""
         self._handed_out = 0
         """How many items were taken in so far."""
         self._program: Program | None = None
+        """The node's function, wrapped for the workers."""
         self._loss_reported_at: float | None = None
         """When a lost process was last reported."""
         self._is_closing = False
@@ -85,12 +90,11 @@ class WorkersRunner(AsyncRunner):
         """Return how many more items may be taken in."""
         if len(self.slots) >= _MOST_SLOTS:
             return 0
-        return min(
-            self.work_batch_size, 2 * BATCHES_PER_WORKER * self.worker_count * self.work_batch_size - self.items_inside
-        )
+        capacity = 2 * BATCHES_PER_WORKER * self.worker_count * self.work_batch_size
+        return min(self.work_batch_size, capacity - self.items_inside)
 
     def in_slots(self) -> int:
-        """Return how many items were taken in and neither left nor wait for room. From any thread."""
+        """Return how many items were taken in and not sent on. From any thread."""
         return self.items_inside
 
     @property
@@ -99,7 +103,7 @@ class WorkersRunner(AsyncRunner):
         return self._handed_out - self._calls_done
 
     def under_way(self, since: float) -> int:
-        """Return how many items were taken in and have not left. Workers never wait for later items."""
+        """Return how many items were taken in and have not left. All will leave by themselves, so `since` is unused."""
         return self.items_inside
 
     def can_run(self) -> bool:
@@ -113,7 +117,7 @@ class WorkersRunner(AsyncRunner):
         if not self.queues:
             for _ in range(self.worker_count):
                 self._start_worker()
-        if self._program is None or self._program.function is not self.map.logic:
+        if self._program is None or self._program.function is not self.map.logic:  # a new configuration rebinds it
             self._program = Program(self.map.logic, self.map.on == "processes")
         slot: Any = _Slot(batch, self.core.clock.now())
         self.slots.append(slot)
@@ -127,7 +131,7 @@ class WorkersRunner(AsyncRunner):
         self._dispatch()
 
     def cancel(self) -> None:
-        """End the workers that are left. What they had in flight still counts in `holds`."""
+        """End the workers that are left. The items that they had still count as held by the node."""
         super().cancel()
         for queue in self.queues:
             queue.kill()
@@ -142,7 +146,7 @@ class WorkersRunner(AsyncRunner):
         if queue in self._abandoned:
             return
         queue.batch_count -= 1
-        if work.seconds is not None and self.calls.timeout is None:
+        if work.seconds is not None and self.calls.timeout is None:  # adapt the size, but at most double it
             fits = int(BATCH_SECONDS * len(work.items) / work.seconds) if work.seconds > 0 else LARGEST_WORK_BATCH
             self.work_batch_size = max(1, min(LARGEST_WORK_BATCH, fits, self.work_batch_size * 2))
         self._end_batch(work)
@@ -167,7 +171,7 @@ class WorkersRunner(AsyncRunner):
             self.queues.remove(queue)
             self.core.mark_changed(self.bit)
 
-    # Inside
+    # --- Private ---
 
     def _start_worker(self) -> None:
         worker_class = ProcessQueue if self.map.on == "processes" else WorkerQueue
@@ -198,7 +202,7 @@ class WorkersRunner(AsyncRunner):
         self.queues.remove(queue)
         self._abandoned.add(queue)
         self._start_worker()
-        failed = WorkBatch(work.program, work.slots, work.items)  # the thread may still write to the other
+        failed = WorkBatch(work.program, work.slots, work.items)  # a copy: the thread may still write to `work`
         failed.began = work.began
         failed.failed = [(0, self.node._timeout_error())]
         self._end_batch(failed)
@@ -228,6 +232,7 @@ class WorkersRunner(AsyncRunner):
 
     def _send(self, ready: list[Any]) -> None:
         """Send the results of these slots, and reject the items that have failed."""
+        # `taken` counts the items that would be lost if the run failed at this point.
         self.taken = sum(len(slot.batch.items) for slot in ready)
         self.items_inside -= self.taken
         for slot in ready:

@@ -25,8 +25,10 @@ def counts_of(runner: NodeRunner) -> dict[str, Any]:
         "in": {port: items - later for port, items in runner.items_in.items()},
         "out": runner.items_out.copy(),
         "edges": {channel.name: channel.received - later for channel in runner.ins},
-        "dropped_by": runner.dropped_by,
+        "dropped_by": runner.dropped_by,  # dropped items by cause
+        # A kind is the name of an error's class, and the file and line that raised it.
         "error_kinds": [[*kind, count] for kind, count in runner.error_kinds.items()],
+        # Items that came too late for some of their windows. Only a node that measures lateness has a gauge.
         "partly_late": runner.gauge.partly_late_items if runner.gauge else 0,
         **{name: getattr(runner, name) for name in _NUMBERS},
     }
@@ -50,7 +52,7 @@ def summed_counts(parts: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
 def continue_counts(runner: NodeRunner, counts: Mapping[str, Any]) -> None:
     """Set a node's counters to those that `counts_of` has returned."""
     runner.items_in.update(counts["in"])
-    runner.taken_earlier = sum(runner.items_in.values())
+    runner.taken_earlier = sum(runner.items_in.values())  # the part that earlier workers have counted
     runner.items_out.update(counts["out"])
     for name in _NUMBERS:
         setattr(runner, name, counts[name])
@@ -59,5 +61,5 @@ def continue_counts(runner: NodeRunner, counts: Mapping[str, Any]) -> None:
     for channel in runner.ins:
         channel.sent = channel.received = counts["edges"].get(channel.name, 0)
     if runner.gauge is not None:
-        runner.gauge.count_from_here()
+        runner.gauge.count_from_here()  # its histogram is not saved, and starts empty
         runner.gauge.partly_late_earlier = counts.get("partly_late", 0)

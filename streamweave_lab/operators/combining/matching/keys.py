@@ -27,7 +27,7 @@ from streamweave_lab.showing import show
 _PLAIN_TYPES = frozenset((str, int, bool, bytes, date, NoneType))
 """Keys of these types are compared as they are."""
 _MAX_SHAPES = 32
-"""How many shapes are remembered for an input. Each new one is compared with all of the other inputs."""
+"""How many shapes are remembered for an input. Each new one is compared with all shapes of the other inputs."""
 _MAX_CACHED_KEYS = 10_000
 
 
@@ -77,11 +77,12 @@ class JoinKeys:
     def __init__(self, node: Node, arguments: Mapping[str, KeyArgument], *, warns: bool) -> None:
         self._node = node
         self._arguments = arguments
+        """By input port."""
         self._warns = warns
         self.plain: dict[str, set[Any]] = {port: set() for port in arguments}
         """For each input: the types, and tuples of types, whose keys are known to be canonical.
 
-        Callers may skip `settled`.
+        Callers may skip `settled` for a key of such a type.
         """
         self.mismatch = ""
         """Why some keys can never match, and what to do; "" if no such keys have come."""
@@ -106,9 +107,10 @@ class JoinKeys:
         """Return the canonical form of a key. Raises: TypeError or NotAwaitedError if it cannot be a key."""
         if type(key) is tuple and tuple(map(type, key)) in self.plain[port]:
             return key
-        if type(key) is float and key == key and float in self._examples[port]:  # NaN does not equal itself
+        # Once its shape is known, a float needs no work, except NaN, which does not equal itself.
+        if type(key) is float and key == key and float in self._examples[port]:
             return key
-        if type(key) in NOT_VALUES:
+        if type(key) in NOT_VALUES:  # a coroutine or a generator, for which `check_value` raises
             check_value(self._node, self._arguments[port].name, key)
         cached = self._canonical_keys[port]
         if key in cached:
@@ -119,7 +121,7 @@ class JoinKeys:
                 return self._stand_ins[port]
             if any(part is not None and is_missing(part) for part in _leaves(key)):  # such as NaN
                 return self._stand_ins[port]
-            canonical = comparable(key)
+            canonical = comparable(key)  # a None from the user's function stays an ordinary key
         if len(cached) >= _MAX_CACHED_KEYS:
             cached.clear()
         if canonical is key:

@@ -29,7 +29,7 @@ _CACHED_ROWS = 512
 
 
 def are_few(state: SlidingState, rows: int) -> bool:
-    """Return whether so many rows are taken more quickly as rows."""
+    """Return whether a batch of this many rows is processed faster as plain rows than as columns."""
     if isinstance(state, SlicedState):  # it takes each row only once
         return rows < FEWEST_ROWS
     overlap: int = state.options.size.overlap  # the number of windows of each row
@@ -45,7 +45,7 @@ def rows_for(state: SlidingState, columns: Columns) -> list[Any]:
     cached: dict[int, Any] = state.rows_ahead.get(columns.block, {})
     if not all(place in cached for place in places):
         cached = _rows_from(columns.block, places[0])
-        state.rows_ahead = {columns.block: cached}
+        state.rows_ahead = {columns.block: cached}  # drops the rows of any other Block
     try:
         return [cached[place] for place in places]
     except KeyError:  # the batch reaches beyond the cached rows, or they could not be made
@@ -57,5 +57,5 @@ def _rows_from(block: Block, first: int) -> dict[int, Any]:
     places = range(first, min(first + _CACHED_ROWS, block.length))
     try:
         return dict(zip(places, block.rows(places), strict=True))
-    except user_failure():  # a row that a Filter drops may have a cell that Python cannot hold
+    except user_failure():  # a cell that Python cannot hold must not fail here, as a Filter may drop its row
         return {}

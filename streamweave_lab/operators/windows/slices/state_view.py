@@ -5,7 +5,9 @@ only when it is sent. The table of a node in a notebook should still have a row 
 one slice of 1 min appears in 60 windows of an hour. So this view merges copies of the slices when it is read. Like
 every `StateView`, it changes nothing and may be read from any thread.
 
-The rows are pairs `(key, (window bounds, Entry))`, where an Entry is `(arrival number, accumulator)`.
+The rows are pairs `(key, (window bounds, Entry))`, where an Entry is `(arrival number, accumulator)`. If
+merging has raised, it is `(FAILED, the error)`. A slice keeps its Entries in the dict `panes`, by key. Slices and
+windows are numbered along event time, and `Slices.grid` converts between these numbers.
 """
 
 from __future__ import annotations
@@ -61,12 +63,14 @@ class SlicesView(StateView):
 
     def slices(self, *, backwards: bool = False) -> Iterator[Pairs]:
         """Yield the rows in short lists. The name is inherited, and does not mean slices of time."""
-        for pairs in self._rows_by_window(self._slices.copy(dict.copy), backwards=backwards):
+        copied = self._slices.copy(select=dict.copy)  # `select` makes the panes of each copied slice
+        for pairs in self._rows_by_window(copied, backwards=backwards):
             yield from map(list, in_chunks(pairs[::-1] if backwards else pairs))
 
     def look_up(self, key: Any) -> Iterator[Held]:
         """Yield the value of a key in each window that has items of it."""
         slices_of_key = self._slices.copy(lambda panes: {key: entry} if (entry := panes.get(key)) else {})
+        # The inherited `describe` is `_described`.
         return (self.describe(stored) for pairs in self._rows_by_window(slices_of_key) for _, stored in pairs)
 
     def _rows_by_window(self, slices: Slices, *, backwards: bool = False) -> Iterator[Pairs]:
@@ -84,7 +88,7 @@ class SlicesView(StateView):
         """Return an Entry that stays as it is while other windows are merged."""
         copy = self._merging.copy
         arrival, accumulator = entry
-        if copy is None or arrival == FAILED:  # it never changes in place, or it has an error for an accumulator
+        if copy is None or arrival == FAILED:  # without `copy`, accumulators never change in place; nor do errors
             return entry
         return arrival, copy(accumulator)
 

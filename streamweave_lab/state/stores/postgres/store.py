@@ -24,6 +24,7 @@ from streamweave_lab.state.stores.database import Database, TransactionalStore
 from streamweave_lab.state.stores.piece_logs import in_tables
 from streamweave_lab.state.stores.postgres.lease import PostgresLease
 
+# Every writing transaction takes this lock until it ends. Its key is our table's oid, so that schemas do not share it.
 _SHARED_LOCK = "pg_advisory_xact_lock_shared('streamweave_checkpoints'::regclass::oid::int, 0)"
 _EXCLUSIVE_LOCK = "pg_advisory_xact_lock('streamweave_checkpoints'::regclass::oid::int, 0)"
 
@@ -82,10 +83,10 @@ class PostgresStore(TransactionalStore):
 
     def held(self, graph: str) -> StoreHeldError | None:
         """Return the StoreHeldError that `hold` would raise now, or None. Raises: StateError."""
-        return self._lease(graph, always).taken()
+        return self._lease(graph, always).taken()  # only asks whether another run has it
 
     def record_shelf(self) -> RecordStorage:
-        """Return where runs keep their record: in the table `streamweave_record`, by a connection of its own."""
+        """Return where runs keep their history (record): in the table `streamweave_record`, by a new connection."""
         from streamweave_lab.state.stores.postgres.record_storage import PostgresRecordStorage
 
         return PostgresRecordStorage(self._session._url)
@@ -95,8 +96,9 @@ class PostgresStore(TransactionalStore):
         self._session.close()
 
     def _lease(self, graph: str, alive: Callable[[], bool]) -> PostgresLease:
-        own = copy(self)
-        return PostgresLease(own._session, graph, own.write, alive)
+        """Return the lease on a graph, not yet taken. It has its own connection, by which it can write checkpoints."""
+        twin = copy(self)
+        return PostgresLease(twin._session, graph, twin.write, alive)
 
     def _reading(self) -> AbstractContextManager[Database]:
         return self._session.reading()
@@ -117,6 +119,7 @@ class PostgresStore(TransactionalStore):
         """Return `given`, or the next id if that is 0. Raises: StateError if `given` is not greater than the last."""
         if not given:
             return int(db.execute("SELECT nextval('streamweave_checkpoint_ids')").fetchone()[0])
+        # `is_called` is false until the sequence has given its first id.
         (last,) = db.execute(
             "SELECT CASE WHEN is_called THEN last_value ELSE 0 END FROM streamweave_checkpoint_ids"
         ).fetchone()
@@ -161,14 +164,14 @@ _INSPECT_TABLES = """SELECT ours.relnamespace::regnamespace::text, has_schema_pr
     FROM pg_class AS ours CROSS JOIN unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS wanted
     LEFT JOIN pg_class AS new ON new.relnamespace = ours.relnamespace AND new.relname = ANY(?::name[])
     WHERE ours.oid = to_regclass('streamweave_about') GROUP BY 1, 2"""
-"""One row: our schema, whether the user may create in it, how many tables exist, and whether they may be used."""
+"""One row: our schema, whether the user may create in it, how many piece tables exist, and whether they are usable."""
 
 
 class _PieceTables:
-    """Whether a store can use the tables for pieces, which a database of an earlier release lacks. Copies share this.
+    """Whether a store can use the tables for pieces, which an older database lacks. Copies of a store share this.
 
-    Only a writer creates them, because a reader's database user would own them then. If the user may neither create nor
-    use them, states are stored whole.
+    Only a writer creates them, because their creator owns them, and a reader may be another database user. If the user
+    may not use them, or may not create missing ones, states are stored whole.
     """
 
     def __init__(self) -> None:

@@ -8,6 +8,9 @@ The hard part is to find the watermark before an item, because the node receives
 the item's time carries it (`BehindTime`), or it is reconstructed from the source's `Trail` of recent batches. Where it
 cannot be found exactly, a later one is used, so that the advised lag is never too small. Times are lists of seconds, or
 arrays for nodes that work on columns.
+
+The node's *runner* is the engine's wrapper around it. Its `frontier` is the watermark of all inputs together, and
+`reading` is the input channel of the batch in progress. In a cluster, each *shard* (a copy of the graph) has a Gauge.
 """
 
 from __future__ import annotations
@@ -75,13 +78,13 @@ class Gauge:
         self.ways: dict[Channel, Way] = {}
         """The inputs whose items are measured here. The others come from shards, which have measured them."""
         self.write: Callable[[str, Any], str] | None = None
-        """Returns the redacted text of an item at a port."""
+        """Returns the redacted text of an item at a port. While this is None, no samples are kept."""
         self.is_for_others = False
-        """Whether the node sends items to the shards that judge them."""
+        """Whether the node only sends items on to other shards, which decide whether they are late."""
         self._counts = [0] * (len(STEPS) + 1)
         """Items by bucket. The last entry counts those beyond all `STEPS`."""
         self._steps_of: dict[str, tuple[float, ...]] = {}
-        """By source: the buckets that have items which it may have sent."""
+        """By source: the entries of `STEPS` whose buckets have items that it may have sent."""
         self._late = 0
         self._partly_late = 0
         self.partly_late_earlier = 0
@@ -104,7 +107,7 @@ class Gauge:
     def partly_late(self, items: Sequence[Any], times: Sequence[float]) -> None:
         """Note items that the node has used, but too late for some results. Warn of the first ones."""
         runner = self._runner
-        if "partly_late" not in runner.dropped_by:
+        if "partly_late" not in runner.dropped_by:  # by cause; an entry of 0 marks that the warning was given
             runner.dropped_by = runner.dropped_by | {"partly_late": 0}  # a new dict, because Statuses have the old one
             runner.tell("node.partly_late", Loss(runner.node.name, "partly_late", 0).advice, "warning")
         self._partly_late += len(items)
@@ -116,6 +119,7 @@ class Gauge:
         return self.partly_late_earlier + self._partly_late
 
     def _note(self, items: Sequence[Any], times: Sequence[float]) -> None:
+        """Measure late items, and keep some as samples."""
         if (way := self.ways.get(self._runner.reading)) is not None:
             self._measure(way, times)
         if self.write is None:
@@ -133,7 +137,8 @@ class Gauge:
         with suppress(TypeError, ValueError, ArithmeticError):  # the receiver refuses items without a usable time
             if times and (earliest := min(times)) <= frontier and closes(earliest)[0] <= frontier:
                 ordered = sorted(times)
-                latest = ordered[bisect_right(ordered, frontier, key=lambda time: closes(time)[0]) - 1]
+                late_count = bisect_right(ordered, frontier, key=lambda time: closes(time)[0])  # of closed windows
+                latest = ordered[late_count - 1]
                 self._measure(self.ways[self._runner.reading], [time for time in times if time <= latest])
         process(port, batch)
 
@@ -144,7 +149,7 @@ class Gauge:
         runner = self._runner
         late = self._late
         counts = self._counts.copy()
-        items = sum(runner.items_in.values()) - runner.taken_earlier
+        items = sum(runner.items_in.values()) - runner.taken_earlier  # without those of an earlier worker
         filled: tuple[tuple[float, int], ...] = ()
         if any(counts):
             filled = tuple([(step, count) for step, count in zip(STEPS, counts, strict=False) if count])
@@ -196,6 +201,7 @@ class Gauge:
         The merged watermark is the earliest of all, so it says too little about the lag that one source needs.
         """
         received = self._runner.reading.watermark
+        # By source: the times of items that it sent behind its own watermark, each with that watermark.
         behind = {each.node.name: each.trail.items_behind(received) for each in way.merged if each.trail is not None}
         by_senders: dict[tuple[str, ...], list[float]] = {}
         for time in times:
@@ -235,38 +241,44 @@ class Gauge:
         They are never earlier than the true ones. `latest` is the highest of `times`.
         """
         runner, source = self._runner, way.source
-        if runner.rows_behind and (carried := _carried_watermarks(times)) is not None:
+        if runner.rows_behind and (carried := _carried_watermarks(times)) is not None:  # the times are BehindTimes
             return carried
         received = max(runner.frontier, runner.reading.watermark)
         if source is None or (trail := source.trail) is None:
             return self._upper_bound(received)
-        newest = source.watermarker.newest - trail.lag
-        if newest <= received:  # it is less after a resume with a greater lag, or if the source was idle
-            return received if self._is_mixed else newest
-        if not way.is_direct or received < trail.forgotten:
-            return self._watermarks_in_trail(trail, times, received, min(newest, self._upper_bound(received)))
-        batch = trail.batch_that_moved(received)
+        at_source = source.watermarker.newest - trail.lag  # the source's watermark now
+        if at_source <= received:  # it is less after a resume with a greater lag, or if the source was idle
+            return received if self._is_mixed else at_source
+        if not way.is_direct or received < trail.forgotten:  # the trail has dropped its batches up to `forgotten`
+            return self._watermarks_in_trail(trail, times, received, min(at_source, self._upper_bound(received)))
+        batch = trail.batch_that_moved(received)  # the one within which the source's watermark passed `received`
         return received if batch is None else self._watermarks_in_batch(way, batch, trail.lag, times, latest)
 
     def _upper_bound(self, received: float) -> float:
         """Return an upper bound for the true watermark, if the node has received this one.
 
         Sources send a watermark at each possible end of a window, so the true one is before the next such end.
+        `core.grid` numbers these ends. Windows that judge each row by its BehindTime are not in it, and have no bound.
         """
         core = self._runner.core
         if self._runner.node.judges_rows and self._runner in core.row_judging_windows:
             return inf
-        return received if core.grid is None or not isfinite(received) else core.grid.at(core.grid.passed(received) + 1)
+        if core.grid is None or not isfinite(received):
+            return received
+        last_end_number = core.grid.passed(received)
+        return core.grid.at(last_end_number + 1)
 
     def _watermarks_in_batch(
         self, way: Way, batch: SentBatch, lag: float, times: Sequence[float], latest: float
     ) -> Any:
         """Return the watermarks before late items that all come from this batch of the source."""
+        # Items can be found quickly by position if no node on the way has dropped any; otherwise by their times.
         has_all_items = way.keeps_positions and all(
             each.items_out["out"] == each.items_in["in"] for each in way.between
         )
         has_all_items = has_all_items and not self._partly_late  # else these are only some of the items up to `latest`
-        # The index, within the source's batch, of the first item that the node is processing.
+        # The index, within the source's batch, of the first item that the node is processing. `received` counts
+        # all items of this input, `taken` those in progress, and `batch.first` those that the source had sent before.
         start = self._runner.reading.received - self._runner.taken - batch.first
         if type(batch.times) is not list or type(times) is not list:
             from streamweave_lab.engine.core.event_time.lateness.on_columns import watermarks_before  # it imports NumPy
@@ -286,12 +298,13 @@ class Gauge:
         self, trail: Trail, times: Sequence[float], received: float, upper_bound: float
     ) -> list[float] | float:
         """Return the watermarks before late items that may come from any recent batch, within the two bounds."""
-        if received < trail.forgotten or not trail.keeps_all:
+        if received < trail.forgotten or not trail.keeps_all:  # the trail may lack their batches
             return upper_bound
         batches = trail.between(received, upper_bound)
         if not batches or type(times) is not list:
             return upper_bound
-        before, latest = dict[float, float](), max(times)
+        before: dict[float, float] = {}  # by an item's time, the watermark before it
+        latest = max(times)
         for batch in batches:
             before |= watermarks_by_time(batch, trail.lag, latest)
         return [max(received, min(upper_bound, before.get(time, upper_bound))) for time in times]
@@ -317,6 +330,7 @@ class Gauge:
             counts[bisect_right(STEPS, watermark - closes + margin)] += 1
 
     def _count_columns(self, times: Sequence[float], watermarks: Any) -> None:
+        """Do as `_count` does, for an array of times."""
         from streamweave_lab.engine.core.event_time.lateness.on_columns import count_by_step  # it imports NumPy
 
         for step, count in count_by_step(self._rule, times, watermarks, _margin(times[0])):
@@ -333,5 +347,5 @@ def _carried_watermarks(times: Any) -> Any:
 
 
 def _margin(time: float) -> float:
-    """Return more seconds than a second run can gain or lose by rounding."""
+    """Return seconds to add to a difference, so that rounding near `time` cannot make the advised lag too small."""
     return 1e-9 + 8 * ulp(time)
