@@ -68,17 +68,19 @@ def class_of_module(module: ModuleType, file: Path | None) -> type[Config] | Non
     if len(classes) != 1:
         return None
     (config_class,) = classes.values()
+    # `leaves` has all fields, also those of nested models. `info` is pydantic's FieldInfo.
     has_defaults = not any(leaf.info.is_required() for leaf in leaves(config_class))
     return config_class if file is not None or has_defaults else None
 
 
 def required_class(module: ModuleType, graph_spec: str) -> type[Config]:
-    """Return the only Config class of `module`, for a function that takes one. Raises: LoadError."""
+    """Return the only Config class of `module`, for a graph function that needs a configuration. Raises: LoadError."""
     classes = classes_in(module)
     if len(classes) != 1:
+        known_classes = suggest("", classes)  # lists them all, since no name is similar to ""
         raise LoadError(
             f"{graph_spec} takes a configuration, but nothing says of which class; say --config-class NAME "
-            f"({suggest('', classes)})"
+            f"({known_classes})"
         )
     return next(iter(classes.values()))
 

@@ -41,7 +41,7 @@ class Groups:
     def of_codes(cls, codes: Array, bound: int) -> Groups:
         """Group rows by whole numbers from 0 to below `bound`."""
         length = len(codes)
-        if bound == 1 and length:
+        if bound == 1 and length:  # all codes are 0, so there is one group, which begins at row 0
             return cls(codes, np.zeros(1, int))
         if bound > _MAX_CODES_PER_ROW * length:
             distinct, codes = np.unique(codes, return_inverse=True)
@@ -51,7 +51,7 @@ class Groups:
         first_rows = np.sort(first_row_by_code[first_row_by_code < length])
         code_by_group = codes[first_rows]
         group_numbers = np.arange(len(first_rows))
-        if (code_by_group == group_numbers).all():
+        if (code_by_group == group_numbers).all():  # the codes are the numbers of the groups already
             return cls(codes, first_rows)
         group_by_code = first_row_by_code  # reused, to save an allocation
         group_by_code[code_by_group] = group_numbers
@@ -68,10 +68,14 @@ def by_key(groups: Groups, key: Expression, columns: Columns) -> tuple[Groups, l
 
 
 def by_code_and_key(codes: Array, bound: int, key: Expression | None, columns: Columns) -> tuple[Groups, list[Any]]:
-    """Group rows by whole numbers below `bound` and by a key. Return the groups, and their keys. Raises: NeedsRows."""
+    """Group rows by `codes` and by a key. Return the groups, and their keys. Raises: NeedsRows.
+
+    `key` is an expression over the fields of a row, and `columns` is the batch.
+    """
     if key is None:
         groups = Groups.of_codes(codes, bound)
         return groups, [None] * len(groups.first_rows)
+    # A key such as (city, day) has the symbol "tuple". Each of its parts is evaluated to one vector.
     parts: tuple[Expression, ...] = key.operands if key.symbol == "tuple" else (key,)
     vectors = [values_of(part, columns) for part in parts]
     groups = _group_by_vectors(codes, bound, vectors)
@@ -85,7 +89,8 @@ def by_code_and_key(codes: Array, bound: int, key: Expression | None, columns: C
 
 def values_at(rows: Array, vector: Vector, expression: Expression, columns: Columns) -> list[Any]:
     """Return the Python values of an expression in some rows. `vector` has its values for the whole batch."""
-    if vector.kind in ("instant", "local time"):  # only the rows know the class and the zone of a time
+    if vector.kind in ("instant", "local time"):
+        # A vector lacks the class and the zone of a time, so evaluate the expression on the rows themselves.
         return list(map(expression.function, columns.at(rows)))
     return vector.at(rows).tolist()
 

@@ -54,7 +54,7 @@ def by_name(model: type[BaseModel], values: Mapping[str, Any]) -> dict[str, Any]
     """Return `values` with each alias of a field of `model` replaced by its name. Nested models stay as they are.
 
     If a field is given twice, by its name and an alias or by two aliases, the extra alias keeps its key. So it does not
-    overwrite the other value, and is refused later.
+    overwrite the other value, and validation refuses it.
     """
     fields = fields_of(model)
     name_by_alias = {path[0]: name for name, info in fields.items() for path in _alias_paths(info) if len(path) == 1}
@@ -69,7 +69,7 @@ def by_name(model: type[BaseModel], values: Mapping[str, Any]) -> dict[str, Any]
 
 
 def for_pydantic(model: type[BaseModel], values: Mapping[str, Any]) -> dict[str, Any]:
-    """Return values, by field name or alias, under the keys that `model_validate` reads, also in models inside."""
+    """Return `values` under the keys that `model_validate` reads, also in nested models. They may come with aliases."""
     fields = fields_of(model)
     reads_names = model.model_config.get("populate_by_name") or model.model_config.get("validate_by_name")
     translated: dict[str, Any] = {}
@@ -113,6 +113,7 @@ def _pop_nested_fields(model: type[BaseModel], values: dict[str, Any]) -> dict[s
     used_keys_by_table: dict[str, set[str | int]] = {}
     for name, info in fields_of(model).items():
         for path in _alias_paths(info):
+            # Skip single keys, which `by_name` renames, and paths into another field, whose value must stay whole.
             if len(path) <= 1 or path[0] in fields_of(model):
                 continue
             value = _value_at(values, path)
@@ -122,10 +123,10 @@ def _pop_nested_fields(model: type[BaseModel], values: dict[str, Any]) -> dict[s
                 used_keys_by_table.setdefault(str(path[0]), set()).add(path[1])
     for key, used_keys in used_keys_by_table.items():
         table = values.pop(key)
-        if isinstance(table, dict) and (
-            unused := {name: value for name, value in table.items() if name not in used_keys}
-        ):
-            values[key] = unused  # no field reads these, so they are refused later
+        if isinstance(table, dict):
+            unused = {name: value for name, value in table.items() if name not in used_keys}
+            if unused:
+                values[key] = unused  # no field reads these, so validation refuses them
     return extracted
 
 

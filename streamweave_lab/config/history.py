@@ -5,7 +5,7 @@ see it as `run.history`. With `--history FILE`, versions are also written to tha
 outlive the process. Secrets are never written there.
 
 A rollback picks its target with `History.before` or `History.of`, and builds the configuration with `restore_version`.
-Field names are dotted, as in "sink.path".
+Field names are dotted, as in "sink.path". A "leaf" is a field that is not itself a nested model.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ KEPT = 100
 """The number of versions in memory. A journal keeps all."""
 
 _WAS_IN_FORCE = ("started", "applied", "rolled_back", "failed")
+"""The outcomes of a configuration that the run has really used."""
 
 
 @dataclass(frozen=True)
@@ -55,9 +56,9 @@ class Version:
     sources: Mapping[str, str] = field(default_factory=dict)
     """Where each value came from, by dotted name."""
     epoch: int | None = None
-    """The first epoch in which it was in force. An epoch is the time between two barriers in the stream."""
+    """The first epoch in which it was in force. An epoch is the time between two barriers (markers in the stream)."""
     restores: int | None = None
-    """The version whose values it restored."""
+    """For a rollback, the number of the version whose values it restored."""
     notes: tuple[str, ...] = ()
     """Why it was refused or rolled back, and other remarks."""
 
@@ -120,7 +121,10 @@ class History:
         self._configs = {id_: config_of_id for id_, config_of_id in self._configs.items() if id_ in ids_to_keep}
 
     def goes_on(self, earlier: tuple[Version, ...], started: Version) -> None:
-        """Put the versions of `earlier` processes, from the journal, before `started`, the only version of this one."""
+        """Continue the history of earlier processes, whose versions `earlier` come from the journal.
+
+        `started` is the only version of this process so far, numbered to follow them.
+        """
         started_config = next(reversed(self._configs.values()), None)
         self._configs.clear()  # `started` may have another id now
         self.versions = tuple(sorted(earlier, key=lambda each: -each.id))[: KEPT - 1]
@@ -156,6 +160,7 @@ class History:
         earlier = [
             each.version for each in self.versions if each.version and each.version < original and each.was_in_force
         ]
+        # Leave out those that were rolled back, or with which the run failed.
         candidates = [
             each.version for each in self.versions if each.version in earlier and each.outcome in ("started", "applied")
         ]
@@ -175,11 +180,13 @@ def restore_version(present: Config, version: Version, old_config: Config | None
     model = type(present)
     number = version.version
     present_values = values_of(present)
+    # Not `dict(old_config)`, which goes wrong if a field is named `keys`.
     old_values = (
         flatten(model, dict(iter(old_config))) if old_config is not None else _values_from_journal(model, version)
     )
     secret_fields = [leaf.name for leaf in leaves(model) if leaf.holds_secret]
     values = {name: value for name, value in old_values.items() if name not in secret_fields}
+    # Secrets keep their present values, unless the old version sets their whole section, as to None.
     values |= {
         name: present_values[name]
         for name in secret_fields
@@ -194,9 +201,8 @@ def restore_version(present: Config, version: Version, old_config: Config | None
     layers.add(Layer(values, places), f"in version {number}")
     built: Config = layers.build(f"version {number}")
     built._origin = _restored_origin(present, version, values, layers.merged.places)
-    return built, tuple(
-        _notes_on_secrets(present_values, old_values if old_config is not None else None, secret_fields, number)
-    )
+    old_values_with_secrets = old_values if old_config is not None else None
+    return built, tuple(_notes_on_secrets(present_values, old_values_with_secrets, secret_fields, number))
 
 
 def changed_secrets(old: Config, new: Config) -> list[str]:
@@ -210,6 +216,7 @@ def _values_from_journal(model: type[Config], version: Version) -> dict[str, Any
     """Return the values of a version of an earlier process by dotted name: without secrets, and migrated."""
     secret_fields = {leaf.name for leaf in leaves(model) if leaf.holds_secret}
     values = {name: value for name, value in flatten(model, version.values).items() if name not in secret_fields}
+    # Give the values the shape of a configuration file, which is what `migrate` takes.
     content = {**unflatten(values), "schema_version": version.schema_version}
     try:
         return flatten(model, migrate(content, model, model.schema_version, model.migrations, Path("the history")))
@@ -229,8 +236,8 @@ def _is_inside_set_section(name: str, values: dict[str, Any]) -> bool:
 def _restored_origin(present: Config, version: Version, values: dict[str, Any], places: dict[str, str]) -> Origin:
     """Return the record of where a restored configuration comes from, which a later reload uses.
 
-    It names the same file and environment as `present`. Its changes at run time, which override these, are those that
-    `version` had, and the present ones of secrets.
+    The record names the same file and environment as `present`. It also has the values that were set at run time, which
+    override both: those of `version`, and for secrets those of `present`.
     """
     present_origin = present._origin or Origin()
     runtime_changes = {

@@ -21,7 +21,7 @@ MASK = "**********"
 """Shown instead of a secret."""
 
 SHORTEST = 4
-"""Characters. A shorter secret is not masked in texts: it would be cut out of other words, which would reveal it."""
+"""The fewest characters of a secret that is masked in texts. Masking a shorter one in other words would reveal it."""
 
 
 def mask_secrets(value: Any) -> Any:

@@ -53,6 +53,7 @@ def _warmth(since: float, minutes: float) -> float:
     """Return the degrees that the fridge has gained, `since` minutes after its door was opened for `minutes`."""
     if since < 0:
         return 0.0
+    # It warms towards 9 degrees more with a time constant of 5 minutes, and cools with one of 4 minutes.
     gained_while_open = 9 * (1 - math.exp(-min(since, minutes) / 5))
     share_left_after_closing = math.exp(-max(since - minutes, 0) / 4)
     return gained_while_open * share_left_after_closing

@@ -23,6 +23,7 @@ from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED
 
 _RANKED_CAUSES = list(Cause)
+"""A cause that can bring about another ranks before it."""
 _STOPPING_CAUSES = frozenset(_RANKED_CAUSES[: _RANKED_CAUSES.index(Cause.STUCK) + 1])
 """The causes up to STUCK stop the work, so whatever ranks after one of them may only be its effect."""
 _ACCESS_CAUSES = frozenset({Cause.TOKEN_REFUSED, Cause.UNREACHABLE})
@@ -36,6 +37,7 @@ class Examination:
     """The diagnosis of an incident, with the Status and the log of that moment. A cell shows the diagnosis."""
 
     incident: Incident
+    """The notebook's access to the service: its address, its store, and a way to run shell commands."""
     diagnosis: Diagnosis
     status: Status | None
     """None if no run answers, or it refuses the token."""
@@ -61,8 +63,8 @@ class Examination:
         `unless`, ranks before it. And it is None if the remedy needs a run that answers, and none does.
         """
         roots = _STOPPING_CAUSES if unless is None else _STOPPING_CAUSES | {unless}
-        # Skip a finding that explains one of `causes`, as a hanging call explains a drain that timed out. It ranks
-        # first, but the process must be started again all the same.
+        # A finding's `explains` names a cause of a process's end that follows from it: a hanging call makes a drain
+        # time out. If that is one of `causes`, skip the finding. It ranks first, but the process must restart anyway.
         findings = tuple(each for each in self.diagnosis.findings if each.explains not in causes)
         finding = replace(self.diagnosis, findings=findings).confirms(*causes, *roots)
         if finding is None or finding.cause not in causes:
@@ -78,7 +80,8 @@ class Examination:
         if diagnosis.cause is Cause.HEALTHY:
             return self.incident.propose("No trouble was found, so nothing is proposed.")
         if diagnosis.runbook != runbook or self.status is None:
-            self.incident.has_open_changes = True  # this runbook will not end the trouble, so it need not wait for that
+            # This runbook will not end the trouble. The flag keeps its last step from waiting long for a recovery.
+            self.incident.has_open_changes = True
         if diagnosis.cause is Cause.UNKNOWN:
             lines = ["The cause is unknown.", *diagnosis.doubts, "Check `url`, `store` and `log_command`."]
         else:
@@ -97,7 +100,7 @@ class Examination:
         return "Follow the table above."
 
     def __repr__(self) -> str:
-        return masked(repr(self.diagnosis))
+        return masked(repr(self.diagnosis))  # without the passwords and tokens in URLs
 
 
 async def examine(incident: Incident, watch_seconds: float) -> Examination:

@@ -51,6 +51,7 @@ class FireDrill:
     """
 
     _current: ClassVar[FireDrill | None] = None
+    """The latest drill of this process, which the next one closes."""
 
     def __init__(self) -> None:
         check_shell()
@@ -67,9 +68,11 @@ class FireDrill:
         self.config_file = self.write("shop.toml", "schema_version = 1\n")
         self.store = str(self.folder / "checkpoints") + "/"
         self.incident = Incident(self.url, self.token_file, approve=True, folder=self.folder)
-        """The drill's own access to its service."""
+        """The drill's own access to its service: it reads the run's Status, and runs shell commands."""
         self._parameters: dict[str, object] = {}
         self._alerts_to_end: list[str] = []
+        """The alerts that have fired, and whose end `finish` waits for."""
+        # A shell script that asks the supervisor to start, stop or restart a program.
         self._control_script = self.write("control", supervisor.CONTROL)
         # The variables of a real service must not reach this one.
         environment = {
@@ -94,6 +97,7 @@ class FireDrill:
         async def has_checkpoint() -> bool:
             self._check_alive("service")
             status = await self.incident.status()
+            # The position is how many items the source "orders" had read by the checkpoint.
             return bool(status and status.ready and status.checkpoint and status.checkpoint.positions.get("orders"))
 
         await wait_until("the drill's service is ready and has a checkpoint", has_checkpoint)
@@ -214,6 +218,7 @@ class FireDrill:
 
     async def alert_ends(self, name: str) -> None:
         """Wait until Prometheus reaches the service and an alert has ended."""
+        # This PromQL has a result only while the service is up and no such alert exists.
         await self.series(f'up == 1 unless on () ALERTS{{alertname="{name}"}}')
         print(f"{name} has ended.")
 

@@ -5,7 +5,8 @@ process, named "host:pid", and regularly commits its state to the checkpoint sto
 worker takes it over. The coordinator is the service's own process, which assigns the shards.
 
 Most functions read one Status, the document that describes the run. The last three read the store, so they also work
-while the service is down.
+while the service is down. An `Incident` is the notebook's access to the service: `answering` returns its Status,
+`until` polls that until a condition holds, and `look` runs a shell command.
 """
 
 from __future__ import annotations
@@ -100,6 +101,7 @@ def scheduler_is_lost(status: Status) -> bool:
 
 def store_problem(status: Status) -> str:
     """Return why shards cannot write to the store or to a sink; empty if they can."""
+    # The problem of a crashing shard is the death of its worker, not a failed write.
     shard_problems = [shard.problem for shard in status.shards if shard.shard not in crashing(status)]
     if status.checkpoint and status.checkpoint.problem:
         return status.checkpoint.problem
@@ -115,9 +117,11 @@ def silent_workers(status: Status) -> set[str]:
     """Return the connected workers that seem to hang: a shard has gone missing, and they answer for none."""
     if (event := newest_event(status, "shard.missing")) is None:
         return set()
+    # `heard_at` is when the shard's worker last answered for it; None if never.
     answering = {shard.worker for shard in status.shards if status.taken_at - (shard.heard_at or 0) < MISSING_SECONDS}
     suspects = {shard.worker for shard in status.shards if shard.state == "missing"}
-    # Unless there are more workers than shards, each should have one. So suspect all but those that have just joined.
+    # Unless there are more workers than shards, each worker should answer for a shard. So suspect all workers, except
+    # those that have joined since the shard went missing.
     if len(workers(status)) <= len(status.shards):
         later_joins = [each.message for each in status.events if each.event == "worker.joined" and each.at > event.at]
         suspects |= {name for name in workers(status) if not any(name in message.split() for message in later_joins)}

@@ -2,7 +2,8 @@
 
 A guarantee says which of two risks an item runs in a crash: being lost, and being repeated. Each source and sink
 promises a guarantee for its own part. A node also inherits the risks of all nodes upstream, and a supervision policy
-that drops items adds the risk of loss. For each risk we remember the first node that causes it, to name it to the user.
+(what a node does after an error) that drops items adds the risk of loss. "Effectively once" has neither risk. For each
+risk we remember the first node that causes it, to name it to the user.
 """
 
 from __future__ import annotations
@@ -68,6 +69,7 @@ def deliveries(graph: Graph, promised: Mapping[str, str], *, has_store: bool) ->
         path.append(_own_risks(node, promised.get(node.name, ONCE)))
         supervision = graph.supervise.get(node.name)
         if supervision is not None:
+            # An item that the node refuses is not lost if an edge takes it from the port "error".
             supervised_guarantee = guarantee_under(supervision, ONCE, keeps_refused=node.name in with_error_edge)
             if supervised_guarantee != ONCE:
                 why = f'the supervision "{supervision.policy}" of {node.name} drops items'
@@ -95,7 +97,9 @@ def _own_risks(node: Node, promised: str) -> _Risks:
 def _delivery(promised: str, risks: _Risks, *, has_store: bool) -> Delivery:
     guarantee = _GUARANTEE_BY_RISKS[risks.loss is not None, risks.repeat is not None]
     if not has_store:
-        return Delivery("best effort", promised, (), f"the run has no store; with one it would be {guarantee}")
+        return Delivery(
+            "best effort", promised, nodes=(), why=f"the run has no store; with one it would be {guarantee}"
+        )
     causes = [cause for cause in risks if cause is not None]
     nodes = tuple(dict.fromkeys(cause.node for cause in causes))
     return Delivery(guarantee, promised, nodes, ", and ".join(cause.why for cause in causes))

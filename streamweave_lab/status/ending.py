@@ -5,7 +5,8 @@ The console, the notebook magic `%weave`, the commands and the clients of remote
 
 A run ends when its sources have ended, when it fails, or on request. A drain finishes the items in flight first; a
 suspend saves a checkpoint to resume from; a stop drops what is in flight. The state says only "stopped" or "failed", so
-the rest is read from `status.events`, which are ordered newest first.
+the rest is read from `status.events`, which are ordered newest first. `status.losses` counts the dropped items by place
+and cause, and `status.drain` is None unless a drain was requested.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ End = Literal["finished", "drained", "timed_out", "suspended", "not_suspended", 
 """The ways in which a run can end. "timed_out" is a drain, and "not_suspended" a suspend, that did not succeed."""
 
 KILLED = "run.killed"
-"""The event that is added to the last Status of a killed run when that is shown."""
+"""An event that no run reports itself. It is added to the last Status of a killed run before that Status is shown."""
 
 _END_BY_EVENT: dict[str, End] = {
     "run.failed": "failed",
@@ -75,7 +76,7 @@ def end_of_event(event: str, cause: str | None) -> End | None:
 
 def dropped_at_end(status: Status) -> dict[str, int]:
     """Return how many items were dropped because the run ended, by edge or node."""
-    # An older release tells what nodes held only in its last event.
+    # Prefer the count in the event of the end: only there does an older release report the items inside nodes.
     reported = next((event.dropped for event in status.events if event.event in _END_EVENTS and event.dropped), None)
     return reported or by_the_end(status.losses)
 
@@ -123,7 +124,8 @@ def ended_text(status: Status) -> str:
     losses = status.losses
     losses_clause = f"; {losses_text(losses, places=True)}" if losses else ""
     if how == "failed":
-        if not advice_of(losses):  # every failure drops the items in flight, so that alone is not mentioned
+        # Every failure drops the items in flight. So mention losses only if one of them has a remedy.
+        if not advice_of(losses):
             losses_clause = ""
         return f"has failed: {error_of(status)}{_raised_at(status)}{losses_clause}"
     problem = status.checkpoint.problem if status.checkpoint else None
@@ -146,7 +148,7 @@ def ended_text(status: Status) -> str:
 
 
 def _raised_at(status: Status) -> str:
-    """Return the last line of the user's own code before the error."""
+    """Return a clause that names the last line of the user's own code before the error; "" if there is none."""
     for file, line, function in reversed(failed_at(status)):
         if "streamweave_lab/" not in file.replace("\\", "/"):
             return f"; raised in {file}, line {line}, in {function}"
@@ -246,6 +248,7 @@ def failure_text(status: Status) -> str:
     sentence = f"{failed.node} failed{on_item}: {failed.error or failed.message}"
     node = next((node for node in status.nodes if node.name == failed.node), None)
     was_interrupted = (failed.error or "").startswith("KeyboardInterrupt(")
+    # `items_out` has a key for each output port, so this asks whether the node has the port "error".
     if on_item and node is not None and "error" in node.items_out and not was_interrupted:
         sentence += f". Connect {failed.node}.error to a sink to keep such items and continue"
     return sentence

@@ -7,7 +7,8 @@ The graph must have `drills=True`. A drill ends after `lasting` seconds at the l
 its beginning and end as the events `drill.began` and `drill.ended`.
 
 This module checks the request and times the drill; the `Fault` of each kind does the harm. A fault changes the engine's
-state, so it always begins and ends on the run's event loop, whichever thread has asked.
+state, so it always begins and ends on the run's event loop, whichever thread has asked. A node's "turn" is one call in
+which the engine lets it work.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ KINDS: tuple[Kind, ...] = get_args(Kind)
 T = TypeVar("T")
 
 _UNDER_WAY: WeakKeyDictionary[LocalRun, list[Drill]] = WeakKeyDictionary()
+"""The drills of each run that have not ended."""
 
 
 class Drill:
@@ -68,7 +70,8 @@ class Drill:
             _on_loop(self.run, self._end)
 
     def _begin(self, lasting: float) -> None:
-        core = self.run.core
+        """Report the drill, set the timer that ends it, and begin the fault. Call this on the run's event loop."""
+        core = self.run.core  # the engine; its `host` schedules calls
         text = f"{self._title}: {self._fault.describe()}; at most {lasting:g} s"
         self.run.execution.events.add("drill.began", text, level="warning", node=self.node)
         self._timer = core.host.call_at(core.clock.now() + lasting, self.end)
@@ -159,7 +162,7 @@ def _check_request(run: LocalRun, kind: Kind, node: str | None, seconds: float, 
 
 
 def _on_loop(run: LocalRun, action: Callable[[], T]) -> T:
-    """Call `act` on the run's event loop, and return its result."""
+    """Call `action` on the run's event loop, and return its result."""
     try:
         current = asyncio.get_running_loop()
     except RuntimeError:

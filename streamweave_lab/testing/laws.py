@@ -44,7 +44,7 @@ class Witness:
         for runner in self._run.core.runners:
             check_node(runner)
             self._check_frontier(runner.node.name, runner.frontier)
-            self._check_frontier(f"the output of {runner.node.name}", runner.promised)
+            self._check_frontier(f"the output of {runner.node.name}", runner.promised)  # the last watermark it has sent
 
     def look_at_status(self) -> None:
         """Check the Status document."""
@@ -78,17 +78,16 @@ def check_node(runner: NodeRunner) -> None:
         received = sum(channel.received for channel in runner.ins if channel.port == port)
         _require(items == received, f"{name}.{port} counts {items} items, its edges {received}")
     for port, channels in runner.outs.items():
-        for channel in (
-            each for each in channels if isinstance(each, Channel)
-        ):  # the others only copy items for a viewer
+        edges = (each for each in channels if isinstance(each, Channel))  # the others only copy items for a viewer
+        for channel in edges:
             sent = runner.items_out[port]
-            # `left` counts the queued items, and those that still wait for room and so are not in `sent`.
+            # `channel.sent` lacks the items that still wait for room. `left` counts those and the queued ones.
             arrived = channel.sent + channel.left - channel.queued
             _require(sent == arrived, f"{name}.{port}: {sent} items sent, {arrived} on {channel.name}")
-    if isinstance(runner, AsyncRunner):
+    if isinstance(runner, AsyncRunner):  # the node awaits a call for each item, several at a time
         limit = runner.node.concurrency
         _require(runner.in_flight <= limit, f"{name} awaits {runner.in_flight} items, of at most {limit}")
-        # Besides its calls, it may keep as many results that wait to be sent.
+        # `in_slots` counts the items inside the node: up to `limit` in calls, and as many results that wait to be sent.
         _require(runner.in_slots() <= 2 * limit, f"{name} keeps {runner.in_slots()} items, of at most {2 * limit}")
 
 

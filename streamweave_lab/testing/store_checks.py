@@ -61,7 +61,7 @@ def example(graph: str, epoch: int = 1) -> Checkpoint:
         epoch=epoch,
         taken_at=1_700_000_000.25 + epoch,
         nodes={
-            "delays": EncodedState.of(state, 3),
+            "delays": EncodedState.of(state, 3),  # 3 is the version of the state
             "x.y-z_1": EncodedState.of(list(range(300))),
             "empty": EncodedState.of(None),
         },
@@ -102,7 +102,7 @@ def _ids_only_grow(make_store: MakeStore, graph: str) -> None:
     store.close()
     store = make_store()
     ids += [store.write(example(other)).id for other in (graph, f"{graph}2")]
-    ids.append(store.write(replace(example(graph), id=ids[-1] + 10)).id)
+    ids.append(store.write(replace(example(graph), id=ids[-1] + 10)).id)  # a caller may choose a higher id itself
     ids.append(store.write(example(graph)).id)
     _require(ids[0] > 0, f"the first id is {ids[0]}; it must be at least 1")
     _require(ids == sorted(set(ids)), f"ids must grow, also after pruning and reopening; they were {ids}")
@@ -178,7 +178,7 @@ def _one_lease_at_a_time(make_store: MakeStore, graph: str) -> None:
     other.write(example(f"{graph}.other"))
     other.leave()
     lease.leave()
-    lease.leave()
+    lease.leave()  # leaving twice must do no harm
     after = second.hold(graph)
     _require(after.write(example(graph, 2)).id > written.id, "ids must grow from one lease to the next")
     _require_raises(lambda: lease.write(example(graph, 3)), "write() by a lease that was left", StoreHeldError)
@@ -215,7 +215,7 @@ def _finds_damage(make_store: MakeStore, graph: str, name: str, damage: Damage) 
     store = make_store()
     latest = store.latest(graph)
     _require_equal(latest and latest.id, middle, f"{name}: the id of latest(), which must skip damaged checkpoints,")
-    skipped = latest.passed_over if latest else ()
+    skipped = latest.passed_over if latest else ()  # a text for each damaged checkpoint that was newer
     _require(
         len(skipped) == 1 and str(new) in skipped[0],
         f"{name}: latest() must name the damaged checkpoint in passed_over, which is {skipped}",

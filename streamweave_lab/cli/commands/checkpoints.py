@@ -38,7 +38,7 @@ FACTS = ("graph", "id", "epoch", "reason", "taken_at", "config", "config_sha256"
 """The attributes of a checkpoint that `show --json` prints."""
 
 _Verified = tuple[str, int | str, tuple[str, ...]]
-"""A graph, the id of a checkpoint or the name of a savepoint, and what is wrong with that."""
+"""A graph, the id of a checkpoint or the name of a savepoint, and its problems; none if it is intact."""
 
 _store_argument = click.argument("path", metavar="STORE")
 _graph_option = click.option(
@@ -198,12 +198,14 @@ def rehearse(
     from streamweave_lab.cli.load_graph import load
     from streamweave_lab.launch.resume import rehearse as rehearsal
 
+    # `target` is the user's graph, or a function that builds it.
     target = load(spec, config_class)
     config_type = config_class_of(target, config_class, file)
     config = config_type.load(file) if config_type else None
     graph = target.graph(config)
     with _opened(path) as store:
         checkpoint, label = _to_rehearse(store, path, graph.name, number)
+        # The rehearsal takes a checkpoint, or looks one up itself: a savepoint by its name, or the newest for None.
         chosen = checkpoint if isinstance(number, int) else number
         report = rehearsal(
             graph, chosen, items=items, config=config, allow_changed=allow_changed, store=store, shards=shards
@@ -220,9 +222,8 @@ def rehearse(
         for sentence in (*report.going_back.values(), *report.problems):
             say(as_cli_options(sentence))
         can = "can" if report.ready else "cannot"
-        time_clause = (
-            "" if label.endswith(" UTC") else f" of {when(checkpoint.taken_at)}"
-        )  # a backup is named by its time
+        label_has_time = label.endswith(" UTC")  # as that of a backup does
+        time_clause = "" if label_has_time else f" of {when(checkpoint.taken_at)}"
         say(f"{graph.name} {can} resume{_where_clause(shards)} from {label}{time_clause}")
     sys.exit(Exit.DRAINED if report.ready else Exit.FAILED)
 
@@ -239,6 +240,7 @@ def _where_clause(shards: int | None) -> str:
 def _to_rehearse(store: Store, path: str, graph: str, number: int | str | None) -> tuple[Checkpoint, str]:
     """Return the checkpoint to rehearse, and its name for messages.
 
+    `number` is the id of a checkpoint, the name of a savepoint, or None for the newest checkpoint.
     For a graph with shards, return the newest of their checkpoints, with the sums of their positions.
     """
     from streamweave_lab.cluster.resuming.finding import find
@@ -296,6 +298,7 @@ def _verify_state(store: Store, path: str, name: str | None, number: int | None)
 
 
 def _savepoints_of(store: Store, graphs: Iterable[str]) -> list[Savepoint]:
+    """Return the savepoints of `graphs`. Shards, such as "plant.shard-0", share those of the whole graph, "plant"."""
     from streamweave_lab.state.savepoints import list_savepoints
 
     return [each for graph in whole_graphs(graphs) for each in list_savepoints(store, graph)]

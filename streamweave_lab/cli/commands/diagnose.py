@@ -1,7 +1,7 @@
 """The command `streamweave-lab diagnose`: name the cause of a run's trouble, its evidence, and the next runbook.
 
 A runbook is a notebook that leads an operator through one kind of fault. The diagnosis itself is in
-`runbooks/diagnosis.py`. It looks at whatever is given: the live run over HTTP, the store with its checkpoints and
+`runbooks/diagnosis/`. It looks at whatever is given: the live run over HTTP, the store with its checkpoints and
 history, and the log. This file checks the options, prints the result, and chooses the exit code.
 """
 
@@ -60,7 +60,8 @@ def diagnose(
         url = f"http://{url}"
     if store and "://" in store:
         store_at(store).close()  # only to refuse a URL with a password, which others could read
-    refuse_if_left(store or "")  # a folder is outdated if its service has moved to a SQLite file next to it
+    # Refuse a folder of checkpoints that its service has left for a SQLite file next to it, because it is outdated.
+    refuse_if_left(store or "")
     diagnosing = diagnosis.diagnose(
         url or "",
         store or "",
@@ -83,9 +84,9 @@ def diagnose(
             for flag, value in value_by_flag.items():
                 if value:
                     options += [flag, str(value)]
-            fault = result.cause.fault
+            fault = result.cause.fault  # the name of the procedure for this cause
             say(f"\nRead what to do in the manual: docs/failures.md#{fault.replace('_', '-')}")
             say(f"Or open the runbook with: {shlex.join(['streamweave-lab', 'runbook', fault, *options])}")
     if result.cause == diagnosis.Cause.UNKNOWN:
         sys.exit(Exit.TRY_AGAIN)
-    sys.exit(Exit.FAILED if result.is_trouble else Exit.DRAINED)  # DRAINED is 0
+    sys.exit(Exit.FAILED if result.is_trouble else Exit.DRAINED)  # DRAINED is 0, the code for success

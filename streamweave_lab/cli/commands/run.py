@@ -2,7 +2,7 @@
 
 The command loads the user's graph and its configuration, opens the checkpoint store, and checks all of them before
 anything starts. It then hands over to `Headless`, which runs the graph with signals, progress and an HTTP server. The
-exit code says how the run ended. `validate` shares the checks here, and the options in `run_options.py`.
+exit code says how the run ended. The options are in `run_options.py`. The command `validate` uses the same checks.
 
 Most imports are inside functions, so that `--help` and wrong options get a quick answer.
 """
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 
 
 def config_class_of(target: Target, named: str | None, file: Path | None) -> type[Config] | None:
-    """Return the Config class of a graph, if it has one.
+    """Return the Config class of a graph, if it has one. `named` is the value of --config-class.
 
     Raises: LoadError; ConfigError if there is a `file` but no class to read it with.
     """
@@ -70,7 +70,8 @@ def load_and_validate(
 ) -> tuple[Graph | None, Validation]:
     """Return the graph and what is wrong with it, its configuration and its surroundings.
 
-    The graph is None if a wrong configuration keeps its function from being called. Raises: as `config_class_of`.
+    `target` is the user's graph, or a function that builds it. The returned graph is None if that function takes the
+    configuration, and the configuration is wrong. Raises: as `config_class_of`.
     """
     from streamweave_lab.ops.preflight import Validation, validate
 
@@ -81,7 +82,7 @@ def load_and_validate(
     try:
         config = config_type.load(file) if config_type else None
     except ConfigError as error:
-        return None, Validation(correct=error.problems)  # `correct`: the configuration's own problems
+        return None, Validation(correct=error.problems)  # the field `correct` lists the configuration's problems
     graph = target.graph(config)
     return graph, validate(graph, config, store=store, resume=resume, listen=listen)
 
@@ -115,7 +116,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
     from streamweave_lab.cli.service.signals import ENDING
     from streamweave_lab.cli.service.start_notes import StartNotes
     from streamweave_lab.ops.logs.logs import service_log
-    from streamweave_lab.ops.logs.settings import VARIABLE
+    from streamweave_lab.ops.logs.settings import VARIABLE as LOG_VARIABLE
     from streamweave_lab.ops.preflight import BusyStoreProblem
     from streamweave_lab.ops.service_store import continue_in
     from streamweave_lab.ops.systemd import starting
@@ -133,14 +134,14 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
             cleanup.callback(store.close)
         graph, validation = load_and_validate(target, file, config_class, store, resume_from(options))
         notes.loaded("" if graph is None else graph.name, validation.config)
-        # A store that is locked or away is no reason to refuse: the run waits for it.
+        # A store that is locked or unreachable is no reason to refuse: the run waits for it.
         problems = tuple(problem for problem in validation.problems if not isinstance(problem, BusyStoreProblem))
         if graph is None or problems:
             is_file_wrong = file is not None and validation.config is None
             raise ConfigError(str(file if is_file_wrong else target.spec), problems)
-        # A service logs as its configuration says, but in a terminal JSON must be asked for.
-        in_terminal = sys.stderr.isatty() and VARIABLE not in os.environ
-        log_source = "--log" if options["log"] else f"environment {VARIABLE}"
+        # The log is JSON lines. It goes to stderr by default, except in a terminal where the user has not asked for it.
+        in_terminal = sys.stderr.isatty() and LOG_VARIABLE not in os.environ
+        log_source = "--log" if options["log"] else f"environment {LOG_VARIABLE}"
         log = service_log(validation.config, None if in_terminal else sys.stderr, source=log_source)
         if log is not None:
             cleanup.callback(log.close)
@@ -148,7 +149,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
         # `load` names a module "file_…" if the file's own name is taken or invalid. No worker could import it by that
         # name, so send its code along.
         if on_workers and target.module.__name__.startswith("file_"):
-            with suppress(ImportError):  # the start names the missing extra
+            with suppress(ImportError):  # starting the run will report that cloudpickle is not installed
                 import_module("cloudpickle").register_pickle_by_value(target.module)
         headless = Headless(
             graph,
@@ -221,7 +222,7 @@ def _serving(options: dict[str, Any]) -> Serving | None:
 
 
 def _console(log: Log | None) -> Console:
-    """Return a console on stderr. It prints nothing if JSON lines go there."""
+    """Return a console on stderr. It prints nothing if the log goes there too, so that stderr has only JSON lines."""
     from rich.console import Console
 
     logs_to_stderr = log is not None and log.sink is sys.stderr and log.level != "off"

@@ -6,6 +6,8 @@ and whether its dates begin with the day. From that it makes one `Column` for ea
 
 A guessed kind is "int", "float", "bool", "date", "datetime" or "str"; or BY_CELL if the first rows had no value, so
 that each cell is guessed alone; or UNREAD if the column was not examined.
+
+The *graph* is the pipeline that gets the items. It "needs values" in a column if texts would not do, as in a sum.
 """
 
 from __future__ import annotations
@@ -63,8 +65,9 @@ class RowTypes:
     values, as when it calculates with them; `uses` says what the graph does with each column.
     `names` are the table's columns, and `spelling` has the user's options for numbers, dates and missing values.
     `added` has columns from the file's path, which each row gets unless the table has them.
-    `others` has what the other files of the source have shown.
-    `given` has the types of the columns that "guess" shall not guess. With it, an empty guessed text is None.
+    `others` pools the evidence of the source's files: its methods take what this file shows, and return what all show.
+    `given` has the types of the columns that "guess" shall not guess. If it is not None, an empty cell of a column that
+    is guessed to be text becomes None.
 
     Raises: ValueError if a required field or a given type has no column, or if several columns fit a field.
     """
@@ -81,6 +84,7 @@ class RowTypes:
         uses: FieldUses = NO_USES,
     ) -> None:
         self._types = types
+        """A class, "guess", or None if all columns stay text. None becomes "guess" below if some need values."""
         self._spelling = spelling
         self._other_files = others or TableFindings(Findings(), path="")
         self._width = len(names)
@@ -125,7 +129,8 @@ class RowTypes:
         """Return the fields of the class that have a column, each with its index. Case and punctuation are ignored."""
         indexes_by_name: dict[str, list[int]] = {}
         for index, name in enumerate(self._names):
-            if index < self._width or simplified(name) not in indexes_by_name:  # an added column yields to an own one
+            # An added column counts only if no earlier column has its name.
+            if index < self._width or simplified(name) not in indexes_by_name:
                 indexes_by_name.setdefault(simplified(name), []).append(index)
         fields = [
             (self._column_of(field, name, indexes_by_name), field) for name, field in _named_fields(types).items()
@@ -167,10 +172,10 @@ class RowTypes:
             self._learned = [[UNREAD, None, None]] * len(self._fields)
             return
         cells = [[] if field.name in self._text_only else self._cells(rows, index) for index, field in self._fields]
-        absent = self._spelling.absent
+        absent = self._spelling.absent  # the texts that stand for a missing value, such as "NA"
         distinct_texts = [{cell.strip() for cell in set(each)} - absent for each in map(_without_exact, cells)]
         if isinstance(self._types, type):
-            field_types = [bare(field.kind)[0] for _, field in self._fields]
+            field_types = [bare(field.kind)[0] for _, field in self._fields]  # such as int for `int | None`
             kinds = [getattr(each, "__name__", "") for each in field_types]
         else:
             kinds = self._guessed_kinds(cells)
@@ -206,8 +211,8 @@ class RowTypes:
         absent = self._spelling.absent
         texts = {cell.strip() for cell in set(cells)} - absent
         kind = guess_kind(texts, self._spelling, use)
-        # A stray text costs its row, which must not happen for a column that no node reads.
-        may_be_read = use or self._uses.shows_all
+        # A row with a stray text is refused, which must not happen because of a column that no node reads.
+        may_be_read = use or self._uses.shows_all  # `shows_all`: whole rows reach a function or a sink
         if kind != "str" or not may_be_read:
             return kind
         counts = Counter(map(str.strip, cells))
@@ -216,28 +221,34 @@ class RowTypes:
         kind = guess_among_strays(counts, self._spelling, use)
         if kind == "str" or use & NEEDS_VALUES:
             return kind
-        # The graph works with this column as text too, so a word in it, such as "several", may be data. It is a stray
-        # only if the code of the user's functions names the column, and none of the words.
+        # The graph could work with this column as text, so a word in it, such as "several", may be data. Words are
+        # strays only if the strings in the user's functions (`function_texts`) include the column's name, and no word.
         words = words_among(texts, self._spelling)
         function_reads_column = name in self._uses.function_texts
         function_expects_word = bool(words & self._uses.function_texts)
         return kind if not words or (function_reads_column and not function_expects_word) else "str"
 
     def _cells(self, rows: Sequence[Sequence[str]], index: int) -> list[str]:
+        """Return the cells of one column. An added column has a single cell, or none if it has no value."""
         if index < self._width:
             return [row[index] for row in rows if index < len(row)]
         value = self._added[self._names[index]]
         return [] if value is None else [Exact(value)]
 
     def _decimal_marks(self, columns: list[set[str] | None]) -> list[str | None]:
-        """Return each column's decimal mark, or None if unknown. `columns` has its texts, or None if not numbers."""
+        """Return each column's decimal mark, or None if unknown.
+
+        `columns` has the distinct texts of each column, or None for one that has no numbers.
+        """
         if self._spelling.decimal or not any(each is not None for each in columns):
             return [self._spelling.decimal] * len(columns)
-        by_column = [cell_values.decimal_marks(texts) if texts else set() for texts in columns]  # "" fits both marks
+        # The marks that each column proves. "" stands for a number such as 1.250, which fits both.
+        by_column = [cell_values.decimal_marks(texts) if texts else set() for texts in columns]
         in_file = set[str]().union(*by_column) - {""}
         in_files = self._other_files.decimal_marks(in_file)
         fallback = in_file or in_files
         # A decimal comma in a file with another delimiter makes 1.250 ambiguous here, unless commas are our delimiter.
+        # `style` is the delimiter of this file.
         if not fallback and self._other_files.style != "," and self._other_files.has_decimal_comma:
             fallback = {".", ","}
         self._assumes_point = not fallback and self._spelling.prefer_point and any(by_column)
@@ -247,8 +258,10 @@ class RowTypes:
     def _date_orders(self, columns: list[set[str] | None]) -> list[bool | None]:
         """Return for each column whether its dates begin with the day, or None if unknown.
 
-        `columns` has its texts, or None if not dates. Evidence counts only among dates with the same separator.
+        `columns` has the distinct texts of each column, or None for one that has no dates. Evidence counts only among
+        dates with the same separator.
         """
+        # Each of these three maps a separator to the orders that are proven for it. True is day first.
         by_column = [cell_values.date_orders(texts) if texts else {} for texts in columns]
         in_file = {mark: set[bool]().union(*(each.get(mark, ()) for each in by_column)) for mark in "/-."}
         in_files = {mark: self._other_files.date_orders(mark, own) for mark, own in in_file.items()}
@@ -293,6 +306,7 @@ class RowTypes:
         )
 
     def _new_column(self, index: int, field: Field, guessed: str, spelling: Spelling) -> Column:
+        """Return the reader of one field. Its type is given by the user, or text, or the `guessed` kind."""
         types = self._types  # becomes None for a column that is not guessed although others are
         column_class = Column
         use = self._uses.of(field.name)
@@ -311,7 +325,7 @@ class RowTypes:
         value = self._added[self._names[index]]
         if value is None and not isinstance(self._types, type):
             field = field._replace(kind=Any)
-        column = AddedColumn(0, field, spelling, types, self._note_comma, use)
+        column = AddedColumn(0, field, spelling, types, self._note_comma, use)  # it ignores cells, so any index will do
         column.value = value
         return column
 
@@ -357,11 +371,13 @@ class RowTypes:
             try:
                 fields[column.field.name] = column.read(cells[column.index])
             except ValueError as error:
+                # A missing value is no error if the field has a default.
                 if column.field.required or not isinstance(error, MissingError):
                     raise ValueError(self._refusal_message(column, cells, error)) from None
         return self._types(**fields) if isinstance(self._types, type) else fields
 
     def _refusal_message(self, column: Column, cells: Sequence[str], error: ValueError) -> str:
+        """Say which cell could not be read and why, with advice if the type of its column was guessed."""
         name = self._names[self._fields[self.columns.index(column)][0]]
         cell = (column.value or "") if isinstance(column, AddedColumn) else cells[column.index]
         hint = ""
@@ -406,7 +422,7 @@ def _named_fields(types: Any) -> dict[str, Field]:
     wants_raw = any(each.info.mode != "after" for each in validators)  # a pydantic validator sees the unconverted row
     for name, info in types.model_fields.items():
         kind, is_optional, _ = bare(named[name].kind)
-        # Such a model decodes the text itself.
+        # Pass the cell on as text if the model decodes it: a Json field, or a complex type with such a validator.
         if any(type(each).__name__ == "Json" for each in info.metadata) or (wants_raw and kind not in (*SIMPLE, str)):
             named[name] = named[name]._replace(kind=str | None if is_optional else Any)
     return named

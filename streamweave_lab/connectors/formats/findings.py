@@ -24,7 +24,10 @@ class Findings:
         """The event and the `about` of each warning so far."""
 
     def warn(self, event: str, message: str, about: object = None) -> None:
-        """Have the source report a warning, once in a run for each `about`; by default, for each message."""
+        """Have the source report a warning, unless this run had one with the same `event` and `about`.
+
+        `about` says what counts as the same warning. By default it is the message.
+        """
         if (key := (event, message if about is None else about)) not in self._warned:
             self._warned.add(key)
             self._pending_warnings.append((event, message))
@@ -37,8 +40,8 @@ class Findings:
     def follows_uses(self) -> bool:
         """Return whether a column's type may depend on how the graph uses it, as when it calculates with the column.
 
-        It may not in a run that was begun by a release without that rule, because the saved state of the other nodes
-        has texts. Such a run is recognised by having "columns" but no answer, so call this before `note_columns`.
+        The answer is False for a run that an older release began, because the saved state of its nodes has texts. Its
+        `known` has the key "columns" but not "follows uses". So call this before `note_columns`, which sets "columns".
         """
         return bool(self.known.setdefault("follows uses", "columns" not in self.known))
 

@@ -4,7 +4,8 @@ There are three ways, the fastest first. `fast_decoder` picks the first that giv
 
 1. msgspec or pydantic makes the item straight from the text.
 2. msgspec makes a dict, which gets the added columns (such as the file's name) and is then converted.
-3. Python's `json` makes a dict. Only this way reads NaN, rewrites dates and keeps all digits for a Decimal.
+3. `_decode_carefully` has Python's `json` make a dict. Only this way reads NaN, rewrites dates and keeps all digits
+   for a Decimal.
 
 `item` falls back to the third way after any error, so that way also decides what is refused, and with what message.
 """
@@ -44,12 +45,14 @@ class JSONRows:
 
     def __init__(self, types: Any, added: Mapping[str, Any], dates: JSONDates | None = None) -> None:
         self._dates = dates or JSONDates()
+        """Rewrites dates to ISO 8601. It `has_fields` if a field may be a date, and `is_needed` if all rows need it."""
         self._added = added
         self._is_model = is_model(types)  # of pydantic
         self._float_texts: dict[int, tuple[float, str]] = {}
         """The floats of the current value with their texts, by id. Holding the float keeps its id from being reused."""
         typed = TypedRows(types, added, self._text_of_float) if isinstance(types, type) else None
         self._typed = typed
+        """Converts dicts to the class; None without one. Its `is_plain` says whether a text may take a fast way."""
         self._has_decimals = typed is not None and typed.has_decimals
         self._decode_with_json = json.JSONDecoder(parse_float=self._parse_float).decode
         self._decode_untyped = msgspec.json.Decoder().decode
@@ -153,7 +156,7 @@ class JSONRows:
             if len(by_key := dict(pairs)) < len(pairs):
                 [(key, _)] = Counter(key for key, _ in pairs).most_common(1)
                 text = f"{path} has an object with the key {key[:80]!r} more than once; only its last value is read"
-                findings.warn("source.repeated_key", text, about="any")
+                findings.warn("source.repeated_key", text, about="any")  # once for all files and keys
             return by_key
 
         names: dict[str, Any] = {}
@@ -162,7 +165,7 @@ class JSONRows:
             with suppress(*ERRORS):
                 if len(text) <= _MAX_INSPECTED_LENGTH and type(value := parse(text)) is dict:
                     names |= value
-        if self._typed is not None and names:
+        if self._typed is not None and names:  # warn if a field gets its default because its key seems to be renamed
             columns = [field.column for field in self._typed.fields]
             in_later_lines = [column for column in columns if column not in names and f'"{column}"' in sample]
             self._typed.note_defaults(findings, path, [*names, *in_later_lines])
@@ -171,11 +174,15 @@ class JSONRows:
 def _may_overflow(text: str | bytes) -> bool:
     """Return whether JSON may have a number that is too large for a float. `json` turns it into infinity."""
     shapes = _with_zeros_for_digits(text, without=b"+")
+    # A float ends near 1e308. A larger number has an exponent of three digits, or else more than 200 digits.
     return bool(_HUGE_EXPONENT.search(shapes)) or b"0" * 200 in shapes
 
 
 def _with_zeros_for_digits(text: str | bytes, without: bytes) -> bytes:
-    """Return the text with 0 for each digit, and `without` some bytes. A fixed text is found faster than a pattern."""
+    """Return the text with 0 for each digit and e for E, and with the bytes in `without` removed.
+
+    Long numbers can then be found by searching for a fixed text, which is faster than a pattern.
+    """
     return (text.encode(errors="replace") if isinstance(text, str) else text).translate(_DIGITS_TO_ZEROS, without)
 
 

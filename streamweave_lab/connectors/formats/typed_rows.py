@@ -41,7 +41,7 @@ class _Plan(NamedTuple):
 
     fields: list[Field]
     adapters: Adapters
-    """If the class has Decimal fields, each file makes its own instead, which know the texts of its numbers."""
+    """Shared unless the class has Decimal fields. Then each file makes its own, which know the texts of its numbers."""
     convert: Convert
     """From a dict to an item."""
     convert_all: Convert
@@ -55,6 +55,7 @@ class _Plan(NamedTuple):
 class TypedRows:
     """Converts the rows of one file. `types` is a class with fields, or `list`.
 
+    A `Field` of the class has the `column` with its name in files, and its annotation as `kind`.
     `added` has the columns that each row gets from the file's path, as from a folder `year=2024`.
     For JSON, `spelling` returns the original text of a number, so that a Decimal gets all digits. It is None for
     Parquet and Arrow, whose values are converted less strictly, because pandas saves ints with gaps as floats.
@@ -68,11 +69,12 @@ class TypedRows:
         self._added = {f.column: _added_value(added[f.column], f.kind) for f in self.fields if f.column in added}
         self.has_decimals = plan.adapters.has_decimals
         self.decode = None if self._added else plan.decode
-        """Makes an item straight from JSON text that `is_plain`, which is the fastest way, if that is possible."""
+        """Makes an item straight from JSON text that `is_plain`, the fastest way; None if that is not possible."""
 
     def is_plain(self, text: str | bytes) -> bool:
         """Return whether the rows in `text` may skip the adapters. `text` has their keys in double quotes."""
-        # The library would ignore a renamed field under its attribute's name, and silently use the default.
+        # `own_names` are the attributes of fields that have a default, and another name in files. The library would
+        # ignore a key with the attribute's name, and silently use the default.
         keys = [f'"{name}"' for name in self._adapters.own_names]
         return self._plan.is_ever_plain and not any(
             key in text if isinstance(text, str) else key.encode() in text for key in keys
@@ -176,6 +178,7 @@ def _plan_for(types: Any, *, is_json: bool) -> _Plan:
 
 
 def _through_json(decode: Convert, row: Any) -> Any:
+    """Convert a row by writing it as JSON and decoding that."""
     return decode(json.dumps(row, default=to_jsonable_python))
 
 
@@ -202,7 +205,7 @@ def _added_value(text: Any, kind: Any) -> Any:
         for member in members_of(kind):
             if member in (date, datetime) and _DAY.fullmatch(text):  # msgspec would take 20240305 for a Unix time
                 return member.fromisoformat(text)
-        return msgspec.convert(_LEADING_ZEROS.sub("", text), kind, strict=False)
+        return msgspec.convert(_LEADING_ZEROS.sub("", text), kind, strict=False)  # such as 3 for `month=03`
     return text
 
 

@@ -117,7 +117,7 @@ def _with_event_fields(event: EventStatus, status: Status) -> EventStatus:
 
 
 def _nodes_that_held_up_drain(status: Status) -> tuple[str, ...]:
-    """Return the nodes that the event of a timed-out drain names; none if there was no timeout."""
+    """Return the nodes that kept a drain (finishing the items in flight) from ending in time, if it timed out."""
     message = next((event.message for event in status.events if event.event == "run.drain_timed_out"), "")
     match = _HELD_BY.search(message)
     if match is None or match[1] == _HELD_BY_CHECKPOINT:

@@ -5,6 +5,9 @@ until it has ended. The report is the operation's result: the object that the sa
 
 A verb is carried out at most once. If an answer is lost, the POST is repeated with the same idempotency key, but only
 to the same process. Error messages say whether the run "was not asked", or was asked with an unknown result.
+
+The HttpClient raises LostError if no answer came, BusyError if the server asks for fewer requests, and RefusedRequest
+for another refusal. `decoding` turns the server's JSON into reports and errors.
 """
 
 from __future__ import annotations
@@ -44,7 +47,7 @@ class VerbCaller:
         """Keeps the run's latest Status. It is closed once the user has detached from the run."""
 
     async def call(self, verb: str, body: dict[str, Any]) -> Any:
-        """Return the report of a verb. Raises: UnreachableError, and the errors of a run in this process."""
+        """Return the report of a verb. Raises: UnreachableError, and the errors that a local run would raise."""
         if self._poller.closed:
             raise UnreachableError(f"run {self._run_name!r} has been detached: it was not asked to {verb}")
         try:
@@ -92,7 +95,7 @@ class VerbCaller:
             except (LostError, BusyError) as error:
                 await self._sleep_before_retry(verb, error, deadline)
             except RefusedRequest as refused:
-                if refused.status != 404:
+                if refused.status != 404:  # 404 means that the process does not know the operation
                     raise
                 raise UnreachableError(
                     f"run {self._run_name!r} was asked to {verb}, but its process was replaced before the end: "
@@ -121,7 +124,7 @@ class VerbCaller:
             except BusyError as error:
                 await self._sleep_before_retry(verb, error, deadline)
             except LostError as error:
-                may_have_arrived = may_have_arrived or error.sent
+                may_have_arrived = may_have_arrived or error.sent  # False if the request never left
                 if not may_have_arrived:
                     raise UnreachableError(f"run {self._run_name!r} was not asked to {verb}: {error}") from None
                 await self._sleep_before_retry(verb, error, deadline)
@@ -153,7 +156,7 @@ class VerbCaller:
             await self._poller.refresh()
         except (RemoteError, RefusedRequest):
             # After a verb that ends the run, the process may have exited already. Then the report proves the end,
-            # unless it is that of a suspend whose checkpoint was not written. Only that report has `committed`.
+            # unless it is that of a suspend whose checkpoint was not written. Only a suspend's report has `committed`.
             if verb in _ENDING_VERBS and getattr(report, "committed", True):
                 state = {"state": "stopped", "ready": False, "reasons": ("stopped",), "causes": ("state",)}
                 self._poller.set_final_status(self._poller.last.model_copy(update=state))

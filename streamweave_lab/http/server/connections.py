@@ -1,6 +1,6 @@
 """Limit the connections of a run's HTTP server, so that slow or idle clients cannot use up the process's resources.
 
-`server.py` gives both parts to uvicorn, because a connection has two stages:
+A connection has two stages. `server.py` gives uvicorn one limiter for each:
 
 1. It has been accepted, but uvicorn does not know it until its TLS handshake is complete. `BoundedListener` limits
    the number of these.
@@ -42,7 +42,7 @@ class BoundedListener(socket.socket):
         """The connections that uvicorn does not know yet, by file descriptor, oldest first."""
 
     def listen(self, at_once: int = ACCEPTS_PER_TURN, /) -> None:
-        """Listen. asyncio calls this with the number of connections it accepts at once, which is not the backlog."""
+        """Listen with our own backlog. asyncio passes the number of connections it accepts at once; ignore that."""
         super().listen(_BACKLOG)
 
     def accept(self) -> tuple[socket.socket, Any]:
@@ -155,11 +155,12 @@ def limited_protocol(limits: Limits, listener: BoundedListener) -> type[asyncio.
             others = [each for each in peers if not each.transport.is_closing()]
             if len(others) < limits.connections:
                 return True
+            # A connection is idle if it waits for its client, to send a request or to read an answer.
             idle = [each for each in others if each._awaits_request() or each._write_timer is not None]
             if not idle:
                 return False
             oldest = min(idle, key=lambda each: each._idle_since)
-            is_unused = oldest.cycle is None
+            is_unused = oldest.cycle is None  # it has not sent a request yet
             oldest._close(_TOO_MANY_ANSWER if is_unused else None)
             return True
 

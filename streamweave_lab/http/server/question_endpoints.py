@@ -3,6 +3,8 @@
 A `Question` is a dataclass that asks the run for something, such as the state of a node. Its fields come from the
 URL's query. The run's `Insight` takes it to where the nodes are, in this process or on workers, and returns a future of
 the answer. `routes.py` makes one endpoint for each class of question.
+
+`Api` holds the run and what its endpoints share. A raised `Problem` becomes an HTTP error with that status.
 """
 
 from __future__ import annotations
@@ -32,18 +34,18 @@ def _past_as_json(past: Past) -> bytes:
     try:
         return adapter(Past).dump_json(past)
     except ValueError:  # it has text that cannot be encoded, such as half a surrogate pair in an event
-        return to_json(past)
+        return to_json(past)  # our own encoder copes with that, unlike pydantic's
 
 
 async def items(api: Api, request: Request) -> Response:
-    """GET /items: the latest items that have passed a port. An invalid field (422) goes before an unknown port."""
+    """GET /items: the latest items that have passed a port. Check the fields (422) first, then the port (404)."""
     peek = _parse_question(Peek, request)
     insight = _find_insight(api, Peek, request)
     return await _ask(insight, peek)
 
 
 def question_endpoint(kind: type[Question[Any]]) -> Answer:
-    """Return the endpoint for a class of questions about a node. An unknown node (404) goes before an invalid field."""
+    """Return the endpoint for a class of questions about a node. Check the node (404) first, then the fields (422)."""
 
     async def answer(api: Api, request: Request) -> Response:
         insight = _find_insight(api, kind, request)

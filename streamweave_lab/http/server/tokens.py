@@ -18,12 +18,12 @@ from streamweave_lab.config.text import UnreadableError, clean_environ, read_sec
 from streamweave_lab.errors import ConfigError
 
 MIN_EXPOSED_LENGTH = 16
-"""Characters that a token needs if other machines can reach the server."""
+"""The fewest characters that a token needs if other machines can reach the server."""
 _HOW_TO_MAKE_ONE = "make one with: python -c 'import secrets; print(secrets.token_urlsafe(32))'"
 
 
 FileStamp = tuple[int, int, int]
-"""The inode, the size and a time of a file. If they are the same as before, the file counts as unchanged."""
+"""The ctime, the inode and the size of a file. If they are the same as before, the file counts as unchanged."""
 EmitEvent = Callable[[str, str, str], None]
 """Emits an event of the run: its name, message and level."""
 
@@ -73,7 +73,7 @@ class Token:
         stamp = _file_stamp(self._path)
         is_being_written = stamp != self._checked_stamp
         self._checked_stamp = stamp
-        if is_being_written:
+        if is_being_written:  # judge the file only once it has stayed the same for two checks
             return
         is_missing = stamp is None
         if is_missing or stamp != self._loaded_stamp or self._reported_problem is not None:

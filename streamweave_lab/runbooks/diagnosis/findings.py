@@ -2,6 +2,8 @@
 
 `streamweave-lab diagnose` prints it, and the runbooks (notebooks with the procedure for a fault) ask it whether their
 cause is confirmed. A hint is a finding that is worth knowing, but does not count as trouble.
+
+Each `Cause` has a `fault`, the name of its procedure, and a `runbook`, the notebook which has that procedure.
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ class Finding:
     is_hint: bool = False
     """Whether it is only worth knowing: a healthy run may have it too."""
     explains: Cause | None = None
-    """The cause of a process's end that follows from this one, as a drain times out because a call hangs."""
+    """If this trouble has ended a process, the cause of that end. A hanging call explains a drain that timed out."""
 
     @property
     def runbook(self) -> str:
@@ -56,7 +58,7 @@ class Finding:
         if self.until is None:
             return f"going on, seen since {since}" if since else "going on"
         until = instant(int(self.until))
-        if self.cause in CHANGES:
+        if self.cause in CHANGES:  # a deliberate change, such as new code, happens at one instant
             return f"at {until}"
         return f"over; at {until}" if since in ("", until) else f"over; seen from {since} to {until}"
 

@@ -8,8 +8,8 @@ from typing import Literal
 from streamweave_lab.errors import NotAllowedError, RemoteError
 
 Obstacle = Literal["host", "proxy", "token", "tls", "address", "busy", "silence"]
-"""The server refuses the host name; a proxy intervenes; the token is refused; TLS fails; the address is wrong; the
-server has too many requests; nothing answers."""
+"""In this order: the server refuses the host name; a proxy intervenes; the token is refused; TLS fails; the address is
+wrong; the server has too many requests; nothing answers."""
 
 # The client has one class of error for several causes, so only its words tell them apart.
 _MESSAGE_PATTERNS: dict[Obstacle, str] = {

@@ -4,7 +4,9 @@ Each public function starts a fire drill (a throwaway service), breaks it, and w
 the drill with the parameters that the runbook notebook needs for the repair. `start_drill` finds the function by its
 name, and prints its docstring as the story for the person who practises.
 
-`drill.end` kills programs. `drill.command` only returns a shell command, and `drill.do` runs one.
+A ClusterDrill has two workers by default. `drill.end` kills programs. `drill.command` only returns a shell command, and
+`drill.do` runs one. `alert`, `event` and `exit_code` wait for an alert of Prometheus, an event of the run, and the end
+of a program. `outlasts_drill` says that an alert goes on firing for minutes after the repair.
 """
 
 from __future__ import annotations
@@ -55,6 +57,7 @@ async def a_worker_hangs() -> FireDrill:
     await drill.start()
     await drill.freeze_a_worker()
     await drill.alert("StreamweaveShardMissing")
+    # The runbook fills in the process id of the worker that hangs.
     return drill.with_parameters(kill_command="kill -KILL {pid}")
 
 
@@ -81,6 +84,7 @@ async def add_a_worker() -> FireDrill:
     drill.define_worker("worker-3")
     await drill.end("worker-2")
     await drill.alert("StreamweaveWorkerLost", outlasts_drill=True)
+    # `Committing` holds once each shard saves checkpoints again.
     await drill.incident.until("the other worker runs all shards", Committing())
     return drill.with_parameters(wanted_workers=2, add_worker_command=drill.command("start", "worker-3"))
 

@@ -1,8 +1,8 @@
 """A throwaway PostgreSQL server, as the checkpoint store of a fire drill in which a runbook is practised.
 
 The drill imports `find_postgres` and `url`, and runs this file as a script: `postgres.py PROGRAMS FOLDER`, where
-PROGRAMS is the folder of `initdb`. That creates the database unless it exists, and then becomes the server. It listens
-only on a Unix socket in FOLDER, which is closed to other users.
+PROGRAMS is the folder of `initdb`. The script creates the database unless it exists, and then becomes the server. It
+listens only on a Unix socket in FOLDER, which is closed to other users.
 """
 
 from __future__ import annotations

@@ -14,19 +14,20 @@ from streamweave_lab.status.diagnosis.causes import Explanation
 from streamweave_lab.status.document import HotShard, Status
 
 _WARNING_SHARE = 0.6
-"""With few keys some imbalance is normal, so only a shard with more than this share of the items causes a warning."""
+"""With few keys some imbalance is normal, so then a shard causes a warning only above this share of the items."""
 
 
 def hot_shard_explanations(status: Status) -> Iterator[Explanation]:
     """Yield a sentence for each node with a hot shard."""
     for hot in status.hot_shards:
-        if hot.undivided_type:
+        if hot.undivided_type:  # the name of the keys' type, if all such keys go to one shard
             cause = "undivided keys"
-        elif hot.few_keys:
+        elif hot.few_keys:  # the number of keys, if there are too few; else None
             cause = "few keys"
         else:
             cause = "hot key"
-        yield Explanation("spread", _sentence(hot), {"cause": cause} | hot.model_dump(mode="json"))
+        facts = {"cause": cause} | hot.model_dump(mode="json")
+        yield Explanation(question="spread", sentence=_sentence(hot), facts=facts)
 
 
 def hot_shard_warnings(status: Status) -> list[str]:

@@ -42,9 +42,12 @@ class LateRow:
     """A bar of the histogram, with its texts."""
 
     late_by: str
+    """Its items came late by less than this, such as "2 minutes"."""
     items: int
     lag: str
+    """The lag that would keep them, in seconds."""
     keeps: str
+    """The share of all items that this lag would keep, such as "99.9 %"."""
     is_advised: bool
 
 
@@ -63,6 +66,7 @@ class Lateness:
 
     node: str
     sentence: str
+    """The advice in words."""
     lag: float
     """The advised lag in seconds. With several sources it is the greatest of `lags`."""
     share: float
@@ -72,6 +76,7 @@ class Lateness:
     lags: dict[str, float]
     """The advised lag of each source before the node. One that has sent no late items keeps its lag."""
     items: int
+    """How many items came, late or not."""
     late: int
     """How many of the items came too late for some or all of their results."""
     now: LagChoice
@@ -110,6 +115,7 @@ class Lateness:
         choices_per_bar = ceil(len(choices) / _MAX_BARS)
         for index, each in enumerate(choices):
             items += each.items
+            # No bar is advised if the advice is to keep the present lag.
             is_advised = each.delay == self.delay and self.share > self.now.share
             choices_after = len(choices) - 1 - index  # counted from the end, so that the last choice ends a bar
             if is_advised or choices_after % choices_per_bar == 0:

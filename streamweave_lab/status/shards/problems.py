@@ -19,7 +19,7 @@ _MAX_NAMED_SHARDS = 5
 
 
 def quorum_reasons(cluster: ClusterStatus) -> tuple[tuple[str, ReasonCause], ...]:
-    """Return why a run without a quorum is not ready, and the cause for programs. With a quorum, return nothing."""
+    """Return one pair (sentence, keyword for programs) on why a run without a quorum is not ready; else none."""
     if cluster.quorum_healthy:
         return ()
     if not cluster.total:
@@ -56,7 +56,7 @@ def _newest_version(shards: Iterable[ShardStatus]) -> int:
 
 def _lost_quorum(status: Status, cluster: ClusterStatus) -> Iterator[Finding]:
     for reason, _ in quorum_reasons(cluster):
-        # If shards are missing, the next sentence says what to do.
+        # If shards are missing, their own finding follows and says what to do. Else point to the unhealthy "others".
         advice = "" if any(_missing_shards(status)) else "; the newest events say why the others are not"
         facts = {"healthy": cluster.healthy_count, "total": cluster.total, "required": cluster.quorum_required}
         yield Finding("lost quorum", reason + advice, facts)
@@ -76,10 +76,11 @@ def _missing_shards(status: Status) -> Iterator[Finding]:
 
 
 def _old_configuration(status: Status, cluster: ClusterStatus) -> Iterator[Finding]:
+    """Yield a finding if some shards still have an older configuration than others."""
     # A missing shard takes the newest version when it starts again.
     present = [shard for shard in status.shards if shard.state != "missing"]
     old = [shard.shard for shard in present if has_old_configuration(shard, status.shards)]
-    if cluster.config_skew and old:
+    if cluster.config_skew and old:  # skew: the shards have different versions
         newest = _newest_version(status.shards)
         have, them = ("has", "it") if len(old) == 1 else ("have", "them")
         text = f"{_shard_list(old)} still {have} an older configuration than version {newest}"

@@ -33,7 +33,7 @@ def time_bar(busy: float, blocked: float, width: int) -> Text:
 
 
 def percent(share: float) -> str:
-    """Return a share such as "37%", or "" for none."""
+    """Return a share such as "37%", or "" for 0."""
     if share >= 0.005:  # less would be rounded to "0%"
         return f"{share:.0%}"
     return "<1%" if share > 0 else ""

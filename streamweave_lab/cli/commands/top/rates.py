@@ -47,7 +47,7 @@ class RatedStatus:
     def next(self, now: Status) -> RatedStatus:
         """Return the rates between this Status and `now`. They stay as they are until the run sends a newer Status."""
         if now.started_at != self.status.started_at or now.graph != self.status.graph:
-            return self.first(now)  # another run is served there now
+            return self.first(now)  # this Status is of another run, so the totals cannot be compared
         if now.uptime <= self.status.uptime:
             return RatedStatus(now, self.nodes, self.edges)
         return _between(self.status, now)
@@ -91,6 +91,7 @@ def _totals(node: NodeStatus) -> tuple[float, float, float, float]:
 
 
 def _share(part: float, seconds: float) -> float:
+    """Return `part` of `seconds` as a share, limited to the range from 0 to 1."""
     return min(1.0, max(0.0, part / seconds))
 
 

@@ -46,14 +46,17 @@ def next_number(path: Path) -> int:
 
 
 def spare_file(path: Path, writer: str, line: int) -> Path:
-    """Return the file in which `writer` puts its lines from number `line` on, if their own file was changed."""
+    """Return the file in which `writer` puts its lines from number `line` on, if their own file was changed.
+
+    `writer` is the name of the sink in one run.
+    """
     return path.with_name(f"{_stem(path)}-{writer[:8]}-line-{line}{_suffix(path)}")
 
 
 def files_by_shard(path: Path) -> dict[Path, int | None]:
     """Return the files that sinks for `path` have written, each with its shard; None for a sink in one place."""
-    # A number begins with 0, so that a file with a date in its name is never taken for ours.
     shard = r"(?:\.shard-(\d+))?"
+    # A number must begin with 0, so that a file with a date in its name is never taken for ours.
     numbered_or_spare = r"(?:-0\d{5}|-[0-9a-f]{8}-line-\d+)?"
     pattern = re.compile(re.escape(_stem(path)) + shard + numbered_or_spare + re.escape(_suffix(path)))
     shard_by_file: dict[Path, int | None] = {}
@@ -65,10 +68,10 @@ def files_by_shard(path: Path) -> dict[Path, int | None]:
 
 
 def orphans(path: Path, shard: int | None, shards: Collection[int]) -> list[Path]:
-    """Return the old files that belong to no current copy of the sink, if the copy on `shard` must deal with them.
+    """Return the "orphans" that the caller is responsible for: old files that belong to no current copy of the sink.
 
-    The sink runs on `shards` now, and the lowest of them deals with all such files. `shard` is None if the sink runs in
-    one place; then the files of all shards are orphans.
+    The sink runs on `shards` now, and the caller is its copy on `shard`. Only the lowest shard gets the orphans; the
+    others get none. `shard` is None if the sink runs in one place; then the files of all shards are orphans.
     """
     if not shards or shard not in (None, min(shards)):
         return []

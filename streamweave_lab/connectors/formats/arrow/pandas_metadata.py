@@ -9,6 +9,7 @@ from typing import Any
 def range_indexes(schema: Any) -> dict[str, range]:
     """Return the values of each named RangeIndex, such as 0, 1, 2. pandas saves only its bounds, and no column."""
     described = (schema.pandas_metadata or {}).get("index_columns", ())
+    # An index that has a column is described by a text, and a RangeIndex by a dict.
     return {
         str(index["name"]): range(index["start"], index["stop"], index["step"])
         for index in described
@@ -26,7 +27,7 @@ def period_frequency(field: Any) -> str | None:
 
 
 def period_texts(frequency: str, column: Any) -> list[str | None]:
-    """Return periods as texts such as "2026-01"."""
+    """Return an Arrow column of periods, which pandas saves as whole numbers, as texts such as "2026-01"."""
     import pandas as pd
 
     return [None if each is None else str(pd.Period(ordinal=each, freq=frequency)) for each in column.to_pylist()]

@@ -2,8 +2,9 @@
 
 The source calls `begin` with a sample, in which the parser detects the dialect, the header and the types; a resumed run
 calls `restore` instead. Then each block of whole lines goes to `parse`, or to `parse_columns` if the graph takes Arrow
-columns. `end` comes last. A row that cannot be read becomes a stand-in, made by the inherited `refuse`. The source also
-sets `path`, `added` (columns from the file's path) and `findings` (facts that all its files share).
+columns. `end` comes last. For a row that cannot be read, the inherited `refuse` makes an error object that takes the
+item's place. The source also sets `path`, `added` (columns from the file's path) and `findings` (facts that all its
+files share). The base class knows the `encoding`. A parameter `line` is the number of a block's first line, from 1.
 
 Three things may be held back between blocks: a header with an open quote, a record with an open quote (a record is a
 row, which may have several lines), and a last line such as "Total,…", which is left out only if no row follows.
@@ -72,6 +73,7 @@ class CSVParser(GuessingParser[Any]):
         self._wanted = wanted or ()
         self.gives_columns = wanted is not None
         self._blocks: CSVBlocks | None = None
+        """Reads blocks as Arrow columns. `parse_columns` makes it once the types are known."""
         if self.gives_columns:  # now, while the run starts, because importing pyarrow takes a tenth of a second
             from streamweave_lab.connectors.formats.csv import blocks
 
@@ -95,7 +97,7 @@ class CSVParser(GuessingParser[Any]):
         self._totals: Totals | None = None
         """The sums by which a last row is judged. None if a row of totals is not looked for."""
         self._held_totals: tuple[str, int] | None = None
-        """A line that has totals if it is the last, with the empty ones after it; and its number."""
+        """The text of a line that may have totals, with the empty lines after it; and the number of that line."""
         self._sample_is_whole_file = False
         self._is_continental = False
         """Whether the file has decimal commas or dates such as 31.12.2026, so that 1.234 may be 1234."""
@@ -127,6 +129,7 @@ class CSVParser(GuessingParser[Any]):
             raise GraphError(f"{self.path}: {error}") from None
 
     def _find_table(self, lines: list[str], first: int) -> None:
+        """Detect the dialect, the header and the first line of data, and learn the types. Raises: ValueError."""
         options = self._options.table
         other_files = TableFindings(self.findings, self.path)
         dialect = self._find_dialect(lines, options.fields or other_files.header)
@@ -136,7 +139,7 @@ class CSVParser(GuessingParser[Any]):
             return  # the first row has an open quote, which later lines may close
         # The lines of a long cell that the sample cuts off must not be taken for rows.
         cut_off = splitter.so_far() if records and not self._sample_is_whole_file else []
-        records += cut_off or splitter.give_up()
+        records += cut_off or splitter.give_up()  # `give_up` makes a record of each line from an open quote on
         # An unreadable row keeps its place, so that the row below it is not taken for the header.
         rows = [each.text.split(dialect.delimiter) if each.problem else each.fields for each in records]
         if (widest := max(map(len, rows), default=0)) > _MAX_COLUMNS:
@@ -150,10 +153,12 @@ class CSVParser(GuessingParser[Any]):
         )
         if not header.names:
             return
+        # `header.start` is the index of the first record of data.
         if cut_off and header.start == len(records):  # the open quote is in the header
             records[-1] = splitter.give_up()[0]
         if header.present and options.columns is None:
             self._check_header(records[header.start - 1])
+            # Strip spaces around the names, where the graph expects them without.
             names = trimmed(header.names, self._options.named, always=self._options.uses.is_table)
             header = header._replace(names=names)
         self._layout = _describe_layout(dialect, header, records)
@@ -167,6 +172,7 @@ class CSVParser(GuessingParser[Any]):
 
     def _count_units_rows(self, header: Header, below: list[Record]) -> int:
         """Return 1 if the first record below the header has units such as "kg" and is left out, and else 0."""
+        # The user's option: True, False, or None to detect such a row.
         given = self._options.table.units_row
         if not (below and header.present and (given or self._types.has_values)):
             return 0
@@ -180,6 +186,7 @@ class CSVParser(GuessingParser[Any]):
     def _learn(self, rows: Sequence[Sequence[str]]) -> None:
         """Find the types of the columns in the first rows, and what a row of totals would look like."""
         width = len(self._names)
+        # The user's option: True, False, or None to detect such a row if some column is more than text.
         given = self._options.table.totals_row
         rows = list(filter(any, rows))
         if given or (given is None and self._types.has_values):
@@ -200,7 +207,7 @@ class CSVParser(GuessingParser[Any]):
         # Without types the spaces stay, because programs may know a column as " name".
         if self._options.types and "skip_spaces" not in given and is_spaced(lines, dialect.delimiter):
             dialect = dialect._replace(skip_spaces=True)
-        # Few rows show that a backslash escapes, so one file may show it for others that begin with the same line.
+        # Only a rare row proves that a backslash is an escape. So files with the same first line share that proof.
         beginning = zlib.crc32(f"{dialect.delimiter}{simplified(lines[0])}".encode())
         if dialect.escape:
             self.findings.known["escape"] = [beginning, dialect.escape]
@@ -212,6 +219,7 @@ class CSVParser(GuessingParser[Any]):
         return dialect
 
     def _check_header(self, record: Record) -> None:
+        """Raise ValueError if the header is malformed, or has characters that suggest a wrong encoding."""
         problem = record.problem
         if "\ufffd" in record.text or "\0" in record.text:
             problem = f"it is not {self.encoding}; give encoding="
@@ -230,7 +238,7 @@ class CSVParser(GuessingParser[Any]):
         # Spreadsheets write semicolons in the countries where 1.234 is more than a thousand.
         spelling = options.spelling._replace(prefer_point=dialect.delimiter != ";" and not self._is_continental)
         other_files = TableFindings(self.findings, self.path, dialect.delimiter)
-        # In a run that an earlier release began, a source without `types=` goes on giving only texts.
+        # `follows_uses` is False in a run that an earlier release began. Without `types=`, it goes on giving texts.
         uses = options.uses if self.findings.follows_uses() or options.types else NO_USES
         self._types = RowTypes(
             options.types,
@@ -298,7 +306,10 @@ class CSVParser(GuessingParser[Any]):
         return items
 
     def parse_columns(self, data: bytes, line: int) -> Sequence[Any] | None:
-        """Return the rows of a block as columns, once the layout and the types are known. Raises: NeedsRows."""
+        """Return the rows of a block as columns, or None if this block must go to `parse`.
+
+        Raises: NeedsRows, which asks the source for rows instead of columns, and says why.
+        """
         if not (self._names and self._learned_types) or self.in_record:
             return None
         if self._begun_by_earlier_release:
@@ -328,7 +339,7 @@ class CSVParser(GuessingParser[Any]):
             held = [*self._open_header, each]
             self._open_header = []
             self._detect(held, self._first_data_line)  # may set `_names`, and move `_first_data_line`
-            unskipped_count = number + 1 - self._first_data_line  # of the held lines
+            unskipped_count = number + 1 - self._first_data_line  # how many of the held lines are not skipped
             if unskipped_count > 0 and self._names:  # they are data
                 return "\n".join(held[-unskipped_count:] + lines[number - line + 1 :]), self._first_data_line
             if unskipped_count > 0 and held[0].strip(",;\t|\r "):  # not empty, so a quote is still open
@@ -338,17 +349,17 @@ class CSVParser(GuessingParser[Any]):
         return "", line
 
     def _convert_columns(self, columns: Sequence[Sequence[str]] | None) -> list[Any] | None:
-        """Convert whole columns at once. Return None if some row is empty or may have to be refused."""
+        """Return the items for columns of cells. Return None if some row is empty or may have to be refused."""
         width = len(self._names)
         if not columns or len(columns) < width or any(map(any, columns[width:])):
             return None
-        # A row is empty if all its cells are. One column without gaps rules that out, which is quicker to see.
+        # Look for a row whose cells are all empty. The first test is a shortcut: a column without gaps rules it out.
         if not any(map(all, columns)) and not all(map(any, zip(*columns, strict=True))):
             return None
         return self._types.convert_columns(columns)
 
     def _items(self, records: list[Record]) -> list[Any]:
-        """Return an item or a refusal for each record that is not empty. Those of the right width go at once."""
+        """Return an item or a refusal for each record that is not empty. Those of the right width go in bulk."""
         if self._undecodable and records:
             records = list(map(self._with_decoding_problem, records))
         records = [record for record in records if not self._is_empty(record)]
@@ -370,7 +381,7 @@ class CSVParser(GuessingParser[Any]):
         return record._replace(fields=record.fields + [""] * lacking)
 
     def _with_decoding_problem(self, record: Record) -> Record:
-        """Return the record, with a problem if one of its lines could not be decoded."""
+        """Return the record. If one of its lines could not be decoded, its problem is the inherited `_not_decoded`."""
         lines = range(record.line, record.line + record.text.count("\n") + 1)
         if not any(line in self._undecodable for line in lines):
             return record
@@ -385,6 +396,7 @@ class CSVParser(GuessingParser[Any]):
         return not record.text.strip(self._records.dialect.delimiter + " \r")
 
     def _item(self, record: Record) -> Any:
+        """Return the item of one record, or a refusal. Extra fields are allowed if they are empty."""
         line, text, fields, problem = record
         width = len(self._names)
         if problem or len(fields) < width or any(fields[width:]):
@@ -397,14 +409,14 @@ class CSVParser(GuessingParser[Any]):
             return self.refuse(text, line, error)
 
     def _take_raw(self, record: Record) -> str | bytes:
-        """Return the text of a record, or its bytes if they could not be decoded. Forget those."""
+        """Return the text of a record, or its bytes if it could not be decoded. Remove those from `_undecodable`."""
         if record.problem != self._not_decoded:
             return record.text
         lines = enumerate(record.text.split("\n"), record.line)
         return b"\n".join(self._undecodable.pop(line, b"") or text.encode(self.encoding) for line, text in lines)
 
     def undecodable(self, raw: bytes, line: int) -> list[Any]:
-        """Refuse the record that has a line which cannot be decoded, once that record has ended."""
+        """Take a line that cannot be decoded, in place of `parse`. Its record is refused once it has ended."""
         if line >= self._first_data_line and not self._names:
             self._detect([raw.decode(self.encoding, "replace")], line)
         if line < self._first_data_line:
@@ -427,11 +439,11 @@ class CSVParser(GuessingParser[Any]):
         return self.end() if self._records.holds_rows() else self._parse_held_totals(are_last=True)
 
     def end(self) -> list[Any]:
-        """Refuse the line with an open quote, and read the lines after it."""
+        """Return the items of all held lines. A line with an open quote is refused, and those after it are read."""
         if self._open_header:
             held = self._open_header
             self._open_header = []
-            self._sample_is_whole_file = True
+            self._sample_is_whole_file = True  # so that detection does not wait for more lines again
             return self.parse("\n".join([*held, ""]), self._first_data_line) + self.end()
         return self._parse_held_totals(are_last=True) + self._items(self._records.give_up())
 

@@ -29,9 +29,11 @@ SNAPSHOTS_KEPT = 1_000
 _RUNS = "_streamweave_runs"
 _WRITES = "_streamweave_writes"
 _TABLES = {
-    # `written` counts the rows of `run`. No run can go back to before the snapshot `oldest`.
+    # `written` counts the rows of `run`. `snapshot` is the last one recorded, or -1. No run can go back to before the
+    # snapshot `oldest`. `seen` is when the writer was last active.
     _RUNS: """writer TEXT PRIMARY KEY, run TEXT NOT NULL, written BIGINT NOT NULL, snapshot BIGINT NOT NULL,
         oldest BIGINT NOT NULL, seen TIMESTAMPTZ NOT NULL""",
+    # `first` is the number of the statement's first row.
     # Of the rows that were `sent`, the table itself has `stored` those that no trigger or rule took.
     _WRITES: """writer TEXT, snapshot BIGINT, run TEXT, first BIGINT, target OID NOT NULL, sent BIGINT NOT NULL,
         stored BIGINT NOT NULL, PRIMARY KEY (writer, snapshot, run, first)""",
@@ -49,7 +51,7 @@ class Later(NamedTuple):
     stored: int = 0
     """Those of them that the table itself has stored."""
     deleted: int = 0
-    """Those of them that `go_back` has totals and deleted."""
+    """Those of them that `go_back` has found and deleted."""
 
 
 def too_old() -> StateError:
@@ -82,7 +84,7 @@ class Journal:
     @staticmethod
     def add_needs(needs: Needs, target: Target) -> None:
         """Add the rights that a run and its resume need to `needs`."""
-        if target.stores_rows:
+        if target.stores_rows:  # a view or a foreign table does not
             needs.add_table("SELECT, DELETE")
         needs.add_bookkeeping(_RUNS, ALL_RIGHTS)
         needs.add_bookkeeping(_WRITES, "SELECT, INSERT, DELETE")
@@ -91,7 +93,8 @@ class Journal:
     def check(self, db: Database, target: Target, snapshot: int) -> None:
         """Raise StateError if a snapshot is too old to go back to. This changes nothing."""
         query = f"SELECT FROM {self._runs} WHERE writer = ? AND oldest > ?"
-        if target.oid_beside(db, _RUNS) and db.execute(query, (self._writer, snapshot)).fetchall():
+        has_journal = target.oid_beside(db, _RUNS)  # None if that table does not exist
+        if has_journal and db.execute(query, (self._writer, snapshot)).fetchall():
             raise too_old()
 
     def take_over(self, db: Database, target: Target) -> int:
@@ -146,7 +149,7 @@ class Journal:
     # --- Shards, whose snapshots are numbered by how many rows they had written ---
 
     def enter(self, db: Database, first: int) -> None:
-        """Note that a shard writes the rows from the number `first` on."""
+        """Note that a shard is active. If its writer is new here, it cannot go back to before the row `first`."""
         db.execute(
             f"INSERT INTO {self._runs} VALUES (?, '', 0, -1, ?, now()) ON CONFLICT (writer) DO UPDATE SET seen = now()",
             (self._writer, first),
@@ -168,7 +171,7 @@ class Journal:
         """Let the writer's run write no more. Return whether all its rows after `snapshot` are known."""
         query = f"UPDATE {self._runs} SET run = '' WHERE writer = ? RETURNING oldest"
         line = db.execute(query, (self._writer,)).fetchone()
-        if line is None:  # the journal does not know the writer
+        if line is None:  # the journal does not know the writer, which is right only if it had written nothing
             return snapshot == 0
         (oldest,) = line
         return bool(oldest <= snapshot)
@@ -190,6 +193,7 @@ class Journal:
             return totals
         if totals.stored and target.stores_rows:
             # `ours` has the xmin of each later line. `sure` has those whose rows do not exceed the line's count.
+            # `gone` deletes the rows with these.
             (deleted,) = db.execute(
                 f"""WITH ours AS (SELECT xmin AS stamp, sum(stored) AS stored {later} AND target = ?::bigint::oid
                         GROUP BY 1 HAVING count(*) = 1),

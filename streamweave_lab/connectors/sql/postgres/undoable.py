@@ -53,7 +53,10 @@ class _UnansweredCommit(NamedTuple):
 
 
 class PostgresUndoable(Undoable):
-    """Works in the sink's thread. It keeps a journal only if the run `can_resume`, and the rows have no key."""
+    """Works in the sink's thread. It keeps a journal only if the run `can_resume`, and the rows have no key.
+
+    A row with a key replaces the earlier one, so it can be written again without harm.
+    """
 
     is_quick = False  # calls wait for the server, so the driver makes them in a thread
 
@@ -71,7 +74,10 @@ class PostgresUndoable(Undoable):
         self._unanswered: _UnansweredCommit | None = None
 
     def check(self, mark: Mark | None) -> None:
-        """Raise StateError if rights are lacking, the table does not fit, or `mode` or `mark` is refused."""
+        """Raise StateError if rights are lacking, the table does not fit, or `mode` or `mark` is refused.
+
+        `mark` is that of the checkpoint to resume from; None for a new run.
+        """
         with self._destination.checking(self._add_needs, is_new=mark is None) as db:
             if mark is not None and self._needs_journal:
                 target = self._destination.target
@@ -94,7 +100,7 @@ class PostgresUndoable(Undoable):
                 destination.prepare(db, destination.types)
 
     def go_back(self, mark: Mark, *, keep: bool) -> int:
-        """Delete or `keep` the rows that were written after the checkpoint. Warn of those that cannot be found."""
+        """Delete or `keep` the rows from after the checkpoint, and return their number. Warn of any not found."""
         destination = self._destination
         snapshot = mark["snapshot"]
         self._writer = mark["writer"]
@@ -107,7 +113,8 @@ class PostgresUndoable(Undoable):
             self._journal = journal = Journal(target, self._writer)
             last_snapshot = journal.take_over(db, target)
             new = journal.go_back(db, target, snapshot, keep=keep)
-            old = old_journal.go_back(db, target, self._writer, snapshot, keep=keep)  # that of an earlier release
+            # An earlier release kept its journal in another form, which may have rows of this writer too.
+            old = old_journal.go_back(db, target, self._writer, snapshot, keep=keep)
             later = Later(
                 snapshot=max(last_snapshot, new.snapshot, old.snapshot),
                 sent=new.sent + old.sent,
@@ -125,14 +132,18 @@ class PostgresUndoable(Undoable):
 
     def take_back(self, given_up: GivenUp) -> TakenBack:
         """Roll back to a savepoint: delete the later rows of its writers, and all rows of writers that began later."""
-        # A state with the key "first" is that of a shard in a cluster, which the destination handles.
+        # `states` has the savepoint's state of each writer. One with the key "first" is not a mark, but the state of a
+        # shard in a cluster, which the destination handles.
         marks = [state for _, state in given_up.states if "first" not in state]
         rows = sum(self.go_back(mark, keep=False) for mark in marks)
         taken = self._destination.take_back(given_up)
         return taken._replace(rows=taken.rows + rows)
 
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
-        """Write the rows that an earlier attempt has not written, in one transaction."""
+        """Write the rows that an earlier attempt has not written, in one transaction.
+
+        `pending` has the rows from number `first` to before `end`. `is_wanted` returns False if the run was stopped.
+        """
         written = Written()
         commit = self._unanswered
         try:
@@ -141,6 +152,7 @@ class PostgresUndoable(Undoable):
                 # If the unanswered commit has succeeded, its refusals are still to be reported.
                 refused = commit.refused if commit and since > pending.first else {}
                 refused = refused | self._insert(db, pending, since)
+                # If `since` is below the first row, the database has lost rows that were written before.
                 written = Written(refused, self._destination.missing_rows_warnings(pending.first - since))
                 if self._journal is not None:
                     self._journal.set_count(db, pending.end)

@@ -42,6 +42,7 @@ def _go_back(path: Path, table: str, state: dict[str, Any], *, keep: bool) -> in
     try:
         with closing(sqlite3.connect(path, timeout=0, isolation_level=None)) as db:
             db.execute("BEGIN IMMEDIATE")
+            # With `registered`, a database that does not know the writer is a mismatch.
             mismatch, rows = Journal(db, table).go_back(state["writer"], state["sequence"], registered=True, keep=keep)
             db.execute("ROLLBACK" if mismatch else "COMMIT")
             return None if mismatch else rows
@@ -52,7 +53,7 @@ def _go_back(path: Path, table: str, state: dict[str, Any], *, keep: bool) -> in
 
 
 def mismatch_message(path: Path, table: str, mismatch: Mismatch, moved: Path | None) -> str:
-    """Say how the database differs from that of the checkpoint. `moved` is where that one is."""
+    """Say how the database differs from that of the checkpoint. `moved` is the path of the latter, if it was found."""
     if mismatch == "older":
         return (
             f"{path} is an older copy of the database that the checkpoint was made with, and lacks later rows; "

@@ -6,6 +6,7 @@ programs, such as logrotate, may rename, empty or delete it at any time. Writing
 - A *mark* identifies a position in a file under any name: {"file": inode, "bytes": size, "tail": digest of the end}.
 - A *part* is a range of bytes that a run has written to one file without a gap. A run numbers its parts from 1.
 - The *record* is a hidden file with an entry for each new part: its `mark`, and the end of the part `before` it.
+  Its `folder` is where the file of that earlier part was, and `own` says whether the sink itself has moved that file.
 - A *takeover* is an entry that says that the lines before it may be another run's. No resume removes those.
 
 A checkpoint saves the part and the mark. A crash may leave later lines in several files, and the last may be half
@@ -99,6 +100,7 @@ class FileSeries:
         self._refused_at: float | None = None
         """When the full file last could not be renamed, because another program has it open; None if it could."""
         self.file = GrowingFile(path, node.name)
+        """The open file. Its `end_line` adds a newline if one is lacking; `refresh` rereads its size from the disk."""
         try:
             self._record = Record(path, keeps_all)  # only now, when no other writer can add to it
         except BaseException:
@@ -108,7 +110,8 @@ class FileSeries:
     def begin(self, run: str, mode: str, *, on_record: bool) -> None:
         """Begin a run that is not resumed: after the lines that are there, or with "replace" in an empty file.
 
-        With `on_record` the run enters its start even in an empty record, so that runs can tell their lines apart.
+        The run enters a takeover if the record has entries, so that runs can tell their lines apart. With `on_record`
+        it does so in an empty record too.
         """
         self.run = run
         on_record = on_record or bool(self._record.entries)
@@ -121,7 +124,8 @@ class FileSeries:
             self._take_over(mode)
         else:
             self.file.end_line()
-        # These go last. After a crash in between, the earlier run must not resume as if it still had all its lines.
+        # Delete the rotated files only after the takeover is recorded. Otherwise, after a crash in between, the earlier
+        # run could resume as if it still had all its lines.
         for mark in full_files:
             if place := find_file(self._path, mark, folders=set(), since=SYSTEM_CLOCK.wall()):
                 place.unlink()
@@ -140,12 +144,13 @@ class FileSeries:
             self._record.enter(entry)
 
     def _entry(self, mark: dict[str, Any], before: dict[str, Any]) -> Entry:
+        """Return an entry that says that the current part begins at `mark`, and the one before it ended at `before`."""
         return Entry(run=self.run, part=self._part, mark=mark, before=before, folder=str(self._path.parent), own=False)
 
     # --- Write ---
 
     def append(self, lines: Iterable[bytes]) -> None:
-        """Write lines, each with its end."""
+        """Write lines that end with a newline. Rotate the file whenever the next line would exceed `max_bytes`."""
         self.handle_changes()
         if self._max_bytes is None:
             self._write(b"".join(lines))
@@ -182,6 +187,7 @@ class FileSeries:
         self._begin_file(own=True)
 
     def _put_off_renaming(self) -> None:
+        """Note that the full file cannot be renamed now. Warn only the first time."""
         if self._refused_at is None:
             text = f"{self._path} is complete, but cannot be renamed while another program has it open"
             self._node.tell("sink.file_changed", f"{text}; it grows until that program closes it", "warning")
@@ -201,12 +207,13 @@ class FileSeries:
             return
         if change == "moved" and not at_once and self._may_be_recreated():
             return
-        if change in ("cut", "longer"):
+        if change in ("cut", "longer"):  # the file is still at the path, so the next part begins in it
             before = self.file.mark()
             self.file.refresh()
             if self._ended_part is None:
                 self._ended_part = before, str(self._path.parent), False
             self.file.end_line()
+        # A renamed file can take further lines if no new one can be opened, but a deleted one cannot.
         elif not self._begin_file(own=False, required=change == "deleted"):
             return
         level = "info" if change == "longer" else "warning"
@@ -247,6 +254,7 @@ class FileSeries:
         return True
 
     def _write(self, data: bytes) -> None:
+        """Append `data`. If a part has ended, first enter the new one in the record."""
         if not data:
             return
         if self._ended_part:
@@ -270,7 +278,7 @@ class FileSeries:
     # --- Checkpoints ---
 
     def state(self) -> dict[str, Any]:
-        """Return what a resumed run must know: which file it is, and how much of it belongs to the run so far."""
+        """Return what a checkpoint saves: the mark of the file's end, the run and its part, and the wall time."""
         position = {"run": self.run, "part": self._part, "new": self._ended_part, "at": SYSTEM_CLOCK.wall()}
         return self.file.mark() | position
 
@@ -307,6 +315,7 @@ class FileSeries:
         mark = {name: state[name] for name in ("file", "bytes", "tail")}
         if takeovers := self._record.takeovers_after(self.run, self._part):
             own_entries = self._record.after(self.run, self._part)
+            # This run wrote after its checkpoint if it began another part, or if the file had changed by the takeover.
             has_later_lines = bool(own_entries) or takeovers[0]["before"] != mark
             self._tell_of_takeovers(takeovers, has_written=has_later_lines)
             self._ended_part = None
@@ -325,6 +334,7 @@ class FileSeries:
         return self._remove_later(mark, later, since=state["at"])
 
     def _tell_of_takeovers(self, takeovers: list[Entry], *, has_written: bool) -> None:
+        """Report that another run has used the file. `has_written` says that this one wrote after its checkpoint."""
         level = "warning"
         if any(entry["takeover"] == "replace" for entry in takeovers):
             text = 'was replaced by a later run with mode="replace", so the earlier lines of this run are gone'
@@ -360,10 +370,10 @@ class FileSeries:
             if place is not None:
                 lines += count_lines(place, start["bytes"], end).lines
                 remove_bytes(place, start["bytes"], end)
-            if start is mark:
+            if start is mark:  # the part in which the checkpoint was taken
                 checkpoint_file = place
             elif place is not None and place != self._path and not place.stat().st_size:
-                place.unlink()
+                place.unlink()  # a rotated file that had only later lines
         parts = {entry["part"] for entry in later}
         self._record.replace([e for e in self._record.entries if e["run"] != self.run or e["part"] not in parts])
         self.file.refresh()
@@ -392,6 +402,7 @@ class FileSeries:
         return sum(count.lines for count in counts)
 
     def _remove_torn_line(self, place: Path, start: int) -> None:
+        """Remove the half-written line that begins at the offset `start`, if there is one, and report it."""
         if remove_bytes(place, start):
             self.file.refresh()
             self._node.tell(
@@ -399,7 +410,7 @@ class FileSeries:
             )
 
     def _continue_elsewhere(self, state: dict[str, Any], place: Path | None, *, own: bool) -> None:
-        """Continue although the file with the mark `state` is not at the path, but at `place`, or gone (None).
+        """Continue although the run's file, whose mark is `state`, has left the path for `place`, or is gone (None).
 
         If the sink's `own` rotation has moved it and the path has no lines, move it back. Otherwise begin a new part.
         """

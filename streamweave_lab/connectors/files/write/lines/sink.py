@@ -91,17 +91,20 @@ class JSONLinesFile(FileSink):
 
     def reopen(self) -> None:
         """Look now whether the file was renamed, and if so continue in a new one. SIGHUP after a rotation does this."""
-        self._driver.look_soon()  # the driver then calls `LinesJournal.look`
+        self._driver.look_soon()  # the inherited driver, which does the writing, then calls `LinesJournal.look`
 
     def line_for(self, item: Any) -> bytes:
         """Return the line of an item, with its end. Raises: ValueError or TypeError if JSON cannot hold it."""
-        # A source that is given such a class as `types=` decodes its bytes from base64.
+        # Bytes in a dataclass or Struct become base64, because a source that reads into such a class expects that.
         base64 = type(item) is not dict and (is_dataclass(item) or isinstance(item, Struct))
         # A lone surrogate becomes \ud800, which is also its escape in JSON.
         return to_json_line(item, allow_nan=self.allow_nan, base64=base64).encode(errors="backslashreplace") + b"\n"
 
     def _lines_for(self, items: list[Any]) -> list[bytes] | None:
-        """Return what `line_for` would, but faster, if all items are dicts of plain values. Otherwise return None."""
+        """Return what `line_for` would, but faster, if all items are dicts of plain values. Otherwise return None.
+
+        `LinesDestination` tries this first for each batch.
+        """
         if len(items) < _MIN_BATCH:
             return None
         if getattr(self.line_for, "__func__", None) is not JSONLinesFile.line_for:  # a user has overridden it
@@ -119,14 +122,14 @@ class JSONLinesFile(FileSink):
 
     def _cut_back(self, lengths: Mapping[str, Any]) -> None:
         """Roll back to a savepoint of an earlier release, which has recorded the `lengths` of the files."""
-        # A shard, which has a `_placement`, cuts only the files for which it is responsible.
+        # The inherited `_placement` is set on a shard, which cuts only the files for which it is responsible.
         files = self._old_files() if self._placement else [*files_by_shard(self._full_path())]
-        removed, changed = cut_back(files, lengths)
+        removed, changed = cut_back(files, lengths)  # a number of lines, and a file that is not as it was, if any
         if changed:
             text = f"{changed} has been changed or replaced since the savepoint, so {self.name} removes no rows there"
             self.tell("sink.rows_kept", f"{text}; those that come again are there twice", "warning")
-        tell_of_later_rows(self, removed, ())  # reports how many lines were removed
+        tell_of_later_rows(self, removed, unreplayable_sources=())  # reports how many lines were removed
 
     def _undoable(self, destination: Any) -> Undoable | None:
-        """Return the writer that is used outside a cluster."""
+        """Return the writer that the base class uses outside a cluster. Its lines can be undone by a resume."""
         return LinesJournal(self, destination)

@@ -93,9 +93,10 @@ class CSVFile(TableFile):
             "".join((delimiter, *(self.columns or ()))).encode(encoding)  # raises if the encoding cannot write them
         except (ValueError, LookupError) as error:
             raise GraphError(f"{self!r}: check columns= and encoding=: {error}") from None
-        self._format()  # reports a missing extra now
+        self._format()  # raises now if the package for the compression is not installed
 
     def _format(self) -> RowFormat:
+        """Return the format with which the base class makes spools and files."""
         return _CSVFormat(self)
 
 
@@ -116,7 +117,7 @@ class _CSVFormat:
         self._seeks_formulas = self._escapes or sink.escape_formulas is None
         """Whether to look for formulas, to escape them or to warn. One warning is enough."""
         self._has_rows = False
-        self.schema: Any = sink.columns and self._schema_for(sink.columns)
+        self.schema: Any = sink.columns and self._schema_for(sink.columns)  # None without `columns`
 
     def row(self, item: Any) -> bytes:
         """Return the line of an item for the spool. Without `columns`, the first item gives the schema."""
@@ -125,22 +126,22 @@ class _CSVFormat:
         names, delimiter, header, encoding = schema
         cells: Collection[Any] = fields.values()
         if tuple(fields) != names:
-            check_no_others(fields, set(names), "columns")
+            check_no_others(fields, set(names), "columns")  # raises if a field has no column
             cells = [*map(fields.get, names)]
         if not PLAIN_TYPES.issuperset(map(type, cells)):
             cells = [each if type(each) in PLAIN_TYPES else _cell(each) for each in cells]
-        is_risky = self._seeks_formulas and has_formula(cells)
-        line: str = self._to_line(escaped(cells) if is_risky and self._escapes else cells)
+        row_has_formula = self._seeks_formulas and has_formula(cells)
+        line: str = self._to_line(escaped(cells) if row_has_formula and self._escapes else cells)
         if len(line) == len(names) + 1:  # only delimiters and the line end, which readers skip as an empty line
             line = delimiter.join(['""'] * len(names)) + "\r\n"
         if encoding != "utf-8" and line.encode(encoding).decode(encoding) != line:
             raise ValueError(f'{encoding} would change a character of this row; use encoding="utf-8"')
         row = line.encode()
         if self._seeks_formulas and not self._escapes:
-            header_is_risky = not self._has_rows and header and has_formula(names)  # checked with the first row
-            if is_risky or header_is_risky:
+            header_has_formula = not self._has_rows and header and has_formula(names)  # checked with the first row
+            if row_has_formula or header_has_formula:
                 self._warn_of_formula()
-        self.schema = schema
+        self.schema = schema  # only now, so that a refused item does not decide the columns
         self._has_rows = True
         return row
 
@@ -164,7 +165,7 @@ class _CSVFormat:
 
     def read_back(self, file: IO[bytes], schema: Any) -> Iterator[bytes]:
         """Yield the bytes of the spool from which a file was written."""
-        to_skip = len(schema[_HEADER])
+        to_skip = len(schema[_HEADER])  # the header, which may span several blocks
         for text in self._read_text(file):
             yield text[to_skip:].encode()
             to_skip = max(0, to_skip - len(text))
@@ -225,6 +226,7 @@ def _cell(value: Any) -> Any:
 def _opener(suffix: str) -> Callable[..., Any]:
     """Return a function that wraps an open file in the compression of `suffix`, and leaves it open."""
     openers: dict[str, Callable[..., Any]] = {
+        # Without a name and a time in the gzip header, the same rows always give the same bytes.
         ".gz": lambda file, mode: gzip.GzipFile("", mode, compresslevel=6, fileobj=file, mtime=0),
         ".bz2": bz2.open,
         ".xz": lzma.open,

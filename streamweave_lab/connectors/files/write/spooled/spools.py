@@ -1,8 +1,8 @@
 """Spools: hidden staging files that collect the rows of a CSV, Parquet or Arrow sink until they become a finished file.
 
 A Parquet or gzip file cannot be cut back to a checkpoint, and is unreadable until its end is written. A spool can be
-cut back, and nobody reads it. Each output file has one, with the same number. A *writer* is the name of the sink in one
-run, or on one shard of a cluster. The hidden folder `.<file name>.commits` holds:
+cut back, and nobody reads it. Each output file has a spool with the same number. A *writer* is the name of the sink in
+one run, or on one shard of a cluster (a shard is one copy of the graph). The folder `.<file name>.commits` holds:
 
     <writer>-<number>.spool     the rows of a file that is not finished
     <writer>.schema             the columns of those rows
@@ -141,13 +141,13 @@ class Spools:
             number = next_number(self.path)
             if number > 1 or self.path.exists():  # there are old files, so add a numbered one
                 return Part(number)
-        return Part(1 if any(self.limits) else 0)
+        return Part(1 if any(self.limits) else 0)  # without limits there is only one file, which has no number
 
     def begin(self, writer: str) -> None:
-        """Do with the files of earlier runs what `mode` says, and remove their spools."""
+        """Keep, delete or refuse the files of earlier runs, as `mode` says, and remove their spools."""
         leftovers = [*self._of_others(writer, "*.spool"), *self._of_others(writer, "*.schema")]
         self.check_no_rows_left(writer)
-        self.counts.begin(writer, self.mode, self._sink._old_files)
+        self.counts.begin(writer, self.mode, old_files=self._sink._old_files)
         for file in leftovers:
             file.unlink(missing_ok=True)
 
@@ -177,7 +177,8 @@ class Spools:
                     self.format.write(spool, file, schema)
                     file.flush()
                     os.fsync(file.fileno())
-                if not is_done():  # a worker that hangs here finds its draft removed by `discard`
+                # If this worker hangs after the check, the other one's `discard` removes the draft, and renaming fails.
+                if not is_done():
                     if may_go_back(self._sink):  # the run has a store, so it may be rolled back one day
                         self.ledger.add(writer, number)
                     patiently(draft.replace, target)  # retries on Windows while a reader has the file open
@@ -189,8 +190,9 @@ class Spools:
                 draft.unlink(missing_ok=True)
 
     def finish(self, writer: str, number: int, schema: Any) -> None:
-        """Turn a spool into its file, outside a cluster. The writer's count is the number of its last file there."""
-        self.counts.raise_to(writer, number)  # first, so that a resumed run knows every file of its own
+        """Turn a spool into its file, outside a cluster."""
+        # Record the number of the writer's last file first, so that a resumed run knows every file of its own.
+        self.counts.raise_to(writer, number)
         self.publish(writer, number, schema)
         self.discard(writer, number)
 
@@ -226,4 +228,5 @@ class Spools:
 
 
 def _as_tuples(value: Any) -> Any:
+    """Turn nested lists back into the tuples of a schema; msgpack decodes tuples as lists."""
     return tuple(map(_as_tuples, value)) if isinstance(value, list) else value
