@@ -31,7 +31,7 @@ def store_at(path: str, keep: int = KEEP) -> Store:
     Raises: StateError for a file that is not a SQLite file, a path that cannot be a store, an outdated folder, or a URL
     with a password; MissingExtraError.
     """
-    refuse_if_left(path)  # a folder is outdated if its service has moved to a SQLite file next to it
+    refuse_if_left(path)  # refuses an outdated folder: one whose service now uses a SQLite file next to it
     store = state_stores.store_at(path, keep)
     if path.startswith(("postgresql://", "postgres://")) and (urlsplit(path).password or "password=" in path):
         raise StateError(

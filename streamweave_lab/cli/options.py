@@ -67,7 +67,8 @@ class IdOrName(click.types.StringParamType):
 def _to_seconds(value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
     """Return a plain number as it is, and a duration such as "5min" as its seconds.
 
-    The seconds are a text. So click refuses a fraction where it needs a whole number, instead of cutting it off.
+    The seconds are returned as a string. Where click needs a whole number, it refuses the string "1.5", but would cut
+    the float 1.5 down to 1.
     """
     with suppress(ValueError):
         float(value)
@@ -144,7 +145,7 @@ def process_options(command: F) -> F:
             "--ca",
             type=click.Path(path_type=Path),
             metavar="FILE",
-            envvar="WEAVE_CA_FILE",  # STREAMWEAVE_CA_FILE would be a setting of the graph
+            envvar="WEAVE_CA_FILE",  # with the prefix STREAMWEAVE_ it would be read as a setting of the graph
             help="Certificates to trust (PEM); default: WEAVE_CA_FILE.",
         ),
         click.option(
@@ -176,14 +177,14 @@ def remote_run(url: str | None, token_file: Path | None, ca: Path | None) -> Rem
 
 
 async def get_json(url: str | None, token_file: Path | None, ca: Path | None, path: str) -> Any:
-    """Return what the process of that run answers to GET `path`. Raises: as `remote_run`, and RemoteError."""
+    """GET `path` from the run that the options name, and return the JSON. Raises: as `remote_run`; RemoteError."""
     from streamweave_lab.errors import RemoteError
     from streamweave_lab.http.client import client
     from streamweave_lab.http.client.client import HttpClient, RefusedRequest
 
     with _usage_errors():
         address = client.address(_full_url(url))
-        token = client.bearer(None, token_file)  # from the file, or else from the environment
+        token = client.bearer(token=None, token_file=token_file)  # from the file, or else from the environment
         http = HttpClient(address, token, client.trusted(ca or True))
     try:
         return await http.get(path)

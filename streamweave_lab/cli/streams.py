@@ -32,12 +32,12 @@ _STREAMS = (("stdin", "r"), ("stdout", "w"), ("stderr", "w"))
 @contextmanager
 def whole_process() -> Iterator[None]:
     """Run the command inside this block, and end the process with an exit code that also covers lost output."""
-    handle_early_signals()
+    handle_early_signals()  # for signals that come while the command still starts
     open_missing_streams()
     from streamweave_lab.ops.logs.sinks import make_stderr_safe
 
     set_encodings()
-    make_stderr_safe()
+    make_stderr_safe()  # from here on, a full disk or a closed pipe on stderr does not end the process
     tag_output_errors()
     code: Any = 0
     try:
@@ -111,9 +111,9 @@ def tag_output_errors() -> None:
 
 
 def flush_output(code: Any) -> Any:
-    """Flush standard output. Returns `code`, or the exit code for lost output if `code` is 0 and that fails.
+    """Flush standard output. Returns `code`; if that is 0 and the flush fails, the exit code for lost output.
 
-    Otherwise Python would exit with 120, whatever the result of the command.
+    If the flush failed only when Python exits, the exit code would be 120, whatever the result of the command.
     """
     try:
         sys.stdout.flush()
@@ -134,7 +134,7 @@ def output_lost(error: OSError) -> int:
         return BROKEN_PIPE_CODE
     with suppress(OSError, ValueError):
         click.echo(f"streamweave-lab: {OUTPUT} cannot be written: {error.strerror}", err=True)
-    return TRY_AGAIN
+    return TRY_AGAIN  # 75, for a command that may succeed later
 
 
 def _is_open(descriptor: int) -> bool:

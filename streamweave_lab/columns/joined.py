@@ -20,7 +20,7 @@ from streamweave_lab.graph.on_columns import NeedsRows
 class JoinedBlock(Block):
     """The rows of `parts`, one after the other.
 
-    Making Python rows is slower here than in the parts, so each time `on_rows` is called with their number.
+    Making Python rows is slower here than in the parts. So whenever rows are made, `on_rows` is told how many.
     """
 
     def __init__(self, parts: Sequence[Columns], on_rows: Callable[[int], None]) -> None:
@@ -28,7 +28,7 @@ class JoinedBlock(Block):
         names = parts[0].block.names
         have_same_names = all(part.block.names == names for part in parts)
         super().__init__(sum(map(len, parts)), reader.column, reader.rows, names if have_same_names else None)
-        # Keep the event times if all parts have calculated theirs.
+        # `seconds` are the event times of a block's rows. Keep them if all parts have calculated theirs.
         known_times = [part.block.seconds[part.places] for part in parts if part.block.seconds is not None]
         if len(known_times) == len(parts):
             self.seconds = np.concatenate(known_times)
@@ -41,7 +41,7 @@ class _PartReader:
         self._parts = parts
         self._on_rows = on_rows
         self._starts = np.cumsum([0, *map(len, parts)])
-        """The index of each part's first row in the joined block, and at last the number of all rows."""
+        """The index of each part's first row in the joined block, followed by the number of all rows."""
 
     def column(self, name: str) -> Any | None:
         """Return one Arrow array for a field; None if a part lacks it. Raises: NeedsRows if the types differ."""
@@ -67,7 +67,7 @@ class _PartReader:
         spans = pairwise(ascending.searchsorted(self._starts).tolist())
         for part, start, (first, end) in zip(self._parts, self._starts, spans, strict=False):
             if first < end:
-                low, high = ascending[[first, end - 1]] - start
+                low, high = ascending[[first, end - 1]] - start  # the first and the last, as indexes into the part
                 are_consecutive = high - low == end - 1 - first
                 chosen = part[low : high + 1] if are_consecutive else part.at(ascending[first:end] - start)
                 result += chosen.tolist()
@@ -75,5 +75,5 @@ class _PartReader:
 
 
 def _is_quick_to_join(array: Any) -> bool:
-    """Return False for an array whose dictionary is longer than itself: to decode it is quicker than to merge that."""
+    """Return False for an array whose dictionary is longer than itself: decoding is then quicker than merging."""
     return not pa.types.is_dictionary(array.type) or len(array.dictionary) <= len(array)

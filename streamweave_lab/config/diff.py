@@ -66,7 +66,8 @@ def plan(old: BaseModel, new: BaseModel) -> Plan:
     removed: dict[str, str] = {}  # the former source of each field that has fallen back to its default
     override_notes: tuple[str, ...] = ()
     if isinstance(old, Config) and isinstance(new, Config):
-        removed, override_notes = removed_settings(old, new), overridden_in(new)
+        removed = removed_settings(old, new)
+        override_notes = overridden_in(new)  # a sentence for each value that has no effect
     removal_notes = tuple(
         f"{name} is no longer set {where_from(source)}, so its default is used" for name, source in removed.items()
     )
@@ -114,7 +115,10 @@ def describe_differences(old: Mapping[str, Any], new: Mapping[str, Any], prefix:
 
 
 def _differences(old: BaseModel, new: BaseModel, prefix: str, in_live_section: bool) -> Iterator[Change]:
-    """Yield a Change for each field that differs, also in nested models. `prefix` begins their dotted names."""
+    """Yield a Change for each field that differs, also in nested models. `prefix` begins their dotted names.
+
+    `in_live_section` says that these models are the value of a live field, which makes all their fields live.
+    """
     for name, info in fields_of(type(new)).items():
         before, after = getattr(old, name), getattr(new, name)
         can_change = in_live_section or is_live(info)
@@ -125,7 +129,7 @@ def _differences(old: BaseModel, new: BaseModel, prefix: str, in_live_section: b
 
 
 def _masked_change(leaf: Leaf, before: Any, after: Any) -> Change:
-    """Return the Change of one field, with its secrets masked."""
+    """Return the Change of the field that `leaf` describes. Secrets are masked, also inside a value."""
     if leaf.secret:
         before = None if before is None else MASK
         after = None if after is None else MASK

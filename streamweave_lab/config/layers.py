@@ -72,6 +72,9 @@ def read_config(
 ) -> tuple[M, Origin]:
     """Read all sources that `origin` names, and validate them together.
 
+    Return the configuration, and a copy of `origin` with what the reading has found. `migrations` convert a file of an
+    older version to `schema_version`.
+
     Raises: ConfigError with every problem that was found.
     """
     layers = Layers(model)
@@ -82,11 +85,11 @@ def read_config(
             layers.merged.problems.append(problem)
             content["schema_version"] = schema_version
         content = migrate(content, model, schema_version, migrations, origin.path)
-        in_this_file = in_file(flatten(model, content), layers.leaves, layers.aliases, origin.path)
-        layers.add(in_this_file, f"in {origin.path.name}")
+        file_layer = in_file(flatten(model, content), layers.leaves, layers.aliases, origin.path)
+        layers.add(file_layer, f"in {origin.path.name}")
     environ = os.environ if origin.environ is None else origin.environ
     layers.add(in_environment(environ, layers.leaves, layers.aliases), "in the environment")
-    title = str(origin.path) if origin.path else "environment"
+    title = str(origin.path) if origin.path else "environment"  # names the source in a ConfigError
     # Keep what file and environment alone give, to report the values that changes at run time override.
     without_runtime = _try_to_build(layers, title) if origin.runtime else None
     places_without_runtime = dict(layers.merged.places)
@@ -96,7 +99,7 @@ def read_config(
     files = (*own_file, *layers.merged.files)
     hidden = (
         *_override_notes(layers.leaves, without_runtime, places_without_runtime, built),
-        *without_effect(model, layers.merged.places, environ),
+        *without_effect(model, layers.merged.places, environ),  # sections that a variable of the process overrides
     )
     return built, Origin(origin.path, origin.environ, origin.runtime, layers.merged.places, files, hidden)
 
@@ -128,7 +131,7 @@ class Layers:
         merged.reserved_variables |= layer.reserved_variables
         merged.unreadable_secrets += layer.unreadable_secrets
         for name, value in layer.values.items():
-            if name in self.aliases:  # it was not translated, because the field is set by its name too
+            if name in self.aliases:  # an alias is still here only if its field is also set by its own name
                 twice = f"{printable(name)}: is another name of {self.aliases[name]}, which is set as well, {where}"
                 merged.problems.append(f"{twice}; use only one of them")
                 continue
@@ -139,7 +142,7 @@ class Layers:
             merged.put(name, value, layer.places[name])
 
     def _drop_values_replaced_by(self, name: str) -> None:
-        """Before `name` is set, drop the fields inside it if it is a section, and a None for a section around it."""
+        """Drop what conflicts with setting `name`: the fields inside it, and a None for a section around it."""
         values = self.merged.values
         for earlier in list(values):
             is_inside = earlier.startswith(f"{name}.")
@@ -151,11 +154,13 @@ class Layers:
         """Return the validated model. Raises: ConfigError with every problem, and with `title` as its source."""
         problems = list(self.merged.problems)
         values = self.merged.values
+        # The user may have tried to set a field by a variable that the process itself uses, such as STREAMWEAVE_TOKEN.
         for name, variable in self.merged.reserved_variables.items():
             if name not in values:
                 problems.append(_reserved_variable_problem(name, variable))
         built = None
         try:
+            # A section of which only some fields are set keeps the other values of its default.
             complete = unflatten(defaults(self.model, values) | values)
             built = self.model.model_validate(for_pydantic(self.model, complete))
         except ValidationError as error:
@@ -187,7 +192,7 @@ class Layers:
             name = name.rpartition(".")[0]
         if name:
             return where_from(places[name])
-        if not field:
+        if not field:  # the problem is about the model as a whole
             return ""
         if not has_variable(field):
             return f"and not set in a file; {variable_of(field)} cannot set it, because the process itself uses that"

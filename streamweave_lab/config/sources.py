@@ -38,7 +38,7 @@ class Layer:
 
     values: dict[str, Any] = field(default_factory=dict)
     places: dict[str, str] = field(default_factory=dict)
-    """Where each value came from, as `Config.provenance` names it."""
+    """Where each value came from, such as "file plant.toml" or "environment STREAMWEAVE_LIMIT"."""
     problems: list[str] = field(default_factory=list)
     files: list[Path] = field(default_factory=list)
     """The files of secrets."""
@@ -63,6 +63,7 @@ def parse_file(path: Path) -> dict[str, Any]:
         text = read_text(path)
         return _parse(path.suffix.lower(), text)
     except OSError as error:
+        # An ExternalProblem is a str that blames a file which cannot be read, and not the values.
         raise ConfigError(str(path), (ExternalProblem(_why_unread(path, error)),)) from None
     except ValueError as error:
         hint = syntax_hint(text, str(error), is_json=path.suffix.lower() == ".json") if text else ""
@@ -91,9 +92,8 @@ def in_file(values: Mapping[str, Any], leaf_by_name: dict[str, Leaf], aliases: M
     own_names = [(name, name) for name in leaf_by_name]
     for spelling, name in [*own_names, *aliases.items()]:
         pointer = f"{spelling}_file"
-        if (
-            leaf_by_name[name].secret and pointer in values and pointer not in leaf_by_name
-        ):  # a field may itself be called so
+        # If a field itself has the name `…_file`, that key is no pointer.
+        if leaf_by_name[name].secret and pointer in values and pointer not in leaf_by_name:
             path_text = layer.values.pop(pointer)
             if isinstance(path_text, str):
                 _read_secret(layer, name, path_text, path.parent, place, has_value=name in layer.values)
@@ -159,7 +159,7 @@ def _config_files(folder: Path) -> list[str]:
 def in_environment(environ: Mapping[str, str], leaf_by_name: dict[str, Leaf], aliases: Mapping[str, str]) -> Layer:
     """Return the settings in variables such as STREAMWEAVE_SECTION__KEY, and in the credentials of systemd."""
     layer = Layer()
-    environ = clean_environ(environ)
+    environ = clean_environ(environ)  # without the byte-order mark and carriage returns that an env file may leave
     leaf_by_variable = {variable_of(spelling): leaf_by_name[name] for spelling, name in aliases.items()}
     leaf_by_variable |= {variable_of(name): leaf for name, leaf in leaf_by_name.items()}
     reserved = sorted(OWN & environ.keys())
@@ -167,6 +167,7 @@ def in_environment(environ: Mapping[str, str], leaf_by_name: dict[str, Leaf], al
     for variable, leaf in leaf_by_variable.items():
         _read_variable(layer, variable, leaf, environ, leaf_by_variable)
     for leaf in leaf_by_name.values():
+        # A credential is only for a secret that no variable has set, or has tried to set.
         if leaf.secret and leaf.name not in layer.places and leaf.name not in layer.unreadable_secrets:
             _read_credential(layer, leaf.name, environ.get("CREDENTIALS_DIRECTORY"))
     layer.problems += _misspelt_variables(environ, leaf_by_variable)

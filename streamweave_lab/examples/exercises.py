@@ -1,7 +1,9 @@
 """Check a reader's solution to an exercise, in the lessons or in a course of your own.
 
-with exercise(1):
-    expect("the total", total, 42)  # prints "Exercise 1: correct.", or what differs
+For example:
+
+    with exercise(1):
+        expect("the total", total, 42)  # prints "Exercise 1: correct.", or what differs
 """
 
 from __future__ import annotations

@@ -52,11 +52,12 @@ class Shop:
         self._server = _Server(("127.0.0.1", 0), _Handler)
         self._server.shop = self
         self.url = f"http://127.0.0.1:{self._server.server_address[1]}"
+        # The server looks every 0.05 s whether it must stop, so that `close` is quick.
         threading.Thread(target=self._server.serve_forever, args=(0.05,), name="shop", daemon=True).start()
 
     @property
     def charged(self) -> list[int]:
-        """The order of each charge, oldest first."""
+        """The id of the order of each charge, oldest first."""
         return [charge["order"] for charge in self.charges]
 
     def close(self) -> None:

@@ -64,6 +64,7 @@ class TimeoutBody(Body):
     timeout: Seconds = Field(30.0, description="Seconds after which the run is stopped and drops what is left.")
 
 
+# To verify a change is to watch the run afterwards, and to roll the change back if the run does worse.
 class ReloadBody(Body):
     """A change of the configuration that can be verified."""
 
@@ -119,6 +120,7 @@ class SavepointBody(Body):
     name: str = Field(max_length=200, description="Up to 64 letters, digits, `_`, `.` and `-`; not a number.")
 
 
+# The verb "step" lets a paused run process a few items, or go on to an event time.
 class StepBody(Body):
     """How far a paused run moves."""
 
@@ -241,7 +243,7 @@ class VersionDocument(BaseModel):
     fingerprint: str | None  # the sha256 of the configuration
     values: dict[str, Any]
     sources: dict[str, str] = Field(description="Where each value came from.")
-    epoch: int | None  # the first epoch (stretch of the stream between two barriers) in which it was in force
+    epoch: int | None  # the first epoch (numbered stretch of the stream) in which it was in force
     restores: int | None = Field(description="The version that a rollback brought back.")
     notes: list[str]
 

@@ -35,21 +35,21 @@ async def start_with_broker(drill: FireDrill) -> None:
     """Start the program "broker", and then the service that reads from it."""
     port = drill.reserve_port()
     drill.write(_ADDRESS_FILE, f"127.0.0.1:{port}")
-    drill.define("broker", sys.executable, "-I", broker.__file__, str(port))
+    drill.define("broker", sys.executable, "-I", broker.__file__, str(port))  # the command line of that program
     await drill.do(drill.command("start", "broker"))
     await drill.start(f"{__name__}:graph")
 
 
 def graph() -> Graph:
-    """Return a shop that audits the orders of the drill's broker."""
+    """Return a shop that audits the orders of the drill's broker, counts them by customer, and writes rows."""
     return Graph("shop", numbered_rows(OrderTopic("orders", Path(_ADDRESS_FILE).read_text()) >> audit()))
 
 
 class OrderTopic(MessageSource[int, Server]):
-    """The orders of the drill's broker."""
+    """The orders of the drill's broker. It is made with a node name and the broker's address."""
 
     guarantee = "effectively once"
-    _server_type = Server
+    _server_type = Server  # the base class makes `self.server` of this type from the address
 
     def splits(self) -> list[str]:
         """Return the names of the partitions."""

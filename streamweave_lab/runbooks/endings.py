@@ -2,7 +2,7 @@
 
 There are two witnesses. The record is the history that runs keep in their checkpoint store; it already has one `RunEnd`
 for each process. The log is text with one JSON event a line; the second half of this file replays it into the same
-`RunEnd`s. Whichever knows the later process is used.
+`RunEnd`s. Whichever knows the later process is used. A log's "profile" is its format, which names the fields.
 
 In a `RunEnd`, `how` is "running" until the process has ended, and `heard_at` is its last sign of life. A process that
 is gone without a final event counts as killed.
@@ -70,7 +70,7 @@ _UNSAVED_END_PHRASES = ("its last checkpoint is not written", "its end is not in
 
 @dataclass(frozen=True)
 class Ending:
-    """How a process ended, with the message of the event that says so. A cell shows both."""
+    """How a process ended, with the message of the event that says so. A notebook's cell shows both."""
 
     kind: Kind
     message: str = ""
@@ -100,7 +100,7 @@ def last_ending(log: str, *, has_ended: bool | None = None, record: OpenedRecord
     ends = process_ends(log, () if record is None else record.ends, has_ended=bool(has_ended))
     if ends and ends[-1].how == "running" and not has_ended:
         is_alive = has_ended is False or (record is not None and record.ends[-1].how == "running")
-        ends = ends[:-1]
+        ends = ends[:-1]  # the last process has no end to report
         if ends and kind_of(ends[-1]) == "planned" and not is_alive:
             return Ending("unknown", "A later process has started, and it may still run.")
     return Ending(kind_of(ends[-1]), f"the run {ends[-1]}") if ends else Ending("unknown")
@@ -137,7 +137,7 @@ def _is_record_current(recorded: RunEnd, logged: RunEnd) -> bool:
         # A killed process may have lived on for the time between two writes to its record.
         silence = recorded.silent_seconds if recorded.how == "killed" else 0.0
         return recorded.how == "running" or recorded.heard_at + silence >= logged.heard_at
-    return (recorded.started_at or 0.0) > logged.heard_at
+    return (recorded.started_at or 0.0) > logged.heard_at  # the log shows an end, so only a later process wins
 
 
 # --- The log ---
@@ -185,13 +185,14 @@ def _is_next_process(last: RunEnd, line: _Line) -> bool:
 def _with_event(end: RunEnd, line: _Line) -> RunEnd:
     """Return what is known of a process after one more of its events."""
     if line.event == _PRINTED_REFUSAL:
+        # The printed line is a refusal only if the process has logged no event before it.
         is_first = end.heard_at is None and end.state == "starting"
         return replace(end, how="refused", heard_at=line.at, summary=line.message) if is_first else end
     end = replace(end, heard_at=line.at, state=_STATE_AFTER_EVENT.get(line.event, end.state))
     if line.event == "node.failed":
         return replace(end, node=line.node or "a node", error=line.message)
     how = "refused" if line.event == "run.refused" else end_of_event(line.event, line.cause)
-    if how is None:
+    if how is None:  # this event does not end a run
         return end
     if how in ("failed", "refused"):
         return replace(end, how=how, summary=end.error or line.message)
@@ -201,7 +202,7 @@ def _with_event(end: RunEnd, line: _Line) -> RunEnd:
 
 
 def _parse_log(log: str) -> Iterator[_Line]:
-    """Yield the events in a log. The alternative keys are those of the different log profiles (formats)."""
+    """Yield the events in a log. The alternative keys are those of the different profiles."""
     at = None  # a plain line has no time, and gets that of the event before it
     for line in log.splitlines():
         if "{" not in line and (printed := _REFUSAL_PATTERN.search(line)):

@@ -48,7 +48,8 @@ class Output:
 class Incident:
     """The service at `url`, which need not answer. `ca_file` has the certificates to trust for https.
 
-    Its `store`, and the log that `log_command` prints, say how it has ended. With a store, `url` may be empty.
+    Its checkpoint `store`, and the log that `log_command` prints, say how it has ended. With a store, `url` may be
+    empty.
 
     With `approve`, proposed changes are applied without a question. Commands run in `folder`, by default the kernel's.
     """
@@ -86,6 +87,7 @@ class Incident:
         if not self.url:
             return None
         try:
+            # `bearer` takes the token from the file, or else from the environment.
             return await read_status(self.url, client.bearer(None, self.token_file or None), self._trusted_certificates)
         except UnreachableError:
             return None
@@ -169,10 +171,11 @@ class Incident:
             | {name: value for name, value in service_variables.items() if value}
             | {"NO_COLOR": "1", "COLUMNS": "120"}
         )
+        # The command must find the `streamweave-lab` of this Python first.
         environment["PATH"] = os.pathsep.join([sysconfig.get_path("scripts"), *os.get_exec_path()])
-        for name in ("FORCE_COLOR", "CLICOLOR_FORCE"):  # kernels set them
+        for name in ("FORCE_COLOR", "CLICOLOR_FORCE"):  # Jupyter kernels set them, but the output must be plain text
             environment.pop(name, None)
-        if not self.url:  # the variable may name another service
+        if not self.url:  # an inherited value may name another service
             environment.pop("STREAMWEAVE_URL", None)
         with TemporaryFile() as file:  # a pipe would stay open if the command starts a service
             process = await asyncio.create_subprocess_shell(

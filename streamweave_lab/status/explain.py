@@ -58,7 +58,7 @@ QUESTIONS = {
 
 @dataclass(frozen=True)
 class Explained:
-    """The answers about one run. Most durations are only in the `facts`, so that the printed text stays the same."""
+    """The answers about one run. Most durations are only in the `facts`, so that the printed text is steady."""
 
     graph: str
     explanations: tuple[Explanation, ...] = field(default=())
@@ -94,6 +94,7 @@ class Explained:
         for each in self.explanations:
             yield each
             is_slow = each.question == "bottleneck" and each.facts.get("cause") == "slow node"
+            # A profile does not help if the node has another trouble, or the event loop is blocked.
             if is_slow and "trouble" not in each.facts and not self.of("blocked"):
                 hint = f"await run.profile({each.facts['node']!r}) finds the slow line while the run goes on"
                 yield Explanation("profile", hint)
@@ -130,6 +131,7 @@ def _explain_spread(status: Status) -> Iterator[Explanation]:
 
 def _explain_edited(status: Status) -> Iterator[Explanation]:
     """Return which code was edited, once for all nodes that use it, and how to go on with the new code."""
+    # `node.edited` is a sentence if a function that the node uses was defined again, as in a notebook's cell.
     for notice in dict.fromkeys(node.edited for node in status.nodes if node.edited):
         nodes = [node.name for node in status.nodes if node.edited == notice]
         if STILL_OLD not in notice:  # the run already calls the new code
@@ -158,7 +160,7 @@ def _explain_previous_run(status: Status) -> Iterator[Explanation]:
 def _explain_lags(status: Status) -> Iterator[Explanation]:
     """Return how far each source is behind, if that is notable, and what it waits for."""
     for node in filter(is_behind, status.nodes):
-        lags = sorted(node.splits.lags if node.splits else (), key=lag_order)
+        lags = sorted(node.splits.lags if node.splits else (), key=lag_order)  # the furthest behind first
         text = lag_sentence(node)
         if len(lags) > 1:
             text += f"; the split {show(lags[0].name)} is furthest behind"
@@ -206,10 +208,10 @@ def _explain_ready(status: Status) -> Iterator[Explanation]:
         text = f"{status.graph} is ready: it is running, its event loop answers, and items can move"
         yield Explanation("ready", text, {"cause": "none", "state": status.state})
         return
-    # The Status of an older release has reasons without causes.
+    # Each reason is a sentence, and its cause is a code for it. An older release sends reasons without causes.
     causes = status.causes[: len(status.reasons)]
     for reason, cause in zip_longest(status.reasons, causes):
-        if cause != "pause":  # that is another question
+        if cause != "pause":  # `_explain_pause` answers that
             yield _explain_reason(status, cause, reason)
     if not status.reasons:
         yield Explanation("ready", "it does not say why", {"cause": "other"})
@@ -299,8 +301,8 @@ def _explain_checkpoint(status: Status) -> Iterator[Explanation]:
             "last_at": checkpoint.last_at,
         }
         yield Explanation("checkpoint", f"the last one failed, {newest}: {checkpoint.problem}", facts)
-    barrier_text = slow_barrier(status)
-    # An estimate of the wait says more. That of a drain is given under the question "ready".
+    barrier_text = slow_barrier(status)  # None unless the barrier under way, `status.awaited`, takes long
+    # Prefer a sentence with an estimate of the wait. For a drain, the question "ready" has that already.
     if status.state != "draining" and (waiting := waiting_in(status)) is not None:
         barrier_text = waiting.sentence
     if barrier_text is not None and status.awaited is not None:

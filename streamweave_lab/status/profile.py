@@ -117,7 +117,8 @@ def profile_of(
 ) -> Profile:
     """Return the profile of the `measured` lines, among which one line may occur several times.
 
-    `if_empty` is the summary if no line is left. The other arguments are the fields of `Profile`.
+    `if_empty` is the summary if no line is left. `shards` is how many shards were measured. The other arguments are
+    the fields of `Profile`.
     """
     measurements: defaultdict[object, list[ProfileLine]] = defaultdict(list)
     for line in measured:
@@ -143,7 +144,7 @@ def joined_profile(parts: Sequence[Profile]) -> Profile:
     seconds = max(part.seconds for part in parts)
     busy = sum(part.busy for part in parts) / len(parts)
     async_load = max(part.async_load for part in parts)
-    return profile_of(first.node, seconds, busy, async_load, lines, first.summary, len(parts))
+    return profile_of(first.node, seconds, busy, async_load, lines, if_empty=first.summary, shards=len(parts))
 
 
 def _merge_line(measurements: list[ProfileLine]) -> ProfileLine:
@@ -176,7 +177,8 @@ def _summary(node: str, seconds: float, busy: float, async_load: float, lines: l
     else:
         top = user_lines[0]
         texts.append(f"It {'waits' if top.waits else 'spends'} {_percent(top.share)} of that at {top.place}.")
-    if shards * busy < _LOW_BUSY_SHARE and async_load < _MAJORITY:  # shards may share one processor
+    # Shards may share one processor, so their busy times are added up.
+    if shards * busy < _LOW_BUSY_SHARE and async_load < _MAJORITY:
         texts.append("It has time to spare, so look for the bottleneck elsewhere.")
     return " ".join(texts)
 

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
 
 
-class Drive(OwnNames):
+class Drive(OwnNames):  # the base keeps the names in a user's subclass apart from those that later releases add
     """A copy of `node`, opened as in a run, and everything that it sends.
 
     Each method immediately calls the hooks that an engine would call, in the same order, and checks what the node must
@@ -81,7 +81,7 @@ class Drive(OwnNames):
         """Give the node one batch. Asynchronous nodes work on one item after the other."""
         if times:
             self.behind.update(time for time in times if time is not None and time < self.frontier)
-        if self.node.awaits:
+        if self.node.awaits:  # an asynchronous node
             asyncio.run(self._work(items, times))
         else:
             self.node.on_batch(port, Batch(items, times))
@@ -94,7 +94,7 @@ class Drive(OwnNames):
             self.node._item_time = frontier  # the event time of the items that it emits now
             self.node.advanced(frontier)
             self._settled()
-            self.promised = max(self.promised, self.node.frontier_out(frontier))
+            self.promised = max(self.promised, self.node.frontier_out(frontier))  # what it promises in return
         return self
 
     def sleep(self, seconds: Duration) -> Drive:
@@ -187,7 +187,7 @@ class Drive(OwnNames):
         self.late_times += times
 
     rows_behind = False
-    """Part of an Outbox: whether incoming event times may be flagged as behind the watermark. Here none is."""
+    """Part of an Outbox: whether a source may have flagged incoming event times as late. A Drive flags none."""
 
     # Former names, which existing tests and nodes may still use.
     enough = stop_input

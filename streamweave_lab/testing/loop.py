@@ -18,7 +18,7 @@ def run_virtual(main: Coroutine[Any, Any, T]) -> T:
     as soon as there is nothing else to do. So it never moves while a graph always has something to do, as with an
     endless source that never waits.
 
-    The clock does not jump while a task waits for something real. `Graph.run_to_end` has the same rules:
+    The clock does not jump while a task waits for something real. These rules decide, as in `Graph.run_to_end`:
 
     - It jumps while tasks await `asyncio.sleep`, a lock, a semaphore or other tasks, even if an unused connection is
       open.

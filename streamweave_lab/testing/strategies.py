@@ -44,7 +44,7 @@ class Sketch:
     vertices: tuple[Vertex, ...]
 
     def graph(self, notes: Notes | None = None) -> Graph:
-        """Make the graph. Start it with a `Version`; `notes` then says which configurations each item has met."""
+        """Make the graph. Start it with a `Version`; the run records in `notes` which versions each item met."""
         nodes = {vertex.name: draw_node(vertex, {} if notes is None else notes) for vertex in self.vertices}
         edges = []
         for vertex in self.vertices:
@@ -105,7 +105,7 @@ def sketches(
         source = replace(source, streamed=streamed, idle_after=0.004 if idle else None)
         vertices.append(source)
         streams.append(stream)
-    kinds = ["map", "fail", "filter", "flat", "route", "tag", "window", "window", "unwrap"]
+    kinds = ["map", "fail", "filter", "flat", "route", "tag", "window", "window", "unwrap"]  # windows twice as often
     if awaited:
         kinds.append("async")
     for number in range(draw(st.integers(1, steps))):
@@ -129,7 +129,9 @@ def _sources(draw: st.DrawFn, number: int) -> tuple[Vertex, _Stream]:
     item_count = draw(st.sampled_from([40, 20, 5, 1, 0]))
     random = draw(st.randoms(use_true_random=False))
     jitters = [random.randint(0, 8) for _ in range(item_count)]
+    # A Grain has a number that is unique among all sources, and an arbitrary value.
     grains = tuple(Grain(number * 1000 + index, index * 7 + jitter) for index, jitter in enumerate(jitters))
+    # At these positions the source briefly has nothing to send.
     waits = draw(st.frozensets(st.integers(0, max(0, item_count - 1)), max_size=3))
     name = f"source{number}"
     if draw(st.sampled_from([3, 2, 1, 0])) == 0:  # one source in four has no event times
@@ -153,11 +155,12 @@ def _step_after(draw: st.DrawFn, name: str, streams: list[_Stream], kinds: list[
     candidates = failed if kind == "unwrap" else [stream for stream in streams if not stream.failed]
     chosen = draw(st.lists(st.sampled_from(candidates), min_size=1, max_size=3, unique=True))
     if kind == "window" and not all(stream.punctual for stream in chosen):
-        # Which items are late is known only on a straight path, as the ports of sources always are.
+        # Which items are late is known only on a straight path, and `streams[0]`, a source, always is one.
         chosen = [next((stream for stream in chosen if stream.straight), streams[0])]
     leads = draw(_leads(chosen, "left" if kind == "tag" else "in"))
     if kind == "tag":  # the only kind with two input ports
         leads += draw(_leads(chosen[-1:], "right"))
+    # `number` varies what the node does. `size` is only for a window, and `ordered` for an async step.
     number, size, ordered = draw(st.tuples(st.integers(0, 9), st.sampled_from(_WINDOW_SIZES), st.booleans()))
     vertex = Vertex(name, kind, number, leads, size, ordered)
     return vertex, [_sent_by(vertex, port, chosen) for port in _OUTPUT_PORTS.get(kind, ("out", "error"))]

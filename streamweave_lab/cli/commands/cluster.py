@@ -45,9 +45,7 @@ def status(path: str, name: str | None, as_json: bool) -> None:
             raise StateError(f"{path} is a folder, which cannot keep the state of several workers")
         log = ShardLog(store, _choose_graph(store.graphs(), name, repr(store)))
         run_record = log.record()  # about the run as a whole; None if it never ran on several shards
-        waiting_items = (
-            log.waiting()
-        )  # for each shard, the items that others have sent it and that it has not taken yet
+        waiting_items = log.waiting()  # by shard: how many items others have sent it that it has not taken yet
         shards = [_shard_facts(log, shard, waiting_items.get(shard.shard, 0)) for shard in log.shards()]
     if as_json:
         run_facts = {} if run_record is None else asdict(run_record)
@@ -77,7 +75,7 @@ def _choose_graph(stored_names: tuple[str, ...], name: str | None, path: str) ->
     """Return the graph to show: the one called `name`, or the only one that has shards. Raises: StateError.
 
     The store has the checkpoints of each shard under a name such as "plant.shard-3", from which `graph_in` takes
-    "plant".
+    "plant". `path` names the store in messages.
     """
     from streamweave_lab.cluster.plan.shard_graph import graph_in
 
@@ -94,7 +92,7 @@ def _choose_graph(stored_names: tuple[str, ...], name: str | None, path: str) ->
 def _shard_facts(log: ShardLog, shard: ShardRecord, waiting: int) -> dict[str, Any]:
     """Return what is known of a shard, with the position of each source at its last commit."""
     facts: dict[str, Any] = asdict(shard) | {
-        "state": "at work" if shard.last_status is None else "ended",  # a shard writes its last Status when it ends
+        "state": "at work" if shard.last_status is None else "ended",  # a shard saves its status only at its end
         "waiting": waiting,
         "positions": {},
     }
@@ -102,7 +100,7 @@ def _shard_facts(log: ShardLog, shard: ShardRecord, waiting: int) -> dict[str, A
     try:
         facts["positions"] = log.positions(shard)
     except StateError:
-        facts["state"] = "damaged"  # `checkpoints verify` says more
+        facts["state"] = "damaged"  # the command `checkpoints verify` says more
     return facts
 
 

@@ -26,7 +26,7 @@ FORM_BY_SUFFIX = {".svg": "svg", ".mmd": "mermaid", ".mermaid": "mermaid", ".txt
     "-o", "--output", type=click.Path(path_type=Path), metavar="FILE", help="Write to this file: .svg, .mmd or .txt."
 )
 def draw(spec: str, file: Path | None, config_class: str | None, form: str | None, output: Path | None) -> None:
-    """Draw a graph."""  # `--help` shows the text above
+    """Draw a graph."""  # `--help` shows the `help=` above instead
     from streamweave_lab.cli.load_graph import load
     from streamweave_lab.config.sources import parse_file
 

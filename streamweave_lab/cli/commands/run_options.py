@@ -1,13 +1,14 @@
 """The options of `streamweave-lab run`, and the checks that they fit together. `validate` has the same options.
 
 The functions here get `options`: the values that click has parsed, by their Python names, such as "checkpoint_every".
+The options --serve (`address_option`), --verify and --on-term are defined in `cli/options.py`.
 """
 
 from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -21,10 +22,6 @@ from streamweave_lab.cli.options import (
     verify_option,
 )
 from streamweave_lab.errors import ConfigError
-
-if TYPE_CHECKING:
-    pass
-
 
 _OPTIONS = (
     click.option(
@@ -185,7 +182,7 @@ def _check_workers(options: dict[str, Any]) -> None:
 
 
 def record_argument(options: dict[str, Any]) -> bool | str:
-    """Return `record=` of `Graph.start` for --record: True by default, False for off, or a size."""
+    """Convert --record to the argument `record` of `Graph.start`: True by default, False for off, or a size."""
     given: str | None = options["record"]
     if given is None:
         return True
@@ -194,14 +191,14 @@ def record_argument(options: dict[str, Any]) -> bool | str:
     from streamweave_lab.engine.events.recording import record_bytes
 
     try:
-        record_bytes(given)
+        record_bytes(given)  # only to check the size
     except ValueError as error:
         raise click.UsageError(str(error).replace("record= needs False", "--record needs off")) from None
     return given
 
 
 def _set_log(log: str) -> None:
-    """Check --log and put it into STREAMWEAVE_LOG. A later reload then sees that the log's settings are overridden."""
+    """Check --log, and put it into STREAMWEAVE_LOG, so that a reload can see that it overrides the configuration."""
     from streamweave_lab.ops.logs.settings import VARIABLE, parse_settings
 
     try:

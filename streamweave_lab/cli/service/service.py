@@ -53,7 +53,7 @@ LAST_ROWS_SECONDS = 1.0
 """How much longer it stays if it has sent tables: clients ask for the last rows only after they have seen the end."""
 
 _PRINTED_PREFIXES = ("config.", "server.", "tls.", "token.", "scheduler.", "shard.", "worker.", "savepoint.")
-"""Events whose names begin like this are printed."""
+"""Events whose names begin like this are printed, unless a signal has caused them."""
 _ALWAYS_PRINTED = (
     "checkpoint.failed",
     "record.failed",
@@ -65,7 +65,7 @@ _ALWAYS_PRINTED = (
     "node.hanging",
     "node.continued",
 )
-"""These are printed even if a signal has caused them."""
+"""These events are printed too, even if a signal has caused them."""
 _MESSAGE_PREFIXES = {"config.rejected": "configuration refused: ", "config.differs": "warning: "}
 """The words to print before the message of an event, where the message alone would be unclear."""
 
@@ -84,6 +84,7 @@ class Headless:
     allow_changed: bool = False
     """Whether to resume even if the graph has other nodes than the checkpoint."""
     serving: Serving | None = None
+    """Where and how to serve the run over HTTP; None for no server."""
     drain_timeout: float = DRAIN_SECONDS
     """How many seconds a drain or suspend may take after a signal."""
     history: Path | None = None
@@ -124,7 +125,7 @@ class Headless:
         say = partial(_say, console)
         keep_exit_code()  # otherwise the engine may set the exit code of the process itself
         if self.serving is not None:
-            self.serving.check(self.graph.name)
+            self.serving.check(self.graph.name)  # raises now, before the run starts, if it cannot be served
         with _printing_events(self.graph.name, say, prints_start=bool(self.resume)):
             # `acting` names the author in the run's events. `starting` asks systemd for time while state is restored.
             with acting("cli"), starting():
@@ -141,16 +142,17 @@ class Headless:
             # handled until last, so that a second Ctrl-C after a quick drain does not cut off the clients.
             with handle_signals(run, self.drain_timeout, say, self.verify, self.on_term):
                 async with self._optional_services(run), self._served(run):
-                    with notifying(run):
-                        await watch(run, run.execution.over(), progress_view(console))
+                    with notifying(run):  # keeps systemd informed
+                        await watch(run, run.execution.over(), progress_view(console))  # shows progress until the end
         return run
 
     async def _run_on_workers(self, console: Console) -> ClusterRun:
+        """Do what `run_here` does, for a graph that runs on worker processes."""
         from streamweave_lab.cluster.start import start_on_workers
 
         say = partial(_say, console)
         if self.serving is not None:
-            self.serving.check(self.graph.name)
+            self.serving.check(self.graph.name)  # raises now, before the run starts, if it cannot be served
         with _printing_events(self.graph.name, say, prints_start=True):
             with acting("cli"):
                 run = start_on_workers(
@@ -186,7 +188,7 @@ class Headless:
         if not isinstance(self.resume, str):
             # Do not wait long for the store here: the run itself waits for it, or reports what is wrong.
             with suppress(StateError), impatiently():
-                note_command(self.store, graph, None)
+                note_command(self.store, graph, name=None)  # this start names no savepoint
             return self.resume
         name = self.resume
         if has_gone_back(self.store, graph, name):
@@ -194,7 +196,7 @@ class Headless:
                 f"{graph}: an earlier start went back to savepoint {name!r}, so this one continues from the newest "
                 f"checkpoint; to go back again, first start once without --resume"
             )
-            return True
+            return True  # the newest checkpoint
         note_command(self.store, graph, name)
         return name
 
@@ -203,7 +205,8 @@ class Headless:
         """Turn on the optional services of the run. If that or the block fails, stop the run."""
         try:
             if self.drain_warning:
-                event_adder(run)("run.drains_on_term", self.drain_warning, level="warning")
+                add_event = event_adder(run)
+                add_event("run.drains_on_term", self.drain_warning, level="warning")
             if self.history is not None:
                 run.keep_history(self.history)
             if self.watch_config:
@@ -241,12 +244,13 @@ def run_headless(
 
 
 def _say(console: Console, sentence: str) -> None:
+    """Print a sentence, with the Python arguments that it names replaced by the options of the command."""
     console.print(printable(as_cli_options(sentence)), highlight=False, markup=False, soft_wrap=True)
 
 
 @contextmanager
 def _printing_events(name: str, say: Callable[[str], None], *, prints_start: bool) -> Iterator[None]:
-    """Print the important events of the run `name` during the block. With `prints_start`, its start is one."""
+    """Print the important events of the run `name` during the block. With `prints_start`, also its start."""
 
     def observer(run: str, event: EventStatus, _at: float) -> None:
         if run == name and event.event == "run.started" and prints_start:

@@ -54,6 +54,7 @@ class Spelling(NamedTuple):
     prefer_point: bool = True
     """Whether 1.234 has a decimal point if nothing proves it."""
     day_first: bool | None = None
+    """Whether 01/02/2024 is in February."""
 
     @property
     def absent(self) -> frozenset[str]:
@@ -61,7 +62,7 @@ class Spelling(NamedTuple):
         return cell_values.MISSING if self.missing is None else frozenset({"", *self.missing})
 
     def problem(self, types: Any) -> str | None:
-        """Return what is wrong with these options of a source."""
+        """Return what is wrong with these options of a source, if anything. `types` is its option of that name."""
         missing = () if self.missing is None else self.missing
         if isinstance(missing, str) or not all(isinstance(text, str) for text in missing):
             return f"missing must be a list of texts, not {missing!r}"
@@ -96,18 +97,21 @@ class Column:
         """Whether the items are pydantic models, which validate their fields themselves."""
         self._keeps_codes = self.is_guessed and Use.CALCULATED not in use
         """Whether a cell such as the postal code 01067 is refused, instead of losing its zero as a number."""
+        # `field.kind` is the full annotation. "Constrained" means `Annotated`, as with a minimum.
         self.kind, self.is_optional, self._is_constrained = bare(field.kind)
         self._is_text = self.kind in (str, Any, bytes, bytearray)
         self._is_unchanged = self.kind in (str, Any) and not (self.is_optional or self._is_constrained)
+        """Whether each cell is its own value."""
         self._choices = {} if self._is_text or self.kind in SIMPLE else _choices(self.kind)
         """The members of an Enum or a Literal, by their text."""
-        # NA is also Namibia, so text is only missing if it is empty or the user says so.
+        # NA is also Namibia. So in a column of text, a cell is missing only if it is empty or the user says so.
         self._missing_texts = frozenset({""}) if self._is_text and spelling.missing is None else spelling.absent
         self.read: Callable[[str], Any] = self._read
         """Returns the value of one cell. It is an attribute so that a cached cell costs no Python call."""
         if self.kind in SIMPLE or self._choices:  # rows must not share a value that can change, such as a list
             self._enable_cache()
-        # Replacing these by null takes time, so `_numbers_via_json` does it only after it has failed without.
+        # `_numbers_via_json` can replace empty cells and words such as NA by null. That takes time, so these flags
+        # turn it on only when it is needed.
         self._expects_empty_cells = False
         self._expects_missing_words = spelling.missing is not None
         self._array_decoder = None
@@ -154,9 +158,8 @@ class Column:
         has_white_space = spelling.missing and len(f"[{text}]".split()) > 1
         if has_white_space:  # " -999" may stand for a missing value, and has not been replaced
             return None
-        if (
-            self._expects_empty_cells and not self._expects_missing_words
-        ):  # twice, because neighbouring gaps share a comma
+        if self._expects_empty_cells and not self._expects_missing_words:
+            # Replace twice, because neighbouring empty cells share a comma.
             text = f",{text},".replace(",,", ",null,").replace(",,", ",null,")[1:-1]
         try:
             numbers: list[Any] = self._array_decoder.decode(f"[{text}]")
@@ -166,7 +169,7 @@ class Column:
                 self._expects_missing_words = True
             self._expects_empty_cells = True
             return None
-        return numbers if len(numbers) == len(cells) else None  # a cell such as "1,2" has given two
+        return numbers if len(numbers) == len(cells) else None  # a cell such as "1,2" gives two numbers
 
     def _read(self, cell: str) -> Any:
         if self._choices and cell in self._choices and cell not in (self.spelling.missing or ()):
@@ -208,7 +211,7 @@ class Column:
 
     def _validated(self, value: Any) -> Any:
         """Convert a value to the field's full annotation, and check its constraints."""
-        if self._is_model:
+        if self._is_model:  # pydantic does this later
             return value
         try:
             return msgspec.convert(value, self.field.kind, strict=False)
@@ -218,7 +221,10 @@ class Column:
             raise ValueError(f"does not fit: {error}") from None
 
     def _from_json(self, text: str, otherwise: Any = None) -> Any:
-        """Read a value as JSONLines would. A model gets `otherwise` if that fails, because it judges for itself."""
+        """Read a value as the source JSONLines would.
+
+        If that fails, the field of a pydantic model gets `otherwise`, because the model validates it later.
+        """
         try:
             return self._json_rows.item(f'{{"cell":{text}}}')["cell"]
         except (ValueError, TypeError) as error:
@@ -228,11 +234,13 @@ class Column:
 
     @cached_property
     def _json_rows(self) -> JSONRows:
-        # The cell is read as the only field of a TypedDict, in which bytes are text, as the sink CSVFile writes them.
+        """The decoder for `_from_json`. It reads a cell as the only field of a TypedDict."""
+        # In a TypedDict, bytes are read from plain text, which is how the sink CSVFile writes them.
         make_typed_dict: Any = TypedDict
         return JSONRows(make_typed_dict("Cell", {"cell": self.field.kind}), added={})
 
     def _moment(self, text: str, *, is_exact: bool) -> date:
+        """Read a date or a datetime. An `Exact` cell in ISO 8601 ignores the file's date format."""
         date_format = None if is_exact and cell_values.is_iso(text) else self.spelling.date_format
         moment = cell_values.read_moment(text, date_format, self.spelling.day_first)
         if self.kind is datetime:
@@ -242,15 +250,16 @@ class Column:
         return moment.date()
 
     def _number(self, text: str, decimal: str | None) -> Any:
+        """Read a number. `decimal` is its decimal mark, or None if that is not known."""
         kind = self.kind
-        # The middle condition is a quick test that spares most cells the pattern of `is_code`.
+        # `is_code` finds digits such as a postal code. The middle condition spares most cells its regular expression.
         if (
             self._keeps_codes
             and (text[0] in "0+" or (kind is int and not text.isdecimal()))
             and cell_values.is_code(text)
         ):
             raise ValueError("would lose characters as a number")
-        plain = cell_values.plain_number(text, decimal, prefer_point=self.spelling.prefer_point)
+        plain = cell_values.plain_number(text, decimal, prefer_point=self.spelling.prefer_point)  # as Python writes it
         if decimal is None and "," in text and "," in cell_values.decimal_marks([text]):
             self._on_comma()
         if kind is Decimal:
@@ -325,6 +334,7 @@ def _choices(kind: Any) -> dict[str, Any]:
 
 @lru_cache(maxsize=256)
 def _is_structured(kind: type) -> bool:
+    """Return whether a class is a collection, a dataclass, a msgspec Struct or a pydantic model."""
     if issubclass(kind, str | bytes):
         return False
     attributes = ("__dataclass_fields__", "__struct_fields__", "model_fields")

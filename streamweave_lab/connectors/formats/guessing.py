@@ -36,9 +36,9 @@ _FAMILY = {"int": "number", "float": "number", "date": "time", "datetime": "time
 _PLACEHOLDER = re.compile(r"#[A-Z_ÄÜ/0.]+[!?]?|Err:\d+|[-–—?.*#]+|n\.?/?a\.?|null|none|nil|error|err", re.IGNORECASE)
 """What spreadsheets and people write where they have no value."""
 _ONE_STRAY_IN = 20
-"""How rare other texts must be among the values of a column that the graph does not name, to count as mistakes."""
+"""How rare other texts must be among the values of a column that may stay text, to count as mistakes."""
 _MIN_WORDS = 3
-"""A column that the graph calculates with needs this many words to count as text. With fewer it stays undecided."""
+"""A column that the graph calculates with needs this many cells to count as text. With fewer it stays undecided."""
 
 
 def guess_kind(texts: set[str], spelling: Spelling, use: Use = Use.NONE) -> str:
@@ -49,10 +49,12 @@ def guess_kind(texts: set[str], spelling: Spelling, use: Use = Use.NONE) -> str:
         has_clock = date_format == cell_values.EXCEL or any(code in date_format for code in ("%H", "%I", "%X", "%c"))
         return "datetime" if has_clock else "date"
     shapes = cell_values.number_shapes(texts)  # "23.5" and "47.9" both become "11.1", which leaves few to check
+    # A "code" is a number such as 01067 that would lose characters if it were converted.
     if all(map(cell_values.is_number, shapes)) and (Use.CALCULATED in use or not any(map(cell_values.is_code, shapes))):
         return "int" if all(text.strip("+-−()").isdecimal() for text in shapes) else "float"
     if all(map(cell_values.is_date, texts)):
         return "datetime" if any(":" in text for text in texts) else "date"
+    # Further words, such as "yes", count only if the graph takes the column as true or false.
     truths = cell_values.TRUTH if Use.TRUTH in use else ("true", "false")
     return "bool" if all(text.lower() in truths for text in texts) else "str"
 
@@ -81,7 +83,7 @@ def guess_among_strays(counts: Mapping[str, int], spelling: Spelling, use: Use) 
         families[family][text] = count
         if not family:
             words += count
-        if words > max_strays:
+        if words > max_strays:  # a column of text
             return "" if is_calculated and total < _MIN_WORDS else "str"
     main_family = max((each for family, each in families.items() if family), key=Counter.total, default=None)
     if main_family is None:
@@ -94,7 +96,8 @@ def guess_among_strays(counts: Mapping[str, int], spelling: Spelling, use: Use) 
         return "str"
     kind = guess_kind(set(main_family), spelling, use)
     strays = (text for each in families.values() if each is not main_family for text in each)
-    are_codes = kind == "int" and any(character.isdigit() for text in strays for character in text)  # 12, 13, 14A
+    # Whole numbers among strays with digits are codes, such as the house numbers 12, 13 and 14A.
+    are_codes = kind == "int" and any(character.isdigit() for text in strays for character in text)
     return "str" if are_codes and not is_calculated else kind
 
 
@@ -151,7 +154,7 @@ class UndecidedColumn(Column):
             self._reader_by_kind[kind] = self._new_reader(self.field._replace(kind=KINDS[kind]))
         try:
             return self._reader_by_kind[kind].read(cell)
-        except cell_values.AmbiguousError:
+        except cell_values.AmbiguousError:  # it may be two different numbers or dates, so the user must choose
             raise
         except ValueError:  # such as a note that begins with a date
             return str(cell)

@@ -22,6 +22,7 @@ codecs.register_error(_KEEP_INVALID, lambda error: ("\udcff", getattr(error, "en
 
 def is_supported(encoding: str) -> bool:
     """Return whether lines can be found in this encoding. Raises: LookupError if it is unknown."""
+    # Either it encodes a newline and a letter as ASCII does, or it is wide.
     return "a\na".encode(encoding)[-2:] == b"\na" or codecs.lookup(encoding).name.startswith(("utf-16", "utf-32"))
 
 
@@ -47,7 +48,7 @@ class LineFormat:
         text = cls(encoding)._wide_to_utf8(sample)
         if b"\r" not in text:
             return cls(encoding)
-        outside_quotes = b"".join(text.split(b'"')[::2])
+        outside_quotes = b"".join(text.split(b'"')[::2])  # a line break in a quoted cell says nothing about line ends
         if not complete:
             # The sample may end inside a character, or between the two characters of "\r\n".
             cut_character = "\udcff".encode(errors="surrogatepass")
@@ -89,7 +90,7 @@ def _exact_encoding(sample: bytes, given: str | None) -> str:
     encoding = given or (with_mark[0] if with_mark else detect_encoding(sample))
     name = codecs.lookup(encoding).name
     if name in ("utf-16", "utf-32"):
-        is_big_endian = f"{name}-be" in with_mark or sample.startswith(b"\0")
+        is_big_endian = f"{name}-be" in with_mark or sample.startswith(b"\0")  # ASCII begins with a zero byte there
         return f"{name}-be" if is_big_endian else f"{name}-le"
     if name in ("utf-8", "utf-8-sig"):
         return "utf-8"

@@ -50,7 +50,7 @@ BOOKKEEPING = {
 """The columns of the tables that both databases get."""
 
 _SIMPLE_TYPES = PLAIN_TYPES | {bytes, date, datetime, Decimal, UUID}
-"""The types for which `rows` may try a conversion that `row` then repeats. An iterator would be used up."""
+"""The types that `rows` accepts. If it gives up, `row` converts the values again, so none may be an iterator."""
 
 
 class TableSink(Protocol):
@@ -66,7 +66,7 @@ class TableSink(Protocol):
         """Report an event."""
 
     def _has_savepoints(self) -> bool:
-        """Return whether a journal must forget nothing."""
+        """Return whether there are savepoints to go back to, so that a journal must forget nothing."""
 
 
 def rows_message(database: object, table: str) -> str:
@@ -76,14 +76,15 @@ def rows_message(database: object, table: str) -> str:
 
 
 class TableDestination(ABC, Generic[D]):
-    """A table as a `Destination`. A row has the values of the columns, and the layout has their names and types.
+    """A table as a `Destination`. A row has the values of the columns, and a "layout" has their names and SQL types.
 
     `name` is the same for all spellings of the table's name. Methods that take `db` work in its open transaction.
+    `may_go_back` says whether the run may be rolled back to a savepoint.
     """
 
     def __init__(self, sink: TableSink, database: object, name: str, *, may_go_back: bool) -> None:
         self._keeps_journal = may_go_back and not sink.key
-        """Whether `write` keeps a journal. With a key, repeated rows replace themselves, so none must be deleted."""
+        """Whether `write` keeps a journal. With a key, repeated rows replace themselves, so none need be deleted."""
         self.sink = sink
         self._database = database
         """The path or server, for messages."""
@@ -132,16 +133,17 @@ class TableDestination(ABC, Generic[D]):
             return None
 
     def _cells(self, values: Sequence[Any]) -> Sequence[Any]:
+        """Return the values as plain data. `PLAIN_TYPES` (None, bool, int, float and str) need no conversion."""
         if PLAIN_TYPES.issuperset(map(type, values)):
             return values
         return [value if type(value) in PLAIN_TYPES else self._cell(value) for value in values]
 
     def item(self, row: Row) -> Any:
-        """Return the values by column."""
+        """Return a row as a dict by column."""
         return dict(zip(self.types or (), row, strict=True))
 
     def layout(self, pending: Pending) -> dict[str, str] | None:
-        """Return the columns."""
+        """Return the columns and their types, which a checkpoint saves with the pending rows."""
         return self.types
 
     def restore(self, pending: Pending) -> None:
@@ -169,7 +171,7 @@ class TableDestination(ABC, Generic[D]):
         self.check_mode(db)
         if self.sink.mode == "append":
             return
-        # This comes first, because it waits for a worker that is writing rows.
+        # Stop the earlier writers before rows are deleted, because this UPDATE waits for one that is still writing.
         if commits := self._bookkeeping(db, COMMITS):
             db.execute(f"UPDATE {commits} SET outdated = 1 WHERE sink = ? AND writer <> ?", (self._identity, writer))
         if self.sink.mode != "replace":
@@ -182,7 +184,7 @@ class TableDestination(ABC, Generic[D]):
     def replacement(self, db: D, mark: Mapping[str, Any] | None = None) -> dict[str, str]:
         """Return {"replaced": token} for the last time that mode="replace" has emptied the table, or {}.
 
-        A run outside a cluster saves this in its state, the `mark`. If that has another token, warn of the lost rows.
+        A run outside a cluster saves this in its state, the `mark`. Warn of lost rows if `mark` has another token.
         """
         table = self._bookkeeping(db, REPLACED, rights="SELECT")
         row = db.execute(f"SELECT token FROM {table} WHERE name = ?", (self._name,)).fetchone() if table else None
@@ -245,6 +247,7 @@ class TableDestination(ABC, Generic[D]):
             return self._write_in(db, pending)
 
     def _write_in(self, db: D, pending: Pending) -> Written:
+        """Do what `write` does, in the open transaction of `db`."""
         writer = pending.writer
         commits = self._commits_of(db, writer)
         # This locks the writer's entry, so two workers with the same checkpoint take turns.
@@ -255,8 +258,8 @@ class TableDestination(ABC, Generic[D]):
         query = f"SELECT written, refused, outdated FROM {commits} WHERE writer = ?"
         count, errors, outdated = db.execute(query, (writer,)).fetchone()
         if outdated:
-            raise begun_anew(self.sink, self.where)
-        if count is None and not pending.begun:
+            raise begun_anew(self.sink, self.where)  # another run has taken over the table
+        if count is None and not pending.begun:  # neither the database nor the checkpoint knows of an earlier write
             self.begin(db, writer)
         count = count or 0
         numbers = range(pending.first, pending.end)
@@ -295,7 +298,7 @@ class TableDestination(ABC, Generic[D]):
             for pending in saved:
                 if counts.get(pending.writer, 0) < pending.end and pending.rows:
                     refused += self._write_missing(db, pending)
-            later_writers = given_up.later([*counts, *journaled_writers])
+            later_writers = given_up.later([*counts, *journaled_writers])  # those that began after the savepoint
             rows_to_keep = saved_counts | dict.fromkeys(later_writers, 0)
             for writer, end in rows_to_keep.items():
                 # Stop the writer first, because this waits for a worker that was thought dead and is still writing.
@@ -311,7 +314,7 @@ class TableDestination(ABC, Generic[D]):
     def _write_missing(self, db: D, pending: Pending) -> list[Any]:
         """Write rows that a crash has left in a checkpoint. Return the refused items, each with the reason."""
         self.restore(pending)
-        refused = self._write_in(db, pending._replace(begun=True)).refused
+        refused = self._write_in(db, pending._replace(begun=True)).refused  # `begun`: do not apply `mode` again
         return [[self.item(row), str(refused[number])] for number, row in pending.since(0) if number in refused]
 
     def missing_rows_warnings(self, rows: int) -> list[str]:

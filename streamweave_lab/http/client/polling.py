@@ -27,7 +27,7 @@ from streamweave_lab.status.ending import ENDED
 WATCHED_SECONDS = 0.25
 """Seconds between two requests while somebody watches the Status."""
 UNWATCHED_SECONDS = 0.8
-"""Seconds between two requests otherwise. It is below 1 s, for which `streamweave-lab run` serves an ended run."""
+"""Seconds between two requests otherwise. `streamweave-lab run` serves an ended run for 1 s, so this must be less."""
 OFTEN_SECONDS = 0.5
 """A caller that reads the Status at least this often is watching it. A visible console does, a hidden one does not."""
 WATCHING_LASTS_SECONDS = 1.0
@@ -213,7 +213,7 @@ class StatusPoller:
         try:
             await self.refresh()
         except BusyError as error:
-            return error.seconds
+            return error.seconds  # the server has too many requests, and says how long to wait
         except (RemoteError, RefusedRequest) as error:
             return self._record_failure(str(error))
         except Exception as error:  # an unexpected error must be shown, not look like silence
@@ -239,6 +239,7 @@ class StatusPoller:
         """Make `status` the latest, and notify observers. Raises: UnreachableError if it is that of another graph."""
         before = self._last
         is_restarted = status.graph == before.graph and status.started_at != before.started_at
+        # A restart of the same graph may bring other nodes. Any other change of shape means another graph.
         if not is_restarted and _graph_shape(status) != _graph_shape(before):
             raise UnreachableError(
                 f"another graph runs at {self._source.url} now, {status.graph!r} of "

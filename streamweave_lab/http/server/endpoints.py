@@ -62,10 +62,11 @@ class Api:
         self.past_lock = asyncio.Lock()
         # A lambda, because `run` may be a weak proxy, and its bound method would keep the run itself in memory.
         self.registry: CollectorRegistry = prometheus.registry(lambda: run.status())
-        self.operations = Operations(run, limits.running)
+        self.operations = Operations(run, limits.running)  # so many operations of one verb may run at once
         self.feed = EventFeed(run)
         self.table_threads = TableThreads()
         self.wrong_tokens = RateLimiter(limits.wrong_tokens, limits.wrong_burst)
+        """Limits how often one address may try a wrong token."""
         self.openapi = b""
         """The OpenAPI page as JSON; `routes.application` sets it."""
         self.stream_seconds = inf
@@ -115,7 +116,7 @@ async def live(api: Api, request: Request) -> Response:
     """GET /live: 503 if the run's event loop has been blocked for so long that a restart would help."""
     status = api.run.status()
     silent_seconds = max(0.0, SYSTEM_CLOCK.now() - api.run.heartbeat())
-    verdict = health.live(status, silent_seconds, api.limits.silent)
+    verdict = health.live(status, silent_seconds, api.limits.silent)  # the last is the longest silence allowed
     checks = [_Check("event loop", verdict.ok, f"last heartbeat {silent_seconds:.1f} s ago")]
     return _probe_response("live", verdict, status, request, checks)
 
@@ -126,7 +127,7 @@ async def ready(api: Api, request: Request) -> Response:
     verdict = _hide_private_reasons(health.ready(status), status, api, request)
     stalled_seconds = status.loop.stalled_seconds
     flow = health.flow(status)  # whether items can move
-    has_quorum = status.cluster is None or status.cluster.quorum_healthy
+    has_quorum = status.cluster is None or status.cluster.quorum_healthy  # more than half of the shards work
 
     if status.state != "running":
         run_check = _Check("run", ok=False, detail=f"it is {status.state}")
@@ -168,6 +169,7 @@ def _hide_private_reasons(verdict: health.Health, status: Status, api: Api, requ
 def _probe_response(
     ok_word: str, verdict: health.Health, status: Status, request: Request, checks: list[_Check]
 ) -> Response:
+    """Return the answer to a probe. Its status is `ok_word`, such as "ready", or "not ready"."""
     body: dict[str, Any] = {
         "status": ok_word if verdict.ok else f"not {ok_word}",
         "reasons": list(verdict.reasons),
@@ -266,7 +268,7 @@ async def plan(api: Api, request: Request) -> Response:
     """GET /plan: the changes that a reload of the configuration would make."""
     with acting("http", request_id=request_id(request)):  # tells the run who asks
         try:
-            future = api.run.ask("plan")
+            future = api.run.ask("plan")  # is answered on the run's loop
             return _json_response(await asyncio.wait_for(asyncio.wrap_future(future), LOOP_SECONDS))
         except TimeoutError:
             detail = f"the run's event loop has not answered for {LOOP_SECONDS:g} s; see GET /ready?verbose"
@@ -285,7 +287,7 @@ async def config(api: Api, _: Request) -> Response:
 
 async def form(api: Api, _: Request) -> Response:
     """GET /config/form: the type, limits and value of each setting."""
-    in_force = getattr(api.run, "config", None)
+    in_force = getattr(api.run, "config", None)  # not every kind of run has `config`, `history` and `graph`
     return _json_response(Form() if in_force is None else form_of(in_force))
 
 
@@ -310,7 +312,7 @@ async def operations(api: Api, _: Request) -> Response:
     documents = []
     for each in api.operations:
         document = each.document(status)
-        if each.verb == "tap":  # its result is sample items, and no probe would be answered while many are encoded
+        if each.verb == "tap":  # its result is sample items; encoding many of those would hold up the probes
             document["result"] = None
         documents.append(document)
     return _json_response({"operations": documents})
@@ -417,6 +419,7 @@ def _wait_seconds(request: Request) -> float:
 
 
 def _idempotency_key(request: Request) -> str | None:
+    """Return the key by which a repeated request is recognised, if the client sent one. Raises: Problem 422."""
     key = request.headers.get("idempotency-key")
     if key is not None and _IDEMPOTENCY_KEY.fullmatch(key) is None:
         raise Problem(422, "invalid", "Idempotency-Key must be 1 to 255 visible ASCII characters, such as a UUID")

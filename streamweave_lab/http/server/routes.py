@@ -4,7 +4,8 @@ Each row of `TABLE` has a path, its handler, and the texts and types that descri
 what the rows of one kind share:
 
 - probes are the health checks for an orchestrator; like the metrics, they need no token;
-- questions look inside one node, and the table endpoints send a node's rows;
+- questions are read-only requests about the inside of one node, each defined by a class in `QUESTIONS`;
+- table endpoints send the rows that a node has collected;
 - verbs are the commands, such as drain. Each POST begins an "operation", which the client can poll until it has ended.
 """
 
@@ -89,6 +90,7 @@ class Endpoint:
     result: Any = None
     """The type of the answer's body."""
     media: tuple[str, ...] = ("application/json",)
+    """The content types of the answer."""
     open: bool = False
     """Whether the endpoint needs no token."""
     body: type[Body] | None = None
@@ -150,7 +152,7 @@ def _get_row(path: str, answer: Answer, summary: str, description: str, result: 
 def _question_row(kind: type[Question[Any]]) -> Endpoint:
     """Return the row for a class of questions. Its docstring gives the texts, and its fields the parameters."""
     summary, _, description = inspect.cleandoc(kind.__doc__ or "").partition("\n")
-    schemas = adapter(kind).json_schema()["properties"]
+    schemas = adapter(kind).json_schema()["properties"]  # pydantic's schema of each field
     parameters = tuple(
         NODE if name == "node" else Parameter(name, "query", f"See `{name}` in the description.", schema)
         for name, schema in schemas.items()
@@ -173,7 +175,10 @@ def _table_row(path: str, answer: Answer, summary: str, description: str) -> End
 
 
 def _verb_row(verb: Verb, body: type[Body], summary: str, result: Any, *problems: int) -> Endpoint:
-    """Return the row of POST /`verb`. `result` is the type of the report that the finished operation carries."""
+    """Return the row of POST /`verb`. `result` is the type of the report that the finished operation carries.
+
+    `problems` are error statuses besides those of every verb.
+    """
     statuses = {200: "The operation ended within `wait`.", 202: "The operation has begun and continues."}
     description = (
         "Answers with the operation, and with its address in `Location`. With `wait`, answers when it has ended. "
@@ -270,7 +275,7 @@ def application(api: Api, hosts: frozenset[str], *, exposed: bool) -> Starlette:
     """Return the application that serves `api.run`.
 
     Requests must name one of `hosts` in their Host header ("*": any). If the server is `exposed` to other machines,
-    probes may name any host, because they are sent to an address.
+    probes may name any host, because an orchestrator sends them to an IP address.
 
     The application waits for the run's loop only if a client asks for that; every other answer is made at once.
     """
@@ -279,6 +284,7 @@ def application(api: Api, hosts: frozenset[str], *, exposed: bool) -> Starlette:
     api.openapi = to_json(document | {"info": info})
     app = Starlette(
         routes=[Route(each.path, _guarded_handler(api, each), methods=[each.method]) for each in TABLE],
+        # Guard checks each request against the hosts and the limits, before any handler sees it.
         middleware=[Middleware(Guard, hosts=hosts, limits=api.limits, exposed=exposed)],
         exception_handlers={Problem: _on_problem, HTTPException: _on_no_route},
     )
@@ -348,7 +354,7 @@ def _description() -> dict[str, Any]:
     return {
         "openapi": "3.1.0",
         "info": {
-            "title": "",
+            "title": "",  # `application` fills it in
             "version": VERSION,
             "description": "Probes, metrics and controls of one run. Times are in seconds, sizes in items or bytes. "
             "Every answer has the id of the request in X-Request-ID; clients may choose it.",

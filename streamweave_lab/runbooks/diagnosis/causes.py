@@ -13,15 +13,15 @@ from streamweave_lab.runbooks.catalog import NOTEBOOK_OF
 
 
 class Cause(StrEnum):
-    """A cause of trouble. A member is written as its text, followed by the name of its procedure.
+    """A cause of trouble. Each member is defined by its text and its `fault`, the name of its procedure.
 
     A cause that can bring about another stands before it, so the first of several is the root cause.
     """
 
     fault: str
-    """Its heading in docs/failures.md, as `streamweave-lab runbook` takes it; empty if there is nothing to do."""
+    """The heading of its procedure in docs/failures.md, as `streamweave-lab runbook` takes it; empty if none."""
     runbook: str
-    """The notebook of that fault."""
+    """The notebook of that procedure."""
 
     def __new__(cls, name: str, fault: str = "") -> Self:
         """Make a member whose value is only the text `name`, and look up the notebook for `fault`."""

@@ -3,7 +3,8 @@
 All I/O of a diagnosis is here, and it only reads. Each step returns a copy of the `Observations` with more facts. The
 HTTP address gives the present Status (the document that describes a run) and recent samples of it, called moments. The
 checkpoint store has the record, in which runs keep such samples and how they ended, so it also serves when the service
-is down. A place that cannot be read is noted in the result, as an obstacle or a "doubt".
+is down. A place that cannot be read is noted in the result, as an `obstacle` (the address) or among the `doubts`
+(the store).
 """
 
 from __future__ import annotations
@@ -73,6 +74,7 @@ async def diagnose(
     """
     observed = Observations(SYSTEM_CLOCK.wall(), log=log, patience=patience)
     if url:
+        # Without `ca_file`, True stands for the default certificates.
         observed = await _with_address(observed, client.address(url), token_file, client.trusted(ca_file or True))
     if store:
         graph_name = graph or (observed.status.graph if observed.status else None)
@@ -87,7 +89,7 @@ async def diagnose(
 async def _with_address(observed: Observations, url: str, token_file: Place, trusted: client.Trusted) -> Observations:
     """Return the observations with the Status and the recent past from `url`, or with the reason why it gave none."""
     try:
-        bearer = client.bearer(None, token_file or None)
+        bearer = client.bearer(None, token_file or None)  # the token from the file, or else from the environment
         status = await read_status(url, bearer, trusted, _ANSWER_SECONDS)
         past = await _fetch_past(HttpClient(url, bearer, trusted))
         if status.ended_at is None and (not past or status.uptime < observed.patience):
@@ -132,11 +134,12 @@ def with_store(observed: Observations, place: str, graph: str | None) -> Observa
         return replace(observed, doubts=(*observed.doubts, doubt))
     past = recent_past_in(record).runs
     observed = _note_as_read(observed, f"the record in {record.where}: {_describe_history(past)}")
-    # The process that answers has the same earlier runs, and more of its own last minutes.
+    # Prefer the past from the address: it has the same earlier runs, and more of the last minutes.
     observed = replace(
         observed, past=observed.past or past, recorded_ends=record.ends, doubts=(*observed.doubts, *record.problems)
     )
     with suppress(StateError, OSError), closing(as_store(place, must_exist=True)) as store:
+        # The store is "held" if some process has its lock.
         observed = replace(observed, is_held=holder_of(store, record.graph) is not None)
         if record.ends[-1].how != "running":
             observed = replace(observed, damage=_damage_message(store, record.graph))
@@ -151,7 +154,7 @@ def _mismatch(status: Status, record: Record) -> str:
     if record.graph != status.graph:
         return f"the address has the graph {status.graph!r}, and {record.where} has {record.graph!r}"
     if status.started_at is None or status.uptime < BEHIND_SECONDS or record.problems:
-        return ""  # the run may be too young to be in the record, or its part may be unreadable
+        return ""  # the run may be too young to have written to the record, or its entries may be unreadable
     if any(end.started_at == status.started_at for end in record.ends):
         return ""
     return (
@@ -174,7 +177,7 @@ def _describe_history(runs: tuple[PastRun, ...]) -> str:
     if not runs:
         return "no figures"
     first = (*runs[0].moments, runs[0].last)[0]
-    moments = sum(len(run.moments) + 1 for run in runs)
+    moments = sum(len(run.moments) + 1 for run in runs)  # with the last Status of each
     return f"{how_many(moments, 'moment')} of {how_many(len(runs), 'run')} since {instant(int(first.taken_at))}"
 
 

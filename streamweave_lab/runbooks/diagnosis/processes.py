@@ -2,10 +2,14 @@
 
 They read `Observations.ends`, which has one `RunEnd` for each process, oldest first. The last one has `how="running"`
 if it has not ended. `heard_at` is when a process ended, or else when it last wrote to its record, the history that a
-run keeps in its checkpoint store. A series is a row of processes that ended in the same way; a long one is a loop.
+run keeps in its checkpoint store. A series is consecutive processes that ended alike; a long one is a loop.
 
 `Observations.is_held` says that some process has the store's lock, so it exists even if it does not answer. A Finding
-whose `until` is None is still going on.
+whose `until` is None is still going on. `Observations.status` is None if the service's address gave no Status, and
+`obstacle` then says why; "silence" means that nothing answered.
+
+The imported times come from the recorder. It writes at least every `BEHIND_SECONDS` while something changes, and every
+`IDLE_SECONDS` otherwise. A state that has lasted for `SETTLED_SECONDS` is no part of a loop.
 """
 
 from __future__ import annotations
@@ -31,7 +35,7 @@ _LOOP_ENDS = 3
 _PLANNED_LOOP_ENDS = 6
 """The same if all were suspends or drains. As for that alert, a few of those are only upgrades."""
 _FULL_DISK_BYTES = SPARE_BYTES / 100
-"""With less free space than this, the disk counts as full."""
+"""With less free space than this, the disk counts as full. `SPARE_BYTES` is what the record leaves to checkpoints."""
 _CAUSE_BY_KIND: dict[Kind, Cause] = {
     "killed": Cause.KILLED,
     "node_failed": Cause.NODE_FAILED,
@@ -66,10 +70,11 @@ def _why_down(observed: Observations) -> Iterator[Finding]:
     """Yield why the service is down now."""
     series = _latest_series(observed.ends)
     stays_down = observed.now - (series[-1].heard_at or observed.now) > SETTLED_SECONDS
-    # The alert counts starts, and none has followed the last end. So here a loop needs one end more.
+    # The alert StreamweaveRestarting counts starts, and no start has followed the last end. So a loop of upgrades needs
+    # one end more here.
     is_no_loop = stays_down or (_are_like_upgrades(series) and len(series) <= _PLANNED_LOOP_ENDS)
     if is_no_loop and kind_of(series[-1]) == "planned":
-        series = series[-1:]
+        series = series[-1:]  # report only the last end
     if (finding := _series_finding(series, until=None)) is None:
         return
     if finding.cause in (Cause.KILL_LOOP, Cause.RESTART_LOOP):
@@ -87,7 +92,7 @@ def _access_findings(observed: Observations) -> Iterator[Finding]:
     if observed.store_problem and observed.status is None:
         yield Finding(Cause.STORE_AWAY, (observed.store_problem,))
     last = observed.ends[-1] if observed.is_alive else None
-    if last is not None and last.state == "starting" and observed.live_run is None:
+    if last is not None and last.state == "starting" and observed.live_run is None:  # it has no Status yet
         yield Finding(Cause.STARTING, (f"the run {last}",), since=last.started_at)
     elif observed.obstacle == "token":
         yield Finding(Cause.TOKEN_REFUSED, (observed.address_problem,))
@@ -104,7 +109,7 @@ def _alive_but_no_answer(observed: Observations, last: RunEnd) -> Iterator[Findi
     """
     evidence = (observed.address_problem, f"by its record, the run {last}")
     age = observed.now - (last.heard_at or 0.0)
-    if age > 2 * last.silent_seconds:  # it has missed two writes
+    if age > 2 * last.silent_seconds:  # `silent_seconds` is the time until its next write, so it has missed two
         yield Finding(Cause.FROZEN, evidence, since=last.heard_at)
     elif age < 2 * BEHIND_SECONDS or "no process listens" in observed.address_problem:
         yield Finding(Cause.UNREACHABLE, evidence)
@@ -121,13 +126,15 @@ def _silent_but_alive(observed: Observations, last: RunEnd) -> Iterator[Finding]
 
 
 def _before_this_run(observed: Observations, running: RunEnd) -> Iterator[Finding]:
-    """Yield how the processes before the running one ended. A loop is over when that one has clearly outlived them."""
+    """Yield how the processes before the running one ended. A loop is over once it has clearly outlived them."""
     series = _latest_series(observed.ends[:-1])
     if not series:
         return
+    # The first of a series may have run well for a long time, so its lifetime is left out.
     lifetimes = [(end.heard_at or 0.0) - (end.started_at or 0.0) for end in series[1:]]
     seen_at = observed.now if observed.is_alive else running.heard_at or 0.0
     age = 0.0 if running.started_at is None else seen_at - running.started_at
+    # `patience` is the seconds that a symptom must last to count. Here it is a margin.
     is_looping = bool(lifetimes) and age < min(SETTLED_SECONDS, 2 * max(lifetimes) + observed.patience)
     ended_at = series[-1].heard_at or observed.now
     finding = _series_finding(series, until=None if is_looping else ended_at)

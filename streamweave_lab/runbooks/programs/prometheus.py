@@ -32,20 +32,23 @@ def shortened_rules() -> str:
     """Return the package's rules with short times: alerts wait 2 s, a lag of 2 s counts, and rates cover 5 s."""
     text = re.sub(r"(?m)^( +for:) \w+", r"\1 2s", rules())
     text = re.sub(r"(?m)^ +keep_firing_for: \w+\n", "", text)  # an alert ends as soon as its cause does
-    text = text.replace("offset 10m", "offset 5s")
+    text = text.replace("offset 10m", "offset 5s")  # compare with 5 s ago
     text = re.sub(r"(streamweave_backlog_age_seconds >) \d+", r"\1 2", text)
     return re.sub(r"((?:rate|deriv)\(\w+|streamweave_progress_\w+)\[\d+m\]", r"\1[5s]", text)
 
 
 def write_settings(folder: Path, port: int, scraped_port: int) -> list[str]:
-    """Write the rules and the configuration, and return the options for a Prometheus that starts in `folder`."""
+    """Write the rules and the configuration, and return the options for a Prometheus that starts in `folder`.
+
+    Prometheus listens on `port`, and reads the metrics of the service on `scraped_port`.
+    """
     settings = {
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
         "rule_files": ["rules.yml"],
         "scrape_configs": [{"job_name": "drill", "static_configs": [{"targets": [f"127.0.0.1:{scraped_port}"]}]}],
     }
     (folder / "rules.yml").write_text(shortened_rules(), encoding="utf-8")
-    (folder / "prometheus.yml").write_text(json.dumps(settings), encoding="utf-8")
+    (folder / "prometheus.yml").write_text(json.dumps(settings), encoding="utf-8")  # JSON is valid YAML
     return ["--config.file=prometheus.yml", "--storage.tsdb.path=metrics", f"--web.listen-address=127.0.0.1:{port}"]
 
 

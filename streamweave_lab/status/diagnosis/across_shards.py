@@ -5,7 +5,8 @@ itself, but sees only its own part of each node. When the Statuses of the shards
 again for the whole graph.
 
 A frontier is the event time up to which a node has all its input. A split is one file or partition of a source, and the
-holder is the split that is furthest behind. A standstill is a source whose event time does not advance.
+holder is the split that is furthest behind. A standstill is a source whose event time does not advance. A "part" is the
+status of a node on one shard. `Status.frontier_split` is the split that holds back a whole shard or run, if one does.
 """
 
 from __future__ import annotations
@@ -47,6 +48,7 @@ class Loads:
                     self._loads[node.name][worker] += node.load
                     load_by_worker[worker] += node.load
         self.busiest_loop = min(1.0, max(load_by_worker.values(), default=0.0))
+        """The load of the event loop of the busiest worker."""
 
     def of(self, node: str) -> float | None:
         """Return the load of a node in its busiest place; None if no shard knows it."""
@@ -62,7 +64,7 @@ def diagnosis_of(
     nodes: Sequence[NodeStatus], edges: Sequence[EdgeStatus], shards: Sequence[Status], loads: Loads
 ) -> dict[str, Any]:
     """Return the fields of a Status that diagnose the run. `nodes` and `edges` are the sums over `shards`."""
-    # A bottleneck without an edge before it is a source.
+    # A bottleneck without an edge before it is a source. It is "starved": it knows of more items, and waits for them.
     slow_sources = {each.bottleneck_node for each in shards if each.bottleneck_edge is None}
     node_uses = [
         NodeUse(
@@ -81,7 +83,7 @@ def diagnosis_of(
         )
         for edge in edges
     ]
-    unreachable = {each.name for each in nodes if each.is_away}
+    unreachable = {each.name for each in nodes if each.is_away}  # their server does not answer
     hanging = {each.name for each in nodes if (trouble := trouble_of(each)) and trouble.cause == "hanging item"}
     bottleneck = find_bottleneck(node_uses, edge_uses, loads.busiest_loop, unreachable, hanging)
     node, edge, sentence = bottleneck or (None, None, None)
@@ -106,7 +108,7 @@ def _lowest_frontier(sources: Mapping[str, NodeStatus], shards: Sequence[Status]
                 continue
             if node.splits is not None and node.splits.holder is None:
                 continue  # event time waits for none of its splits
-            # A shard knows which of its sources are idle, and names a split only if no other source is behind it.
+            # If the shard names a split, only that source counts: the others are further on, or idle.
             if status.frontier_split is None or status.frontier_split.source == node.name:
                 frontiers.append(node.frontier)
     return min(frontiers, default=inf)
@@ -132,7 +134,7 @@ def _standstills(sources: Mapping[str, NodeStatus], shards: Sequence[Status], lo
         if (standstill := status.standstill) is None:
             continue
         part = status.node(standstill.source)
-        if standstill.cause in LOSING:  # it makes items late, so it matters wherever it is
+        if standstill.cause in LOSING:  # these causes make items late, so they matter on any shard
             yield standstill
         elif _is_furthest_behind(part, lowest):
             yield from _standstill_of_whole_source(standstill, part, sources.get(standstill.source, part))
@@ -141,8 +143,9 @@ def _standstills(sources: Mapping[str, NodeStatus], shards: Sequence[Status], lo
 def _standstill_of_whole_source(standstill: Standstill, part: NodeStatus, whole: NodeStatus) -> Iterator[Standstill]:
     """Yield what the standstill of one shard's part means for the whole source, whose other splits may have items."""
     if part.splits is None or whole.splits is None or standstill.cause != "silent source" or part.splits.is_away:
-        yield standstill
-    elif part.splits.holder == whole.splits.holder:
+        yield standstill  # the other shards cannot change this finding
+    elif part.splits.holder == whole.splits.holder:  # this shard has the split that holds the whole source back
+        # A standstill names a split only if some other splits are not silent.
         is_active = (
             standstill.split is not None or has_items(whole.splits) or (whole.quiet_seconds or 0.0) < SILENT_SECONDS
         )
@@ -164,5 +167,7 @@ def _workloads(nodes: Sequence[NodeStatus], edges: Sequence[EdgeStatus]) -> Iter
     for node in nodes:
         calls_in_flight = node.unfinished if node.slots else 0
         done = sum(node.items_in.values()) - calls_in_flight
+        # The "gain" of a port is how many items leave there for each one that the node takes.
         receivers = [(port, to, gain_of(port, node.items_out[port], done)) for port, to in outgoing.get(node.name, ())]
+        # `owed` are the items that it would send without further input, such as the results of open windows.
         yield Workload(node.name, queued[node.name] + calls_in_flight, node.seconds_each or 0.0, node.owed, receivers)

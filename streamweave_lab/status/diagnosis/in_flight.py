@@ -37,7 +37,7 @@ class Workload(NamedTuple):
 def work_ahead(workloads: Iterable[Workload]) -> WorkAhead | None:
     """Return the node that needs longest; None if no node has items. `workloads` are in topological order."""
     coming: dict[str, float] = {}  # by node: the items that the nodes before it will still send
-    candidates: list[tuple[float, int, str]] = []
+    candidates: list[tuple[float, int, str]] = []  # seconds, items, node
     for workload in workloads:
         items = workload.items + coming.get(workload.node, 0.0)
         for port, receiver, gain in workload.receivers:
@@ -55,14 +55,18 @@ def work_ahead(workloads: Iterable[Workload]) -> WorkAhead | None:
 
 
 def gain_of(port: str, sent: int, done: int) -> float:
-    """Return how many items a port sends for one that its node takes, from the counts so far."""
+    """Return how many items a port sends for one that its node takes, if it has `sent` so many for `done` items."""
     if done > 0:
         return sent / done
     return 1.0 if port == "out" else 0.0  # without counts, assume that each item leaves by the main port
 
 
 class _Barriers(Protocol):
-    """The part of a Status that is about barriers."""
+    """The part of a Status that is about barriers.
+
+    `causes` say why the run is not ready. `drain` is the drain under way, and `to_drain` the work that a drain must
+    wait for.
+    """
 
     @property
     def state(self) -> str: ...
@@ -90,7 +94,8 @@ def waiting_in(status: _Barriers) -> Waiting | None:
     drain = status.drain
     if status.state == "draining" and drain is not None and status.to_drain is not None:
         return waiting_drain(status.to_drain, drain.seconds, drain.timeout)
-    awaited = status.awaited  # the barrier that is under way, if any
+    # This is the barrier under way, if any. It has waited for `seconds`, and `ahead` is the work still before it.
+    awaited = status.awaited
     if awaited is None or awaited.ahead is None or awaited.seconds + awaited.ahead.seconds < NOTABLE_SECONDS:
         return None
     if "hanging_item" in status.causes:  # the usual speed then says nothing about the wait

@@ -16,7 +16,7 @@ _MINUTE = 60
 _HOUR = 3600
 _DAY = 86_400
 _YEAR = 365 * _DAY
-_TO_TEN = (1, 1.5, 2, 3, 4, 5, 6, 8)
+_TO_TEN = (1, 1.5, 2, 3, 4, 5, 6, 8)  # round numbers below ten
 _TO_SIXTY = (*_TO_TEN, 10, 12, 15, 20, 25, 30, 40, 50)
 
 STEPS: tuple[float, ...] = (
@@ -109,7 +109,7 @@ def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
 
 
 def steps_by_source(figures: LateFigures) -> dict[str, tuple[float, ...]]:
-    """Return `steps_of`, also where it is empty because every source may have sent any late item."""
+    """Return `figures.steps_of`. If that is empty, return all bounds of the histogram for every source."""
     if figures.steps_of or not figures.counts:
         return figures.steps_of
     return dict.fromkeys(figures.lags, tuple(bound for bound, _ in figures.counts))

@@ -20,7 +20,7 @@ def merged(refusals: Iterable[RefusalStatus], count: Callable[[int, int], int] =
     """Return one entry for each kind of error, the most frequent first. `count` combines the counts of two entries."""
     by_kind: dict[tuple[str, str], RefusalStatus] = {}
     for each in refusals:
-        key = each.kind, each.place
+        key = each.kind, each.place  # the class of the error, and the line that raised it
         by_kind[key] = _merge_two(by_kind[key], each, count) if key in by_kind else each
     return tuple(sorted(by_kind.values(), key=lambda each: (-each.count, each.kind, each.place)))
 
@@ -28,7 +28,9 @@ def merged(refusals: Iterable[RefusalStatus], count: Callable[[int, int], int] =
 def continued_refusals(
     earlier: Iterable[RefusalStatus], now: Iterable[RefusalStatus], *, exact: bool
 ) -> tuple[RefusalStatus, ...]:
-    """Return the refusals of a shard that was taken over, with the `earlier` examples, which no checkpoint has.
+    """Return the refusals of a shard that was taken over, including the `earlier` examples.
+
+    Checkpoints do not save examples, so these would otherwise be lost.
 
     The shard restarts from its last checkpoint, so its counts `now` may be below the `earlier` ones for a while. The
     higher of the two is reported, so that no counter falls. With `exact`, only the counts `now` are reported.

@@ -1,8 +1,8 @@
 """The command `streamweave-lab top`: watch a run of another process, live in the terminal.
 
 One loop does everything. It reads the run's Status, the document that describes the whole run, over HTTP. It computes
-rates from the last two (`RatedStatus`), draws a frame (`view.py`), and passes key presses to `Controls`, which sends
-requests to the run.
+rates from the last two of these (`RatedStatus`), draws a frame (`view.py`), and passes key presses to `Controls`, which
+sends requests to the run.
 """
 
 from __future__ import annotations
@@ -81,8 +81,8 @@ def print_once(run: Run, console: Console, every: float) -> None:
         seconds_covered = rated.status.uptime - start.status.uptime
         if run.settled or seconds_covered >= every / 2:  # "settled": it has ended
             break
-        Event().wait(every)
-        rated = start.next(run.status())
+        Event().wait(every)  # sleep
+        rated = start.next(run.status())  # the new Status, with rates since `start`
     console.print(frame(rated, console.width), highlight=False)
 
 

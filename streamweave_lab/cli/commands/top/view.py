@@ -37,7 +37,7 @@ from streamweave_lab.status.shards.problems import has_old_configuration
 T = TypeVar("T")
 
 SHORT_SCREEN = 24
-"""On a screen with fewer lines, each item of the header gets one line, so that the tables have room."""
+"""On a screen with fewer lines, each entry of the header gets one line, so that the tables have room."""
 WIDE_SCREEN = 100
 """From this width on, bars are long."""
 MIN_ROOM_FOR_OPTIONAL_TABLES = 12
@@ -58,7 +58,7 @@ LEVEL_MARKS = {"info": ("·", "bright_black"), "warning": ("!", "yellow"), "erro
 
 
 def frame(rated: RatedStatus, width: int, height: int = UNLIMITED, footer: Text | None = None) -> RenderableType:
-    """Draw everything in `height` lines, with the footer in the last one."""
+    """Draw everything in `height` lines, with the footer in the last one. `UNLIMITED` is for printing in full."""
     status = rated.status
     head = header(status, width, _lines_per_header_entry(height))
     foot = [] if footer is None else [footer]
@@ -111,7 +111,7 @@ def share_lines(room: int, nodes: int, edges: int, events: int) -> tuple[int, in
     """
     for_events = min(MIN_EVENT_LINES, events + 1)
     for_edges = min(MIN_EDGE_LINES, edges + 1)
-    for_nodes = min(nodes + 1, max(2, room - for_events - for_edges))
+    for_nodes = min(nodes + 1, max(2, room - for_events - for_edges))  # at least the heading and one node
     for_edges = min(edges + 1, max(0, room - for_events - for_nodes))
     return for_nodes, for_edges, min(events + 1, max(0, room - for_nodes - for_edges))
 
@@ -135,7 +135,7 @@ def nodes_table(rated: RatedStatus, width: int, lines: int) -> Table:
     marked = marks(rated.status)  # a few words, such as "bottleneck", for each node that causes a problem
     shown, left_out = most_urgent(rated.status.nodes, lines - 1, lambda node: _node_urgency(rated, node, marked))
     for node in shown:
-        rates = rated.node(node.name)
+        rates = rated.node(node.name)  # items a second, and the shares of time in which it was busy and blocked
         mark = marked.get(node.name, "")
         table.add_row(
             Text(printable_line(node.name), f"{CAUSE_STYLE} reverse" if mark else "bold"),
@@ -189,9 +189,8 @@ def lags_table(status: Status, lines: int) -> Table:
     )
     lags_and_sources = [(lag, node.name) for node in status.nodes if node.splits for lag in node.splits.lags]
     lags_and_sources.sort(key=lambda each: lag_order(each[0]))
-    shown = (
-        lags_and_sources if len(lags_and_sources) < lines else lags_and_sources[: lines - 2]
-    )  # one line for the heading, one for "… more"
+    # The heading takes one line. If not all rows fit, "… more" takes another.
+    shown = lags_and_sources if len(lags_and_sources) < lines else lags_and_sources[: lines - 2]
     for lag, source in shown:
         items = "" if lag.items is None else f"{lag.items:,}"
         behind = "" if lag.seconds is None else duration(lag.seconds)
@@ -214,6 +213,7 @@ def shards_table(status: Status, lines: int) -> Table:
 
 
 def _shard_urgency(status: Status, shard: ShardStatus) -> tuple[bool, bool, float]:
+    """Return a sort key for `most_urgent`: the first element counts most, and greater is more urgent."""
     return shard.state != "running", has_old_configuration(shard, status.shards), shard.lag or 0.0
 
 
@@ -228,7 +228,7 @@ def events_table(events: Sequence[EventStatus], lines: int, *, whole: bool = Fal
     for event in events[: max(0, lines - 1)]:
         mark, style = LEVEL_MARKS[event.level]
         message = Text(printable_line(event.message))
-        if event.suppressed:
+        if event.suppressed:  # how many events of this kind were left out
             message.append(f"  and {event.suppressed:,} more", "bright_black")
         if event.by:
             message.append(f"  by {printable_line(event.by)}", "bright_black")
@@ -258,8 +258,9 @@ def _node_urgency(rated: RatedStatus, node: NodeStatus, marked: Container[str]) 
 
 
 def _edge_urgency(rated: RatedStatus, edge: EdgeStatus) -> tuple[float, ...]:
-    is_slow = edge_name(edge) == rated.status.bottleneck_edge
-    return is_slow, edge.blocked, edge.dropped > 0, rated.edges.get(edge_name(edge), 0.0), _fill(edge)
+    is_bottleneck = edge_name(edge) == rated.status.bottleneck_edge
+    blocked_share = rated.edges.get(edge_name(edge), 0.0)
+    return is_bottleneck, edge.blocked, edge.dropped > 0, blocked_share, _fill(edge)
 
 
 def _remarks(node: NodeStatus, mark: str) -> Text:
@@ -271,7 +272,7 @@ def _remarks(node: NodeStatus, mark: str) -> Text:
         (node.restarts, how_many(node.restarts, "restart"), "yellow"),
         (node.late, f"{node.late:,} late", "yellow"),
         (node.dropped, f"{node.dropped:,} dropped", "red"),
-        (node.held, f"{node.held:,} held", ""),
+        (node.held, f"{node.held:,} held", ""),  # items that it has received and not passed on yet
         (node.backlog, f"{node.backlog or 0:,} waiting outside", ""),
     )
     for count, text, style in counts:
@@ -292,6 +293,7 @@ def _fill_style(fill: float) -> str:
 
 
 def _table(*columns: tuple[str, dict[str, Any]]) -> Table:
+    """Return an empty table. Each column is a title and the options for Rich's `add_column`."""
     table = Table(box=None, expand=True, pad_edge=False, padding=(0, 1, 0, 0), header_style="bold bright_black")
     for title, options in columns:
         table.add_column(title, **options)

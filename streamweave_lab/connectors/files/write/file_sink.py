@@ -2,7 +2,8 @@
 
 In a cluster the graph is copied into *shards*. The engine then makes a copy of the sink for each, by `among_shards` and
 `on_shard`, and each copy has a file of its own. The inherited `_placement` lists those shards; it is None outside a
-cluster. Subclasses do the writing.
+cluster. A sink runs *in one place* if it is not copied for each shard; its files then have no shard in their names.
+Subclasses do the writing.
 
 `mode` says what a run that is not resumed does with old files: "new" refuses them, "append" keeps them, and "replace"
 deletes them. Files of shards on which the sink no longer runs are the job of the lowest shard.
@@ -38,7 +39,7 @@ from streamweave_lab.state.file_errors import explain_errors
 class FileSink(DestinationSink):
     """A sink that writes to `path`, or on several shards to a file of its own for each."""
 
-    spread = "anywhere"  # any shard may write any item
+    spread = "anywhere"  # tells the engine that any shard may write any item
     _can_undo = True  # outside a cluster, rows are written at once, and a resume removes those after its checkpoint
 
     def __init__(
@@ -62,6 +63,7 @@ class FileSink(DestinationSink):
     def among_shards(self, shards: frozenset[int]) -> Self:
         """Return a sink that knows on which shards it runs, so that `mode` also applies to old files of others."""
         sink = copy(self)
+        # Only `shards` is given here. A new Placement gets stand-ins for its other fields.
         placement = self._placement or Placement(shard=min(shards, default=0), shards=shards, epoch=0)
         sink._placement = placement._replace(shards=shards)
         return sink
@@ -78,7 +80,7 @@ class FileSink(DestinationSink):
         return check_all_empty(self._old_files()) if self.mode == "new" else ""
 
     def _as_it_was_on(self, shard: int | None) -> Self:
-        """Return a copy of this sink with the path that it has on `shard`, or with None in one place."""
+        """Return a copy of this sink with the path that it has on `shard`, or in one place if `shard` is None."""
         former = super()._as_it_was_on(shard)
         given_path = self.path if self._shard is None else self._whole
         former.path = given_path if shard is None else file_of_shard(given_path, shard)
@@ -93,8 +95,9 @@ class FileSink(DestinationSink):
         sinks = [self]
         with explain_errors(self._full_path(), "written"):
             current = self._placement.shards if self._placement and self._shard is not None else ()
-            if self._shard == min(current, default=None):
+            if self._shard == min(current, default=None):  # in one place, both are None
                 path_without_shard = self._as_it_was_on(None)._full_path()
+                # The former copies may be the one without a shard, and those that have left a bookkeeping folder.
                 known = (None, *shards_with_notes(path_without_shard))
                 former = [shard for shard in known if shard != self._shard and shard not in current]
                 sinks += map(self._as_it_was_on, former)
@@ -103,7 +106,7 @@ class FileSink(DestinationSink):
         return TakenBack(sum(result.rows for result in results), reasons_for_kept_rows)
 
     def _check_before_replacing(self) -> None:
-        """Raise FileExistsError before a running graph is ended for this one, if `mode` would refuse its files."""
+        """Raise FileExistsError if `mode` would refuse the files. This is asked before a running graph is replaced."""
         self._check_mode()
 
     def _adds_rows(self) -> bool:
@@ -139,5 +142,6 @@ class FileSink(DestinationSink):
         # `path` has this copy's shard in it already, so its own files are those without a further one.
         own = [file for file, shard in files_by_shard(self._full_path()).items() if shard is None]
         shards = self._placement.shards if self._placement else ()
+        # These are the files that belong to no current copy. Only the copy that must deal with them gets any.
         of_former_shards = orphans(self._drawn_in / self._whole, self._shard, shards)
         return own + [file for file in of_former_shards if file not in own]

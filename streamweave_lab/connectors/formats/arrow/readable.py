@@ -18,7 +18,7 @@ from streamweave_lab.connectors.formats.arrow.values import fields_in, leaves, v
 
 _SECONDS_PER_DAY = 86_400
 _DAYS = range((date(2, 1, 1) - date(1970, 1, 1)).days, (date(9999, 1, 1) - date(1970, 1, 1)).days)
-"""Python holds these days since 1970 in every zone."""
+"""The days since 1970 that a Python datetime can hold in every time zone."""
 _NANOSECOND_DAYS = range(-106_000, 106_000)
 """The days since 1970 that a pandas Timestamp holds, with a margin."""
 _TICKS_PER_SECOND = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
@@ -50,9 +50,9 @@ def is_always_readable(field: Any) -> bool:
 def doubt_about(field: Any, column: Any) -> str | None:
     """Return None if all values of a column can be read. Else return the reason, such as "has periods"."""
     try:
-        if period_frequency(field):
+        if period_frequency(field):  # a column of pandas periods, such as months
             return "has periods"
-        if field.type.num_fields and any(map(_repeats_names, fields_in(field))):
+        if field.type.num_fields and any(map(_repeats_names, fields_in(field))):  # `fields_in` includes nested ones
             raise _UnknownTypeError
         _check(column)
     except _UnknownTypeError:
@@ -63,6 +63,7 @@ def doubt_about(field: Any, column: Any) -> str | None:
 
 
 def _repeats_names(field: Any) -> bool:
+    """Return whether a field is a struct with two members of the same name, which a dict cannot hold."""
     names = [each.name for each in field.type] if _types.is_struct(field.type) else []
     return len(set(names)) < len(names)
 
@@ -74,6 +75,7 @@ def _check(column: Any) -> None:
         if any(test(kind) for test in _ALWAYS_READABLE):
             continue
         if _types.is_dictionary(kind):
+            # Check whichever is shorter: the dictionary, or the values that it stands for.
             _check(leaf.dictionary if len(leaf.dictionary) <= len(leaf) else leaf.dictionary_decode())
             leaf.validate()
             if any(index not in range(len(leaf.dictionary)) for index in _extremes(leaf.indices)):
@@ -103,7 +105,8 @@ def _check_times(column: Any) -> None:
     # pandas may be missing, or the zone unknown. Converting one made-up value of this type shows that.
     if needs_pandas or getattr(kind, "tz", None) not in (None, "UTC"):
         probe = pa.array([1 if needs_pandas else 0], pa.int64()).view(kind)
-        values_for(pa.field("", kind))(probe)
+        to_python = values_for(pa.field("", kind))
+        to_python(probe)
 
 
 def _extremes(whole_numbers: Any) -> list[int]:
@@ -114,6 +117,7 @@ def _extremes(whole_numbers: Any) -> list[int]:
 
 
 def _has_nanoseconds(column: Any) -> bool:
+    """Return whether some value is finer than a microsecond, which only pandas can hold."""
     ticks = numbers_of(column.drop_null() if column.null_count else column, "int64")
     return bool((ticks // 1000 * 1000 != ticks).any())
 

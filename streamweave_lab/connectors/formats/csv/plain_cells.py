@@ -4,6 +4,8 @@ A block of lines is handed to Arrow, which is much faster, only if all its cells
 The `…_problem` functions say why a whole source or file cannot go that way. A `Column` is the row parser's reader of a
 field, with its type in `kind`; an `UndecidedColumn` has no type, because it was empty in the first rows.
 
+A `Dialect` has a file's delimiter and quote. A `Spelling` says how the file writes numbers, dates and missing values.
+
 The patterns are for bytes in UTF-8, and mean the same to Arrow's regex engine RE2 and to `re`. Arrow compiles a pattern
 anew for each block, so they are short, and leave it to `has_huge_number` to count digits.
 """
@@ -26,6 +28,7 @@ if TYPE_CHECKING:
 TRUTHS = {spell(word): truth for word, truth in TRUTH.items() for spell in (str.lower, str.title, str.upper)}
 """The words that Arrow shall read as truth values, such as yes, Yes and YES."""
 MOST_DIGITS = 200
+"""From so many digits in a row on, a number counts as huge. With an exponent of up to 99, fewer always fit a float."""
 
 _TO_ZEROS = bytes.maketrans(b"123456789", b"0" * 9)
 _PLAIN_TYPES = (str, Any, int, float, bool, date, datetime)
@@ -40,10 +43,10 @@ _CHARACTER_OF_VALUES = re.compile(r"[\w.+:-]", re.ASCII)
 
 
 def types_problem(types: Any, spelling: Spelling) -> str | None:
-    """Return why no file can be read as columns with these options, as the end of a sentence."""
+    """Return why Arrow can read no file with these options of a source, as the end of a sentence; else None."""
     if spelling.date_format:
         return "it has date_format="
-    if not isinstance(types, type):
+    if not isinstance(types, type):  # only a class for the items can be an obstacle
         return None
     if not keeps_values(types):
         return f"the class {types.__name__} may check or change its values"
@@ -92,7 +95,7 @@ def cell_pattern(column: Column | None, dialect: Dialect, *, has_quotes: bool, i
     words = missing_words(column, dialect)
     if column.is_optional:
         value = "|".join([value, *map(literal, [""] if is_short else words)])
-    elif any(re.fullmatch(value, word, re.ASCII) for word in words):  # such as -999, which is refused here
+    elif any(re.fullmatch(value, word, re.ASCII) for word in words):  # Arrow would accept a missing -999 as a number
         return None
     return f"(?:{value}|{quote}(?:{value}){quote})" if has_quotes and not is_short else f"(?:{value})"
 

@@ -6,7 +6,7 @@ journal is two tables in the search path:
 
     _streamweave_writers    each writer's last `snapshot`, and the `run` that may write as it
     _streamweave_rows       for rows written after a `snapshot`: their partition (`part`), `transaction`, and ctids
-                            (`places`)
+                            (`places`), which are PostgreSQL's physical addresses of rows
 
 All work happens in the caller's transaction, so after a crash it can be repeated.
 """
@@ -29,13 +29,16 @@ def check(db: Database, writer: str, snapshot: int) -> int | None:
     if row is None:
         return None
     (last_snapshot,) = row
-    if last_snapshot - SNAPSHOTS_KEPT > snapshot:
+    if last_snapshot - SNAPSHOTS_KEPT > snapshot:  # the journal no longer reaches back so far
         raise too_old()
     return int(last_snapshot)
 
 
 def go_back(db: Database, target: Target, writer: str, snapshot: int, *, keep: bool) -> Later:
-    """Delete or `keep` the rows that were written after `snapshot`, and let the earlier run write no more."""
+    """Delete or `keep` the rows that were written after `snapshot`, and let the earlier run write no more.
+
+    `target` is the sink's table. The result has the newest snapshot, and counts the later rows and the deleted ones.
+    """
     last_snapshot = check(db, writer, snapshot)
     if last_snapshot is None:
         return Later()

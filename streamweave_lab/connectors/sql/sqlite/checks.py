@@ -43,7 +43,7 @@ def check_fits(path: Path, table: str, columns: Mapping[str, str] | None, key: t
 
 def try_columns(db: sqlite3.Connection, table: str, columns: Mapping[str, str] | None, key: tuple[str, ...]) -> None:
     """Raise sqlite3.OperationalError if the table does not fit, or could not be created."""
-    if columns is None:  # only the first item will tell them
+    if columns is None:  # the columns are not known before the first item
         return
     if exists(db, table) or exists(db, table, "view"):
         insert_statement(db, table, columns, key)  # compiles the INSERT, and does not run it
@@ -70,7 +70,7 @@ def open_unchanged(path: Path, seconds: float) -> Iterator[sqlite3.Connection]:
     if path.is_file() and not os.access(path, os.W_OK):
         raise PermissionError(errno.EACCES, os.strerror(errno.EACCES))
     is_new = not path.exists() and path.parent.is_dir() and os.access(path.parent, os.W_OK)
-    # Not mode=ro, which leaves an empty write-ahead log next to the file.
+    # Open it with mode=rw although nothing is written: mode=ro leaves an empty write-ahead log next to the file.
     uri = ":memory:" if is_new else f"{path.absolute().as_uri()}?mode=rw"
     with closing(sqlite3.connect(uri, uri=True, timeout=seconds)) as db:
         db.execute("SELECT 1 FROM sqlite_master LIMIT 1")  # fails if the file is no database

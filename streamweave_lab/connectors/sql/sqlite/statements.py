@@ -14,13 +14,14 @@ from streamweave_lab.connectors.sql.statements import listed, on_conflict, quote
 
 
 def exists(db: sqlite3.Connection, name: str, kind: str = "table") -> bool:
-    """Return whether the database has this table, index or trigger. SQLite ignores the case of names."""
+    """Return whether the database has this table, or other `kind` of object. SQLite ignores the case of names."""
     query = "SELECT 1 FROM sqlite_master WHERE type = ? AND name = ? COLLATE NOCASE"
     return db.execute(query, (kind, name)).fetchone() is not None
 
 
 def takes_triggers(db: sqlite3.Connection, table: str) -> bool:
     """Return whether a table is neither a view nor virtual."""
+    # A virtual table has no storage of its own, so it has no root page.
     query = "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ? COLLATE NOCASE AND rootpage > 0"
     return db.execute(query, (table,)).fetchone() is not None
 
@@ -50,7 +51,7 @@ def create_table(db: sqlite3.Connection, table: str, columns: Mapping[str, str],
 def insert_statement(
     db: sqlite3.Connection, table: str, columns: Mapping[str, str], key: tuple[str, ...]
 ) -> tuple[str, str]:
-    """Return what stands before and after the rows in an INSERT. With a `key`, each replaces the row with that key.
+    """Return what stands before and after the rows in an INSERT. With a `key`, a row replaces the one with its key.
 
     Raises: sqlite3.OperationalError if the table does not fit. This changes nothing in the database.
     """

@@ -5,6 +5,8 @@ lines after the mark, which `go_back` removes or keeps. The sink's driver calls 
 `go_back` for a resumed one, and then the other methods.
 
 `FileSeries` does the work on the files, also if they were rotated. This class adds the sink's `mode` and `max_seconds`.
+A run's lines are divided into numbered *parts*, each within one file. The `Record`, a hidden file next to the output,
+lists the latest parts of all runs. Runs in a cluster keep other hidden notes there: `Counts` and the `Ledger`.
 """
 
 from __future__ import annotations
@@ -48,7 +50,7 @@ class LinesJournal(Undoable):
         self._destination.check_access(needs_folder=rotates)
         if mark is None:
             self._sink._check_mode()
-        # A hidden record lists the run's latest files. Marks of the first release have no "run", and do not use it.
+        # Marks of the first release have no "run", and do not use the record.
         elif "run" in mark and Record(self._path).has_forgotten(mark["run"], mark["part"]):
             raise StateError(
                 f"{self._sink!r}: the checkpoint is too old: too many files have followed {self._path} since then to "
@@ -66,11 +68,12 @@ class LinesJournal(Undoable):
             if sink.mode != "append":
                 Ledger(self._path).clear()  # notes on where runs in a cluster have put the old lines
             # The record of runs is needed only if there may be other runs' lines, or this run may be resumed.
-            files.begin(new_writer(sink), sink.mode, on_record=has_existed or has_store)
+            run_name = new_writer(sink)
+            files.begin(run_name, sink.mode, on_record=has_existed or has_store)
             if sink.mode == "replace":
                 counts = Counts(self._path)
-                if counts.read():  # a run in a cluster has written here; displace it, so that it cannot resume
-                    counts.begin(files.run, "append", old_files=list)  # `list()` gives no files
+                if counts.read():  # a run in a cluster has written here; become the only writer, so it cannot resume
+                    counts.begin(files.run, "append", old_files=list)  # `list` as a function that returns no files
                 for file in sink._old_files():
                     if file != self._path:
                         file.unlink()
@@ -83,10 +86,14 @@ class LinesJournal(Undoable):
 
     def take_back(self, given_up: GivenUp) -> TakenBack:
         """Roll back to a savepoint: remove the later lines of this sink, and of shards on which it no longer runs."""
+        # The function is called with this sink, and with a copy of it for each of those shards.
         return self._sink._take_back_with(lambda sink: LinesTakingBack(sink, given_up).run())
 
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
-        """Write lines. The first in a file sets `due`, the time at which the driver calls `look` to rotate it."""
+        """Write the lines `pending.rows`. `is_wanted` is not used.
+
+        The first line in a file sets the inherited `due`, the time at which the driver calls `look` to rotate the file.
+        """
         self._files.append(pending.rows)
         if self.due is None and self._sink.max_seconds is not None:
             self.due = self._sink.clock.now() + self._sink.max_seconds
@@ -103,7 +110,7 @@ class LinesJournal(Undoable):
         """Return which file it is, and how many of its bytes belong to the run so far."""
         if not self._is_open:
             return self._last_mark
-        self._files.handle_changes(at_once=True)
+        self._files.handle_changes(at_once=True)  # another program may have moved or changed the file
         return self._files.state()
 
     def sync(self) -> None:

@@ -3,7 +3,9 @@
 A *writer* is the name of the sink in one run, or on one shard of a cluster. Since the savepoint, both kinds of writers
 may have used the same files, in any order. Each kind leaves its own trail:
 
-- Outside a cluster, a writer has entries in the `Record`, and its saved state is a *mark*: a position in a file.
+- Outside a cluster, a writer has entries in the `Record`, and its saved state is a *mark*: a position in a file. Each
+  entry begins a *part*, a range of lines in one file; parts count from 1. A *takeover* is an entry with which a run
+  has taken the file over. The record calls a writer a "run".
 - A shard has a count of its lines in `Counts`, and its saved state is a `Pending`: numbered lines that it still had to
   write. For each *stretch*, which is a range of adjacent lines in one file, it has a note in the `Ledger`. The note has
   the number of the first line, and says where that is. An empty note says that the lines from its number on are gone.
@@ -33,7 +35,11 @@ if TYPE_CHECKING:
 
 
 class LinesTakingBack:
-    """Rolls back the files of one shard, or of a sink in one place. `given_up` has the savepoint's states."""
+    """Rolls back the files of one shard, or of a sink that is not divided among shards.
+
+    `given_up` has the savepoint's states. It also tells the writers of this run and its resumes (`is_ours`) from those
+    of unrelated runs, and knows which of ours began after the rollback (`is_present`).
+    """
 
     def __init__(self, sink: JSONLinesFile, given_up: GivenUp) -> None:
         self._sink = sink
@@ -61,7 +67,7 @@ class LinesTakingBack:
                 self._return_to_pending(Pending(**state))
             else:
                 self._return_to_mark(state)
-        # Stop old workers that may still be alive. `line` stands for the writers that begin after this rollback.
+        # Stop old workers that may still be alive. `line` is the lineage of the writers that follow this rollback.
         self._counts.end([*later_writers, *map(writer_in, saved_states)], successor=given_up.line)
         return TakenBack(self._lines_removed, self._reasons)
 
@@ -78,11 +84,15 @@ class LinesTakingBack:
             self._lines_removed += files.resume(mark, keep=False)
 
     def _remove_from_record(self, writer: str) -> None:
-        """Remove the lines of a writer outside a cluster, and any writer's entries, unless another run has followed."""
-        first = next(iter(Record(self._path).after(writer, 0)), None)
+        """Remove a writer's entries from the record, and first its lines if it ran outside a cluster.
+
+        Lines and entries stay if another run has written after them.
+        """
+        first = next(iter(Record(self._path).after(writer, part=0)), None)
         if first is None:
             return
         if first["mark"]["file"]:  # the inode; it is 0 in the entry of a shard
+            # The state that a checkpoint before its first line would have: no part has ended, and the time is unknown.
             state_at_start = {**first["mark"], "run": writer, "part": first["part"], "new": None, "at": 0.0}
             self._return_to_mark(state_at_start)
         record = Record(self._path)
@@ -96,8 +106,8 @@ class LinesTakingBack:
         writer = pending.writer
         count = self._counts.read().get(writer)  # None if another writer has displaced it
         if count is not None and count < pending.end:  # a crash came between the savepoint and its `write`
-            LinesDestination(self._sink).write(pending._replace(begun=True))
-        numbers = self._ledger.numbers().get(writer, [])
+            LinesDestination(self._sink).write(pending._replace(begun=True))  # `begun`: do not apply `mode` again
+        numbers = self._ledger.numbers().get(writer, [])  # of its notes; the ledger may have deleted old ones
         notes_reach_back = pending.end == 0 or any(number <= pending.end for number in numbers)
         may_have_later_lines = count is None or count > pending.end
         if may_have_later_lines and not notes_reach_back:
@@ -116,7 +126,7 @@ class LinesTakingBack:
             if note := self._ledger.read(writer, start):
                 if end is None and self._is_followed(writer):
                     self._reasons.append(f"another run has written to {self._path} since")
-                    end = first_removed
+                    end = first_removed  # nothing of this stretch is removed
                 else:
                     max_lines = None if end is None else end - first_removed
                     emptied_file = self._cut(json.loads(note), staying=first_removed - start, max_lines=max_lines)
@@ -143,7 +153,7 @@ class LinesTakingBack:
         """
         path = self._path.with_name(note["name"])
         mark = note["mark"]  # identifies the file as it was after the first line of the stretch
-        place = find_file(path, mark, folders=set(), since=0.0)
+        place = find_file(path, mark, folders=set(), since=0.0)  # where the file is now, even if it was renamed
         if place is None:
             with suppress(FileNotFoundError):  # the first line was never written whole, or is removed already
                 stat = path.stat()
@@ -153,11 +163,11 @@ class LinesTakingBack:
             self._reasons.append(f"{path} was moved away or changed")
             return None
         with open_file(place, "rb") as file:
-            size = file.seek(note["offset"]) + sum(map(len, islice(file, staying)))
-        lines = count_lines(place, size).lines
+            kept_bytes = file.seek(note["offset"]) + sum(map(len, islice(file, staying)))
+        lines = count_lines(place, kept_bytes).lines  # those after the kept bytes
         if max_lines is not None and lines > max_lines:
             self._reasons.append(f"another program has written to {place} since")
             return None
-        remove_bytes(place, size)
+        remove_bytes(place, kept_bytes)
         self._lines_removed += lines
-        return None if size else place
+        return None if kept_bytes else place

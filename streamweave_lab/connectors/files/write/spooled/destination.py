@@ -41,7 +41,10 @@ class _Piece(NamedTuple):
 
 
 class SpoolDestination:
-    """The files of one shard as a `Destination`."""
+    """Writes the files of one shard. The sink calls the public methods, which are those of a `Destination`.
+
+    `spools` does the work on the staging files, and knows the format and the limits of a file.
+    """
 
     can_refuse = False  # `write` rejects no row, so the sink need not keep the items
 
@@ -56,6 +59,7 @@ class SpoolDestination:
         """How many rows `layout` has put into pieces so far."""
         self._placed_pieces = 0
         self._written_pieces = 0
+        """The number of the last piece that `write` has finished."""
         self._has_begun = False
         self._has_ended = False
 
@@ -69,7 +73,8 @@ class SpoolDestination:
         """Raise an exception if the files cannot be written, are in use, or hold rows that must not be lost."""
         self.spools.check_access(self._sink.name)
         self._sink._check_mode()
-        # With a handover, this sink continues former writers, whose staged rows become a file before this run begins.
+        # A `_handover` means that this sink continues former writers. Their staged rows are no obstacle then, because
+        # they become a file before this run begins.
         if self._sink._handover is None:
             with explain_errors(self.spools.path, "written"):
                 self.spools.check_no_rows_left()
@@ -92,7 +97,7 @@ class SpoolDestination:
             end_index, is_full = self._part.add_fitting(pending.rows, start_index, self.spools.limits, now)
             self._add_piece(pending.first + end_index, offset, is_last=is_full)
         part = self._part
-        # The file without a number, which has 0, is written even without rows, if its columns are known.
+        # File 0, whose name has no number, is written even without rows, if its columns are known.
         is_worth_writing = part.rows > 0 or (part.number == 0 and schema is not None)
         if self._is_old(now) or (self._has_ended and is_worth_writing):
             self._add_piece(pending.end, part.size, is_last=True)  # has no rows, and only finishes the file
@@ -103,6 +108,7 @@ class SpoolDestination:
         return bool(self._placed_rows) and self._is_old(self._sink.clock.wall())
 
     def _is_old(self, now: float) -> bool:
+        """Return whether the first row of the present file has waited for the sink's `max_seconds`."""
         seconds = self.spools.limits.seconds
         return bool(self._part.rows and seconds and now >= self._part.since + seconds)
 
@@ -120,14 +126,15 @@ class SpoolDestination:
         writer = pending.writer
         pieces, schema, *_ = pending.layout
         piece_writer = PieceWriter(self._sink, spools.path, writer)
-        if not (pending.begun or self._has_begun):
+        if not (pending.begun or self._has_begun):  # the writer's first write applies the sink's `mode` to old files
             with explain_errors(spools.path, "written"):
                 spools.begin(writer)
             self._has_begun = True
         for piece in map(_Piece._make, pieces):
-            if not piece_writer.has(piece.number):
+            if not piece_writer.has(piece.number):  # it is not counted yet
                 self._write_rows(piece_writer, pending, piece)
                 if piece.is_last:
+                    # Convert the spool, unless a worker that was thought dead does so first.
                     spools.publish(writer, piece.file, schema, is_done=partial(piece_writer.has, piece.number))
                 piece_writer.count(piece.number)
             if piece.is_last:

@@ -1,7 +1,7 @@
 """TableFile: the base of CSVFile, ParquetFile and ArrowFile, whose files appear only when they are whole.
 
 Rows wait in a *spool*, a hidden staging file, until a limit is reached or the run ends. This class only connects the
-parts: `SpoolJournal` fills the spools on one event loop, and `SpoolDestination` on the shards of a cluster, which are
+parts: `SpoolJournal` fills the spools outside a cluster, and `SpoolDestination` on the shards of a cluster, which are
 copies of the graph. The engine calls the private methods, which override those of `DestinationSink`.
 """
 
@@ -50,7 +50,7 @@ class TableFile(FileSink):
         return super().on_epoch(shard, epoch)
 
     def _check_before_replacing(self) -> None:
-        """Raise FileExistsError before a running graph is ended for this one, if `mode` would refuse its output."""
+        """Raise FileExistsError if `mode` would refuse the output. This is asked before a running graph is replaced."""
         super()._check_before_replacing()
         destination: Any = self.destination()
         if self.mode == "new" and destination.spools.has_rows_left():  # they become a file when that run ends
@@ -60,13 +60,16 @@ class TableFile(FileSink):
             )
 
     def _was_continued(self, writer: str) -> bool:
-        """Return whether a start that then failed has finished the files of `writer`, this sink's former name."""
+        """Return whether an earlier start, which then failed, has already finished the files of `writer`.
+
+        A *writer* is the name under which this sink writes in one run. This one is from a former run.
+        """
         counts = Counts(self._full_path()).read()  # how much each current writer has written, by name
         # Such a start has put its own writer in the place of the former one, and has written nothing.
         return bool(counts) and writer not in counts and not any(counts.values())
 
     def _undoable(self, destination: Any) -> Undoable | None:
-        """Return the writer that is used outside a cluster. It shares the spools of `destination`."""
+        """Return the object that writes outside a cluster. It shares the spools of `destination`."""
         return SpoolJournal(self, destination.spools)
 
     def _format(self) -> RowFormat:
