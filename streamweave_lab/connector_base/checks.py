@@ -52,7 +52,10 @@ def folder_for(path: Path) -> Path:
 
 
 def check_table(node: Node, columns: Mapping[str, str] | None, key: Sequence[str], mode: str) -> None:
-    """Raise GraphError if `mode` is unknown, there are no columns, or the key is not one of them."""
+    """Check a sink that writes a database table. `columns` may be None, and `key` names the key columns.
+
+    Raises: GraphError if `mode` is unknown, `columns` is empty, or a name in `key` is not in `columns`.
+    """
     if mode not in ("new", "append", "replace"):
         raise GraphError(f'{node!r}: mode must be "new", "append" or "replace", not {mode!r}')
     if columns is not None:

@@ -71,7 +71,7 @@ class Controls:
                 self._refuse(press_id, str(verb), f"there is no control {verb!r}")
 
     def _ask(self, press_id: str, verb: Any, then: Callable[[str, str, Future[Any]], None], **kwargs: Any) -> None:
-        """Ask the run, and call `then` with the result on the loop."""
+        """Ask the run. When it has answered, call `then(press_id, verb, future)` on the loop."""
 
         def on_done(future: Future[Any]) -> None:
             if not self._loop.is_closed():
@@ -123,7 +123,7 @@ class Controls:
 
 
 def to_jsonable(report: Any) -> Any:
-    """Return a report ready for JSON. Values of a configuration become text."""
+    """Return a report ready for JSON; None unless it is a dataclass. Values of a configuration become text."""
     if not is_dataclass(report) or isinstance(report, type):
         return None
     shown = asdict(report)
@@ -135,4 +135,5 @@ def to_jsonable(report: Any) -> Any:
 
 
 def _change(change: Change) -> dict[str, Any]:
+    """Return the change of one field for JSON. It is "live" if it can be applied without a restart."""
     return {"field": change.field, "old": text(change.old), "new": text(change.new), "live": change.live}

@@ -4,6 +4,9 @@ Deduplicate goes by event time, the time written in an item. Its frontier is the
 are expected. The base class `HoldingNode` rounds the frontier down to a multiple of `within`, keeps that as `_reached`,
 and calls `_advance_to` whenever it grows. The base class `ExpiringNode` provides the table of keys (`_key_table`) and
 the option `expire_after`.
+
+`NOT_VALUES` are the types of coroutines and generators, which a key function may return by mistake. `check_value`
+raises for them. `reject` sends an item by the port `error`.
 """
 
 from __future__ import annotations
@@ -179,7 +182,8 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
         key = picker(self, "key", key, needed=True)
         self._forever = within == math.inf
         within = math.inf if self._forever else seconds_above_zero(self, "within", within)
-        self._advance_every(1.0 if self._forever else within, hold)  # with `_forever`, only `hold` matters
+        # This sets the step of `_reached`, and `_hold`. With `_forever` the step is not used, but must be finite.
+        self._advance_every(1.0 if self._forever else within, hold)
         if self._forever:
             self.window_granularity = None  # it needs no watermarks at exact times
         self._key = key
@@ -194,7 +198,7 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Send the items that are not duplicates."""
-        key_of = self._touching_keys(self._key)
+        key_of = self._touching_keys(self._key)  # it also notes each key as in use, for `expire_after`
         out = [(item, time) for item, time in self._on_time(batch) if self._is_new(key_of, item, time)]
         times = [time for _, time in out] if batch.times else None
         self.send("out", [item for item, _ in out], times)
@@ -207,7 +211,7 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
             if key in last_sent:
                 if self._forever or time is None or time < plus(last_sent[key], self._within):
                     return False
-            elif type(key) in NOT_VALUES:  # only a new key can be a coroutine
+            elif type(key) in NOT_VALUES:  # a known key has passed this check already
                 check_value(self, "key", key)
             elif len(last_sent) >= self._hold:
                 raise HoldFullError(self.name, self._hold, "keys")
@@ -252,10 +256,13 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
     @returns_copy
     def snapshot(self) -> Any:
         """Return when each key was last sent, and how far the frontier has advanced."""
-        return {"reached": self._reached, "last": self._table_with_ages()}
+        return {"reached": self._reached, "last": self._table_with_ages()}  # the ages are for `expire_after`
 
     def _dealt(self, states: Sequence[Any], deal: Deal) -> dict[int, Any]:
-        """Redistribute snapshots among the shards of `deal`. All continue from the earliest frontier."""
+        """Divide the snapshots of the old shards (copies of the graph) by key among the new ones, those of `deal`.
+
+        All continue from the earliest frontier.
+        """
         reached = min(state["reached"] for state in states)
         last = super()._dealt([s["last"] for s in states], deal)
         return {shard: {"reached": reached, "last": last[shard]} for shard in deal.shards}
@@ -263,5 +270,5 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
     def restore(self, state: Any) -> None:
         """Continue from a snapshot."""
         self._reached = state["reached"]
-        last_sent = self._load_key_ages(state["last"])
+        last_sent = self._load_key_ages(state["last"])  # restores the ages, and returns the dict without them
         self._last = self._keep_by_key(last_sent.copy())

@@ -100,7 +100,10 @@ class Validation:
         return "\n".join([*lines, *(f"note: {note}" for note in self.notes)])
 
     def _layer_lines(self, name: str, problems: tuple[str, ...]) -> Iterator[str]:
-        """Yield a heading such as "environment: 1 wrong, 2 may pass", and then the layer's problems."""
+        """Yield a heading such as "environment: 1 wrong, 2 may pass", and then the layer's problems.
+
+        "May pass" counts the problems that may go away by themselves.
+        """
         if problems:
             transient = sum(isinstance(problem, TransientProblem) for problem in problems)
             counts = {"wrong": len(problems) - transient, "may pass": transient}
@@ -224,7 +227,7 @@ def _try_to_configure(original: Node, config: Config) -> tuple[Iterable[str], It
     except NotRunningError:
         return (), (f"{node.name}: configure() needs a run, so it was not checked",)
     except AttributeError as error:
-        if error.obj is node:
+        if error.obj is node:  # the node itself lacks the attribute
             return (), (f"{node.name}: configure() needs {error.name}, which opened() sets, so it was not checked",)
         return (f"{node.name}: {show_error(error)}",), ()
     except ConfigError as error:
@@ -248,7 +251,7 @@ def graph_problems(graph: Graph, *, anew: bool = False) -> Iterator[str]:
 
 def store_problems(store: Store | None, graph: str) -> Iterator[str]:
     """Yield what keeps a run of `graph` from saving its state in `store`."""
-    if not isinstance(store, TransactionalStore | FolderStore):
+    if not isinstance(store, TransactionalStore | FolderStore):  # only databases and folders can be checked
         return
     if isinstance(store, SqliteStore):
         yield from (f"store: {problem}" for problem in writable(store.path, made=True))
@@ -277,7 +280,8 @@ def checkpoint_problems(graph: str, store: Store | None, resume: bool | int | st
     try:
         if isinstance(resume, int):
             yield from (f"store: {problem}" for problem in store.verify(graph, resume))
-        elif not has_gone_back(store, graph, resume):  # a start goes back to a savepoint only once
+        # If an earlier start has gone back to this savepoint already, the next one does not need it.
+        elif not has_gone_back(store, graph, resume):
             read_savepoint(store, graph, resume)  # only to see whether it raises
     except StateError as error:
         yield f"store: {error}"
@@ -287,7 +291,7 @@ def begins_anew(graph: str, store: Store | None, resume: bool | int | str) -> bo
     """Return whether a run of `graph` would begin without a checkpoint. Does not create the store."""
     if store is None or resume is False:
         return True
-    if resume is not True:
+    if resume is not True:  # it names a checkpoint or savepoint
         return False
     if not _may_exist(store):
         return True
@@ -323,11 +327,13 @@ def port_problems(host: str, port: int) -> Iterator[str]:
         problem = f"port {port} of {host} cannot be used: {_reason(error)}"
         if getattr(error, "errno", None) == errno.EADDRINUSE:
             problem += "; end the program that uses it, or take a free port"
+        # An error that is no OSError means an invalid port number or host name.
         is_lasting = isinstance(error, PermissionError) or not isinstance(error, OSError)
         yield problem if is_lasting else TransientProblem(problem)
 
 
 def _node_problems(node: Node, *, anew: bool) -> Iterator[str]:
+    """Yield the problems with the files that a node reads or writes, and those that its `check_outside` finds."""
     if isinstance(node, FileSource | RecordSource):
         for file in node.files:
             yield from _read_problems(file)
@@ -365,6 +371,7 @@ def writable(path: Path, *, made: bool = False) -> Iterator[str]:
 
 
 def _folder_write_problems(folder: Path, *, will_be_created: bool = False) -> Iterator[str]:
+    """Yield why no file can be made in a folder. If that `will_be_created`, check its nearest existing ancestor."""
     nearest = folder.absolute()
     while will_be_created and not nearest.exists() and nearest != nearest.parent:
         nearest = nearest.parent

@@ -7,6 +7,8 @@ Stores and connectors share three things here:
 - `Outage`, which paces the retries and reports a long wait as an event of the run.
 
 In virtual time, as in tests, a run's clock jumps over waits. Servers do not, so retries then block in real time.
+
+Connectors raise AwayError for a failure that may pass by itself, and ServerError for one that will not.
 """
 
 from __future__ import annotations
@@ -38,21 +40,22 @@ _FIRST_BACKOFF = 0.25
 _LONGEST_BACKOFF = 30.0
 """The same for errors that ask for backoff, to spare the server."""
 _VIRTUAL_PAUSE = 0.01
+"""The least real seconds between attempts in virtual time."""
 _MAX_CAUSE_DEPTH = 10
 _NO_ROUTE = (errno.ENETDOWN, errno.ENETUNREACH, errno.EHOSTDOWN, errno.EHOSTUNREACH)
 _HANG_UP_ERRORS = ("RemoteProtocolError", "IncompleteRead", "ServerDisconnectedError")
-"""What httpx, http.client and aiohttp raise if a server hangs up. No error of the system is behind these."""
+"""What httpx, http.client and aiohttp raise if a server hangs up. These have no OSError as their cause."""
 
 BRIEFLY_MS = 20
 """Milliseconds to wait for a lock even inside `without_waiting`: enough for somebody else's ordinary write."""
 IMPATIENT_MS = 1_000
-"""Milliseconds to wait for a lock where the caller tries again."""
+"""Milliseconds to wait for a lock inside `impatiently`."""
 
 _LONGEST_WAIT_MS = ContextVar("longest_wait_ms", default=inf)
 ON_ANSWER: ContextVar[Callable[[], None]] = ContextVar("on_answer", default=lambda: None)
-"""A thread's callback for when it queues for a pooled connection and another thread's write succeeds.
+"""A store calls this while the present thread waits for a pooled connection, if another thread's write succeeds.
 
-That shows that the server works, so the wait is no outage.
+Such a success shows that the server works, so the wait is no outage.
 """
 
 
@@ -114,7 +117,10 @@ def http_status_of(error: BaseException) -> int | None:
 
 
 def _is_connection_error(error: BaseException | None, depth: int) -> bool:
-    """Look at the errors behind this one too: clients of HTTP wrap the system's error in classes of their own."""
+    """Return whether an error, or one of its causes up to `depth`, is a failed connection or a temporary HTTP status.
+
+    The causes count because clients of HTTP wrap the system's error in classes of their own.
+    """
     if error is None or not depth:
         return False
     if isinstance(error, ConnectionError | TimeoutError | gaierror) or type(error).__name__ in _HANG_UP_ERRORS:
@@ -170,7 +176,7 @@ class Outage:
     def failed(self, error: BaseException, now: float, *, is_virtual: bool) -> float:
         """Note a failed attempt at `now`, and return the seconds until the next.
 
-        Raises: `error`, if time is virtual and the patience is used up.
+        Raises: `error`, if time is virtual and the outage would outlast `VIRTUAL_PATIENCE`.
         """
         is_first = self._since is None
         if self._since is None:
@@ -193,7 +199,7 @@ class Outage:
         return max(min_delay, self._pause)
 
     def silent(self, what: str, seconds: float, now: float) -> None:
-        """Note that an attempt has neither failed nor succeeded for so many `seconds`."""
+        """Note that an attempt has neither failed nor succeeded for `seconds`. `what` names the server."""
         if self._since is None:
             self._since = now - seconds
             self._real_since = SYSTEM_CLOCK.now() - seconds

@@ -1,6 +1,7 @@
 """Carry a question, such as that of `run.state_of`, to the shards of a run on workers.
 
-`ClusterInsight` is what `ClusterRun._insight` returns. The console and the HTTP server call its `ask` from any thread.
+A shard is a copy of the graph that handles some of the keys. The console and the HTTP server get a `ClusterInsight`
+from `ClusterRun._insight`, and call its `ask` from any thread.
 """
 
 from __future__ import annotations
@@ -20,14 +21,21 @@ T = TypeVar("T")
 
 
 class ClusterInsight:
-    """Answers questions about a run on workers. The shards search and redact, so only what is shown leaves a worker."""
+    """Answers questions about a run on workers.
+
+    The shards search their own state and hide private data, so only what will be shown leaves a worker.
+    """
 
     def __init__(self, cluster: Coordinator, loop: AbstractEventLoop) -> None:
         self._cluster = cluster
         self._loop = loop
 
     def ask(self, question: Question[T]) -> Future[T]:
-        """Answer from the graph or the Status if that is enough; else ask the shards, and join their answers."""
+        """Answer from the graph or the Status if that is enough; else ask the shards, and join their answers.
+
+        The Status is the run's latest report on itself, and `without_nodes` answers from it alone. `outcome_of` makes
+        a call now, and returns a future with its result or error.
+        """
         cluster = self._cluster
         if isinstance(question, SettingsQuestion):
             settings = outcome_of(lambda: question.from_graph(cluster.plan.graph, cluster.config, cluster.secrets))

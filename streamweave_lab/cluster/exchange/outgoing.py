@@ -1,7 +1,10 @@
 """The outbox of a shard: its blocks (groups of items for other shards) between being closed and being committed.
 
-A `Send` node closes ("seals") blocks on the event loop. The thread that commits gets them with `up_to`, publishes them
-in the store, and then calls `drop`. In return it sets `readings`, from which the Sends learn how much of what they have
+A shard is a copy of the graph that handles some of the keys. On an edge between shards, each sending shard has a `Send`
+node, and the receiving shards read its blocks from the store. To commit is to save a checkpoint in that store.
+
+A Send closes ("seals") blocks on the event loop. The thread that commits gets them with `up_to`, publishes them in the
+store, and then calls `drop`. That thread also sets `readings`, from which the Sends learn how much of what they have
 sent is still unread. The `Pacer` watches `has_items` and `is_full` to decide when to commit.
 """
 
@@ -27,14 +30,18 @@ class Reading:
     stopped: frozenset[int] = frozenset()
     """The receivers that need no more items."""
     blocks: Mapping[int, tuple[int, int]] = field(default_factory=dict)
-    """By sender: the numbers of its oldest and newest unread block, unless all of them have no items."""
+    """By sending shard: the numbers of its oldest and newest unread block.
+
+    A sender is left out if its unread blocks have no items, but only watermarks. Other shards than this one are listed
+    only for `Outgoing.later_edges`.
+    """
 
 
 NOTHING_SENT = Reading()
 
 
 class _SealedBlocks(NamedTuple):
-    """The blocks that one Send has closed at once. They share a number, and `items` is their sum."""
+    """The blocks that one Send has closed at once. They share a number, and `items` counts the items of all."""
 
     number: int
     items: int
@@ -56,11 +63,14 @@ class Outgoing:
         self.adapting: set[str] = set()
         """The edges without a fixed capacity, whose limit follows the speed of the receivers."""
         self.later_edges: set[str] = set()
-        """The edges between shards that come after those. Their `readings` must list the blocks of all senders."""
+        """The edges between shards downstream of an `adapting` one. Their `readings` list all senders' blocks."""
         self.credits: Callable[[], Mapping[str, Credit]] = dict
-        """Returns by edge how many items the coordinator lets a sender have in flight. The shard's owner sets it."""
+        """Returns by edge how many items the coordinator lets a sender have in flight.
+
+        The code that runs the shard sets this and `reaches`. Until then, both return an empty dict.
+        """
         self.reaches: Callable[[], Reaches] = dict
-        """Returns how far in event time each shard has read its sources. The shard's owner sets it."""
+        """Returns how far in event time each shard has read its sources."""
         self.is_full = False
         """Whether sources wait for the receivers of an edge. Only a commit can let them continue."""
         self.commit_seconds = 0.5
@@ -101,12 +111,12 @@ class Outgoing:
             self._sealed[edge] = (*self._sealed.get(edge, ()), sealed)
 
     def up_to(self, edge: str, number: int) -> list[tuple[int, Block]]:
-        """Return the blocks up to a number, encoded and with their receivers. Raises: StateError."""
+        """Return (receiver, encoded block) for the blocks up to a number. Raises: StateError."""
         blocks: list[tuple[int, Block]] = []
         for sealed in self._sealed.get(edge, ()):
             if sealed.number <= number:
                 for receiver, block in sealed.blocks.items():
-                    if not block.data:
+                    if not block.data:  # not encoded yet
                         sealed.blocks[receiver] = block._replace(data=self._encode(block.entries))
                 blocks += sealed.blocks.items()
         return blocks
@@ -120,7 +130,7 @@ class Outgoing:
         return next((sealed.number for sealed in self._sealed.get(edge, ())), inf)
 
     def unpublished(self, edge: str) -> int:
-        """Return how many blocks of an edge are not published yet for one receiver, at most."""
+        """Return the most unpublished blocks that one receiver of an edge can have: one for each call of `seal`."""
         return len(self._sealed.get(edge, ()))
 
     def drop(self, edge: str, number: int) -> None:

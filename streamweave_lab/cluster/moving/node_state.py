@@ -1,12 +1,15 @@
 """Move the saved state of one node to the shards on which it runs next.
 
-A shard is a copy of the graph that handles some of the keys; one event loop counts as a single shard. `move_state` asks
-for each node which of four cases holds:
+A shard is a copy of the graph that handles some of the keys; one event loop counts as a single shard. The caller,
+`move_state`, asks for each node which of four cases holds:
 
 - It keeps its snapshots, because its shards and its keys are as before.
 - Its state moves whole, from one single shard to another.
 - Its state is divided anew. Built-in nodes can do that (they are `Divisible`), and so can sinks with a destination.
 - It is refused, because a user's class has saved the state in a form that nobody else can divide.
+
+`saved` describes the run that has saved the state, and `next_run` the one that resumes. The `layout` of each is None
+for one loop. Otherwise it is a dict with the shards of each node, and with further entries on how keys are divided.
 
 A snapshot has the node's own `state`, and `marks`, in which the engine saves such things as event time and counts.
 `users_hook(node, names)` tells whether a user's subclass overrides one of these methods. A `Deal` maps keys to shards,
@@ -49,13 +52,14 @@ def keeps_snapshots(node: Node, saved: SavedRun, next_run: NextRun) -> bool:
     if saved.shards_of(node.name) != next_run.shards_of(node.name) or _changes_write_mode(node, saved, next_run):
         return False
     if _may_be_on_wrong_shards(node, saved, next_run):
-        return not _can_divide(node)  # such a node is not refused; `misplaced_nodes` lets the run warn of new keys
+        # Divide the state anew if possible. If not, it stays, and the run warns of the `misplaced_nodes`.
+        return not _can_divide(node)
     return True
 
 
 def _may_be_on_wrong_shards(node: Node, saved: SavedRun, next_run: NextRun) -> bool:
     """Return whether keys or items of a node may belong on another of its shards now."""
-    by_value = KEYS_BY_VALUE.format(node.name)
+    by_value = KEYS_BY_VALUE.format(node.name)  # the layout entry of a join whose equal keys share a shard
     if by_value in (next_run.layout or ()) and by_value not in (saved.layout or ()):
         return True  # a join whose keys an earlier release has divided by another rule
     if saved.has_other_key_function(node):
@@ -64,7 +68,8 @@ def _may_be_on_wrong_shards(node: Node, saved: SavedRun, next_run: NextRun) -> b
     if is_migrated and has_keys(node) and len(next_run.shards_of(node.name)) > 1:
         return True  # `migrate` may change keys
     if isinstance(node, PostponingStep) and next_run.plan is not None and node.name in next_run.plan.divided:
-        # It holds items back. A new node before it may have divided them by a key, on which the nodes after it rely.
+        # The node holds items back, and in the next run its output counts as divided among the shards by a key. The
+        # held items may not be, if the node before it that divides them is new.
         return saved.layout != next_run.layout
     return False
 
@@ -105,6 +110,7 @@ def refuse_indivisible(nodes: Sequence[Node], saved: SavedRun, next_run: NextRun
 
 
 def _moves_whole(node: Node, saved: SavedRun, next_run: NextRun) -> bool:
+    """Return whether the state can pass unchanged from one single shard to another."""
     is_undivided = len(saved.shards_of(node.name)) == len(next_run.shards_of(node.name)) == 1
     return is_undivided and not _changes_write_mode(node, saved, next_run)
 
@@ -137,11 +143,12 @@ def redivided_snapshots(node: Node, saved: SavedRun, next_run: NextRun) -> dict[
     old = saved.snapshots_of(node.name)
     old_states = _migrated_states(node, {shard: each for shard, each in old.items() if each.state is not None})
     states = _divide_states(node, old_states, saved, next_run) if old_states else {}
-    marks = merged_marks([each.marks for each in old.values()], len(saved.shards_of(node.name)))
+    marks = merged_marks([each.marks for each in old.values()], shards=len(saved.shards_of(node.name)))
     is_source = isinstance(node, Source)
     shards = next_run.shards_of(node.name)
+    position = 0 if is_source else None  # how many items a source has sent
     snapshots = {
-        shard: NodeSnapshot(node.state_version, states.get(shard), marks, 0 if is_source else None, node.pickled_state)
+        shard: NodeSnapshot(node.state_version, states.get(shard), marks, position, node.pickled_state)
         for shard in shards
     }
     first = snapshots[shards[0]]
@@ -164,7 +171,8 @@ def _migrated_states(node: Node, snapshots: dict[int, NodeSnapshot]) -> dict[int
     if len(snapshots) > 1 and user_migrates and has_keys(node) and isinstance(node, Divisible):
         first = min(snapshots)
         all_on_first = Deal((first,), lambda _: first)
-        with suppress(Exception):  # another kind of node has saved it, whose state only `migrate` understands
+        # Joining fails if another kind of node has saved the states. Then each is migrated alone.
+        with suppress(Exception):
             joined = node._dealt([snapshot.state for snapshot in snapshots.values()], all_on_first)
             snapshots = {first: replace(snapshots[first], state=joined[first])}
     states = {shard: migrated(node, _safe_to_migrate(snapshot, node)) for shard, snapshot in snapshots.items()}
@@ -197,6 +205,7 @@ def _divide_states(node: Node, states: dict[int, Any], saved: SavedRun, next_run
         if isinstance(node, DestinationSink):
             old_shards = saved.shards_of(node.name) if saved.layout else ()  # to a sink, one loop is no shard
             next_shards = next_run.shards_of(node.name) if next_run.layout else ()
+            # A source that "goes back" can send its items again after a crash.
             cannot_replay = [source.name for source in sources_before(next_run.graph, node) if not source._goes_back()]
             # The sink's next copies get states with which they continue the output of its old ones.
             return handed_over(node, states, before=old_shards, after=next_shards, unreplayable_sources=cannot_replay)

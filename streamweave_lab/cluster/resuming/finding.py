@@ -1,4 +1,4 @@
-"""Find the state that `resume=` names. Every start, on one event loop or on workers, and every rehearsal does it here.
+"""Find the state that `resume=` names. Every start of a run does that here, on one event loop or on workers.
 
 A run on one loop saves one checkpoint at a time. A run on workers is divided into shards, which are copies of the graph
 that each save their own checkpoints. Both kinds may take turns in one database, whose checkpoint ids tell which came
@@ -21,7 +21,11 @@ from streamweave_lab.state.stores.database import TransactionalStore
 
 
 def find(store: Store | None, graph: str, resume: ResumeChoice | None) -> WholeState | None:
-    """Return the state to resume from; None to begin anew. This changes nothing. Raises: StateError."""
+    """Return the state to resume from; None to begin anew. This changes nothing. Raises: StateError.
+
+    `resume` is True for the newest state, a checkpoint or its id, or the name of a savepoint (a named checkpoint). A
+    WholeState has the checkpoints of all shards, or the single one of a loop.
+    """
     if isinstance(resume, Checkpoint):
         return WholeState.of_one_loop(resume)
     if store is None or resume is None or resume is False:
@@ -66,7 +70,7 @@ def _find_newest(store: Store, graph: str) -> WholeState | None:
 
 def _find_savepoint(store: Store, graph: str, name: str) -> WholeState:
     savepoint = read_savepoint(store, graph, name)
-    if shards_of(savepoint):
+    if shards_of(savepoint):  # a run on workers has saved it
         from streamweave_lab.cluster.resuming.shard_state import read_savepoint_of_shards
 
         assert isinstance(store, TransactionalStore)  # noqa: S101 - workers use no other kind of store
@@ -77,6 +81,6 @@ def _find_savepoint(store: Store, graph: str, name: str) -> WholeState:
 
 
 def _state_of_one_loop(store: Store, checkpoint: Checkpoint) -> WholeState:
-    """Return a checkpoint that may not be the newest as a whole state."""
+    """Return the state in a checkpoint of one loop, noting whether shards have saved a newer state since."""
     shards_ran_later = shards_saved_after(store, checkpoint.graph, checkpoint.id)
     return replace(WholeState.of_one_loop(checkpoint), shards_ran_later=shards_ran_later)

@@ -1,8 +1,11 @@
 """FileSet: turns the `path` argument of a file source into a list of files, whatever their format.
 
 A *place* is one entry of that argument: a file, a folder or a glob pattern, either local (a Path) or remote (a Url).
-Files that are not data, such as backups, are left out and reported. A source that runs on several shards is divided
-into *parts*, and a hash of each file's name decides which part reads it.
+Files that are not data, such as backups, are left out and reported. A source that runs on several shards (copies of
+the graph) is divided into *parts*, and a hash of each file's name decides which part reads it.
+
+A *folder column* comes from a folder such as `year=2024`, which gives the rows of its files the column `year`. The
+option `partitions` is about these columns, and has nothing to do with parts.
 
 The source's reader calls `find` for a complete listing. The reader that follows local text files lists them many times
 a second, and uses the cheaper `names_from_root` instead.
@@ -46,7 +49,7 @@ class File(NamedTuple):
     """Identifies it in checkpoints: its path inside the folder, or its path as the user's list spells it."""
     place: Path | Url
     folders: str = ""
-    """The part of its path whose folders may stand for columns."""
+    """The end of its path that by default is searched for folder columns; "" if it gets none."""
 
 
 class Listing(NamedTuple):
@@ -77,12 +80,15 @@ class FileSet:
     base: Path = Path()
     """A relative path begins here."""
     rule: FolderRule = field(default_factory=FolderRule)
+    """Decides which files of a whole folder are left out. In a pattern, only `reason_by_name` decides that."""
     partitions: bool | None = None
-    """Which folders such as `year=2024` add columns: all in the path, none, or (None) those of `File.folders`."""
+    """Which folders add columns: with True all in the path, with False none, with None those in `File.folders`."""
     file_column: str | None = None
+    """The name of a column that gets the file's name; None for no such column."""
     part: tuple[int, int] | None = None
     """The index of this part, and the number of parts; None if the source is not divided."""
     follow: bool = False
+    """Whether the source keeps waiting for new data, instead of ending after the present files."""
     keeps_logs_together: bool = False
     """Whether a log and its rotated files (app.log, app.log.1) go to the same part."""
     notices: Notices | None = None
@@ -128,10 +134,12 @@ class FileSet:
         A checkpoint of an earlier release may name such files.
         """
         patterns = (str(place).replace(os.sep, "/") for place in self.places)
+        # A name such as "a.bak" is left out, unless a pattern such as "*.bak" asks for it.
         if reason_by_name(name) and all(reason_by_name(name, pattern) for pattern in patterns):
             return False
-        is_folder = not self.is_list and not glob.has_magic(str(self.places[0]))
-        return not (is_folder and self.rule.reason(name) is LeftOut.BACKUP and self.is_multi_file)
+        is_folder_or_file = not self.is_list and not glob.has_magic(str(self.places[0]))
+        is_backup_in_folder = is_folder_or_file and self.rule.reason(name) is LeftOut.BACKUP and self.is_multi_file
+        return not is_backup_in_folder
 
     def find(self, stop: Event | None = None, warn: Warn = warn_nobody) -> Listing:
         """List the files of all parts. For a URL, `stop` ends a wait for the network, and `warn` reports retries.
@@ -158,7 +166,7 @@ class FileSet:
             if not self._is_folder_or_pattern(place):
                 check_file(self.node, self.base / place)
             elif self.follow:
-                check_folder(self.node, self._folder_and_pattern(place)[0] / "*")
+                check_folder(self.node, self._folder_and_pattern(place)[0] / "*")  # it checks the path's parent
 
     def check_count(self, number: int) -> None:
         """Raise GraphError if `number` files are more than a source may read."""
@@ -172,7 +180,7 @@ class FileSet:
             is_folder = isinstance(place, Path) and (self.base / place).is_dir()
             left_out = f", except {describe_left_out(listing.left_out)}" if listing.left_out else ""
             remedy = "; to wait for files, give follow=True" if isinstance(place, Path) else ""
-            if listing.left_out.keys() - TRANSIENT:
+            if listing.left_out.keys() - TRANSIENT:  # some are neither lock files nor unfinished ones
                 remedy = "; to read those, give a pattern that spells out their suffix"
             shown = place if isinstance(place, Url) else (self.base / place).absolute()
             raise FileNotFoundError(
@@ -218,7 +226,7 @@ class FileSet:
         if self.notices is None or (self.part is not None and self.part[0] != 0):
             return
         left_out = listing.left_out
-        if self.follow:
+        if self.follow:  # lock files and unfinished ones come and go in a followed folder
             left_out = {why: names for why, names in left_out.items() if why not in TRANSIENT}
         self.notices.report_left_out(self, left_out)
         if not self.is_list and not self.follow:
@@ -233,7 +241,7 @@ class FileSet:
         return Path(os.path.commonpath(roots))
 
     def names_from_root(self) -> Iterator[str]:
-        """Yield the paths from `root` of all parts, as they are found. Some may be folders."""
+        """Yield the files of all parts as they are found, as paths relative to `root`. Some may be folders."""
         common_root, listing = self.root, Listing({}, {}, [])
         for place in self.places:
             if isinstance(place, Path):
@@ -292,14 +300,15 @@ class FileSet:
         candidates: list[tuple[str, LeftOut | None, Path | Url]]  # the path inside the folder, the reason, the place
         prefix = ""  # in a list, a name includes its folder, because two folders may have files of the same name
         if isinstance(place, Url):
-            is_folder = str(place).partition("::")[0].endswith("/")
+            is_folder = str(place).partition("::")[0].endswith("/")  # "::" chains URLs, as in zip://a/::s3://b.zip
             pattern = "" if is_folder else str(place)
             reason = partial(reason_by_name, pattern=pattern) if pattern else self.rule.reason
             candidates = [(url.name, reason(url.name), url) for url in place.find(deep=True, stop=stop, warn=warn)]
         else:
             root, pattern = self._folder_and_pattern(place)
             if self.is_list:
-                folder = Path(*place.parts[: len(place.parts) - len(Path(pattern).parts)])
+                folder_depth = len(place.parts) - len(Path(pattern).parts)
+                folder = Path(*place.parts[:folder_depth])  # as the user has spelled it
                 prefix = f"{folder.as_posix()}/".removeprefix("./")
             names = sorted(set(self._matching_names(root, pattern)), key=lambda each: each[0].split("/"))
             candidates = [(name, why, root / name) for name, why in names if why or (root / name).is_file()]
@@ -308,6 +317,7 @@ class FileSet:
                 raise ValueError(f"{place} is a Delta table, whose files also hold deleted rows; export it to Parquet")
             name = str(file) if self.is_list and isinstance(file, Url) else prefix + inner_path
             if why is None:
+                # Files in a whole folder get folder columns. Parquet and Arrow files get them under a pattern too.
                 adds_columns = self.rule.is_columnar or not pattern
                 yield File(name, file, inner_path if adds_columns else "")
             else:

@@ -32,7 +32,8 @@ class MQTTTopic(MessageSink[MQTTServer]):
     """
 
     _server_type = MQTTServer  # the base class turns an address into this
-    _has_place_for = ("headers",)  # of a Message; the sink warns that keys and tombstones are left out
+    # The parts of a `Message` that MQTT can carry. The base class warns that keys and tombstones are left out.
+    _has_place_for = ("headers",)
 
     def __init__(
         self,

@@ -59,7 +59,7 @@ class HostMetrics(Source[HostReading]):
         self.every = every
         self.limit = limit
         self.total = limit  # for the progress bar
-        self.time = _time
+        self.time = _time  # gives the engine an item's event time
 
     def _seconds_between_turns(self) -> float:
         """Tell the run how long a silence of this source is normal."""
@@ -67,7 +67,7 @@ class HostMetrics(Source[HostReading]):
 
     def opened(self) -> None:
         """Read the counters, so that the first reading can be the difference to them."""
-        self.position = 0
+        self.position = 0  # how many readings were sent
         self._last_sample = _read_counters()
         self._last_sample_at = self.clock.now()
         # This clock never goes back: if the machine's clock did, readings would be late.
@@ -145,6 +145,7 @@ def _bytes_by_device(
 
 
 def _reading_between(wall: float, before: _Counters, after: _Counters, seconds: float) -> HostReading:
+    """Return the reading for two samples that are `seconds` apart. `wall` is the time of day of the later one."""
     import psutil
 
     memory = psutil.virtual_memory()
@@ -182,7 +183,7 @@ def _time(reading: HostReading) -> float:
 _SYS_BLOCK = Path("/sys/block")
 _SYS_NET = Path("/sys/class/net")
 _VIRTUAL_DISK_PREFIXES = ("loop", "ram", "zram", "drbd", "zd")
-"""Disks in files, in memory, and on other disks that the system does not name."""
+"""Disks that lie in files, in memory, or on other disks although /sys/block does not list those under "slaves"."""
 
 
 def real_disks(names: Iterable[str], block: Path = _SYS_BLOCK) -> list[str]:

@@ -2,7 +2,7 @@
 
 A turn is one call of a node with one batch, and blocks the event loop while it lasts. Large batches are efficient, but
 a turn should take only about `TURN_SECONDS`. Each node has a `TurnCost`, and the scheduler calls its `next_limit` after
-each turn that was full or slow.
+each turn that was slow, or that took as many items as its limit allowed.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ _DECAY = 0.9
 _OUTLIER_FACTOR = 3
 """A turn that is slower than expected by this factor is an outlier."""
 _LONG_SECONDS = 0.1
-"""Seconds. A longer delay is unlikely to be caused by another process."""
+"""An outlier that takes longer is probably not caused by another process, so the limit shrinks in proportion."""
 _LEAST_PER_ITEM = 1e-9
 """The least seconds for an item that are ever assumed."""
 _NOISE = 0.02
-"""The least share by which the times of two similar turns may differ."""
+"""The least noise that is assumed in the times of turns, as a share of their mean."""
 _ALIKE = 0.01
-"""Turns count as similar up to this variance of their sizes, relative to the square of the mean size."""
+"""Turns count as similar up to this variance of their sizes, relative to the mean of their squared sizes."""
 
 
 class TurnCost:
@@ -59,7 +59,7 @@ class TurnCost:
     def next_limit(self, limit: int, taken: int, seconds: float) -> int:
         """Return how many items to take next, after a turn that took `taken` items and `seconds`.
 
-        The items should take `TURN_SECONDS`, or the fixed cost if that is more. The limit at most doubles.
+        The items should take `TURN_SECONDS`, or the fixed cost if that is more. The present `limit` at most doubles.
         """
         if self.fixed > TURN_SECONDS or seconds > 2 * TURN_SECONDS:
             self.calls.note(taken, seconds)
@@ -74,16 +74,17 @@ class TurnCost:
             self._forget()
         self._had_outlier = False
         sizes_differ = self._learn(taken, seconds)
+        # Trust the estimate if recent turns support it, or if the batches cannot grow anyway.
         if self._per_item is not None and (sizes_differ or taken == self.largest):
             fits = int(max(TURN_SECONDS, self.fixed) / self._per_item)
         elif taken == 1:
-            fits = 2
+            fits = 2  # no shorter turn is possible, so try a longer one
         else:
             fits = taken // 2  # all turns were alike, so try a shorter one to tell the two parts apart
         return max(1, min(self.largest, max(fits, proportional_fit), limit * 2))
 
     def _is_outlier(self, taken: int, seconds: float) -> bool:
-        """Return whether a turn took far longer than the estimate predicts."""
+        """Return whether a turn took far longer than the estimate predicts. A margin excuses very short turns."""
         per_item = self._per_item
         return per_item is not None and seconds > _OUTLIER_FACTOR * (self.fixed + per_item * taken) + TURN_SECONDS / 4
 
@@ -106,9 +107,8 @@ class TurnCost:
         if sizes_differ:
             covariance = self._xy / turns - mean_size * mean_seconds
             slope = covariance / size_variance
-            noise = max(
-                self._yy / turns - mean_seconds * mean_seconds - slope * covariance, (_NOISE * mean_seconds) ** 2
-            )
+            unexplained_variance = self._yy / turns - mean_seconds * mean_seconds - slope * covariance
+            noise = max(unexplained_variance, (_NOISE * mean_seconds) ** 2)
             # Use the slope minus its standard error: batches that are too large are soon corrected, unlike small ones.
             self._per_item = max(slope - sqrt(noise / size_variance / turns), _LEAST_PER_ITEM)
         if self._per_item is not None:
@@ -117,7 +117,10 @@ class TurnCost:
 
 
 class FlatMapCost(TurnCost):
-    """Also limits a turn by how many items it makes. `items_in` and `items_out` are the node's live counters."""
+    """The cost of a FlatMap, which may make many items of one. Its turns are also limited to `MADE_IN_A_TURN` results.
+
+    `items_in` and `items_out` are the node's live counters, by port.
+    """
 
     __slots__ = ("_items_in", "_items_out")
 

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 R = TypeVar("R", bound="BaseRun")
 
 _GRACE_SECONDS = 0.5
-"""How long a failure waits for a console or `done()`, which the next line or the next cell of Run All may bring."""
+"""How long to wait before printing. The next line or cell may still open a console, or await `run.done()`."""
 _MAX_FRAMES = 5
 
 
@@ -86,7 +86,8 @@ def _print_if_unseen(run: BaseRun) -> None:
         if run not in _Notebook.failed_runs:
             return
         _Notebook.failed_runs.remove(run)
-    if run._awaited_by:  # a waiting call will raise the failure after the nodes' clean-up, unless it is cancelled
+    # A call that awaits the run will raise the failure after the nodes' clean-up. It may be cancelled, so look again.
+    if run._awaited_by:
         _print_soon(run)
     elif has_no_viewer(run) and not run._has_raised and (failure := run.failure) is not None:
         text = printable("\n".join(_failure_lines(run, failure)))
@@ -109,7 +110,10 @@ def _failure_lines(run: BaseRun, failure: RunFailedError) -> list[str]:
 
 
 def _frames_of(run: BaseRun, failure: RunFailedError) -> list[tuple[str, int, str]]:
-    """Return the file, line and function of each frame of the failing call. A worker's are read from the Status."""
+    """Return the file, line and function of each frame of the failing call.
+
+    If the traceback is not here to debug, as after a failure on a worker, they are read from the run's Status.
+    """
     if can_debug(failure):
         frames = walk_tb(failing_call(failure.error))
         return [(frame.f_code.co_filename, number, frame.f_code.co_name) for frame, number in frames]

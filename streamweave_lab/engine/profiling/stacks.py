@@ -32,7 +32,7 @@ class Spot(NamedTuple):
     calls: str = ""
     """The "module:function" of the library that the line has called; empty if it has called none."""
     is_function_entry: bool = False
-    """Whether its function was just called or resumed, so that the time is that of what ran before."""
+    """Whether its function was only just called or resumed. The measured time then belongs to earlier code."""
 
 
 class SpotTime(NamedTuple):
@@ -65,8 +65,10 @@ class Owners(dict[str, str]):
             owner = self[frame.f_code.co_filename]
             if owner == USER:
                 is_entry = is_running and _is_at_entry(frame)
+                # At a function's entry, the time was spent before the call. It counts for no line unless the user's
+                # code is among the callers.
                 if is_entry and self.spot_of(outer_frames).code is None:
-                    return Spot()  # what ran before was not the user's code
+                    return Spot()
                 return Spot(frame.f_code, _line_of(frame), _function_name(library_frame), is_entry)
             if owner == SCHEDULER:
                 break

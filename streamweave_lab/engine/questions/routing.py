@@ -1,5 +1,8 @@
 """Carry a question to the nodes of a run, wherever they are.
 
+A `Question` is a request such as "what does this node hold?". It can `answer` from the nodes, or `without_nodes` from
+the Status, the run's latest report on itself. `outcome_of` makes a call now, and returns a future with its outcome.
+
 Each kind of run returns an `Insight` from its method `_insight`: `LocalInsight` (here) for nodes in this process,
 `ClusterInsight` for nodes on workers, and `RemoteInsight` for a run behind an HTTP server. The console, the HTTP server
 and methods such as `run.state_of` all ask through it, so none of them needs to know the kind of the run.

@@ -44,6 +44,7 @@ def workloads(core: Core, recent: Reading, not_reached: Container[int] | None) -
     for runner in core.runners:
         if runner.finished or (not_reached is not None and runner.index not in not_reached):
             continue
+        # `unfinished` counts the items that the node has taken in and is still working on.
         items = runner.unfinished + sum([_items_before_barrier(channel, not_reached) for channel in runner.ins])
         owed = items_owed(runner, input_ends=is_drain)
         if not items and not owed and runner.index not in will_get_items:
@@ -70,10 +71,11 @@ def seconds_each(runner: NodeRunner, recent: Reading, now: float) -> float:
 def _measured_seconds_each(runner: NodeRunner, recent: Reading, now: float) -> float:
     """Return the seconds of work for each item that a node has finished lately."""
     worked_seconds, items_done = recent.worked[runner.index], recent.done[runner.index]
-    slots = runner.slot_count or 1  # how many items it works on at once
+    slots = runner.slot_count or 1  # how many items it can work on at once
     if items_done >= 2 * slots:
         return worked_seconds / items_done
-    # So few have finished that much of the time belongs to items still in the slots. So use the whole run's mean too.
+    # Few have finished, so much of the time belongs to items that are still in work. Count these too, and use the mean
+    # of the whole run if that is more.
     lately = worked_seconds / (items_done + slots)
     since_start = runner.seconds_run(now) / max(runner.done, slots)
     return max(lately, since_start)
@@ -86,11 +88,13 @@ def _seconds_each_in_full_batches(runner: NodeRunner) -> float:
     estimates from its past calls the seconds for each item in a batch of n.
     """
     if isinstance(runner, DestinationRunner) and runner.driver is not None and runner.driver.writes_in_thread:
-        write_size = runner.driver._size  # of a sink that writes in a thread: its rows for each write, and past writes
+        # This sink writes in a thread. `write_size` has the `rows` of a full write, and the times of past `calls`.
+        write_size = runner.driver._size
         seconds_in_thread = write_size.calls.max_seconds_per_item(write_size.rows)
         seconds_on_loop = runner.run_seconds / max(1, runner.done)
         return seconds_in_thread + seconds_on_loop
-    if runner.cost.fixed > TURN_SECONDS and not runner.slot_count:  # each call alone takes longer than a turn should
+    # The node makes one call at a time, and the fixed cost of a call alone is more than a turn on the loop should take.
+    if runner.cost.fixed > TURN_SECONDS and not runner.slot_count:
         return runner.cost.calls.max_seconds_per_item(runner.limit)  # `limit` is the size of its full batch
     return inf
 
@@ -112,7 +116,7 @@ def items_owed(runner: NodeRunner, *, input_ends: bool) -> int:
 def _items_before_barrier(channel: Channel, not_reached: Container[int] | None) -> int:
     """Count the items of an edge that are ahead of the barrier. `channel.waiting` has those that found no room yet."""
     if not_reached is None or channel.sender in not_reached:  # the barrier is further upstream, so all are ahead of it
-        return channel.left if channel.waiting else channel.queued
+        return channel.left if channel.waiting else channel.queued  # `left` counts the queued and the waiting ones
     items = 0
     for entry in (*tuple(channel.queue), *tuple(channel.waiting)):  # copied, because the run may change them
         if isinstance(entry, Barrier):

@@ -34,13 +34,14 @@ _ATTRIBUTE_LOADS = ("LOAD_ATTR", "LOAD_METHOD")
 def describe_ineffective_changes(graph: Graph, config: Config, changed: Iterable[str]) -> tuple[str, ...]:
     """Return a sentence for each changed field that no node takes, or whose old value a part of the graph keeps."""
     changed_fields = [field for field in changed if not _is_process_setting(config, field)]
-    is_shard = graph._whole is not None  # a worker has only some of the nodes, so the starting process reports
+    is_shard = graph._whole is not None  # a worker has only some of the nodes, so it leaves this to the main process
     if not changed_fields or is_shard:
         return ()
     all_fields = [leaf.name for leaf in leaves(type(config))]
     taken_by_node = {node: _as_fields_or_sections(_names_taken_by(node), all_fields) for node in graph}
 
     def certain(names: Iterable[str]) -> set[str]:
+        """Return the fields and sections that are surely read. A use of the whole configuration proves none."""
         return _as_fields_or_sections(names, all_fields) - {_WHOLE}
 
     # `Definitions.used` lists the user's functions and classes on which each node depends.
@@ -57,7 +58,8 @@ def describe_ineffective_changes(graph: Graph, config: Config, changed: Iterable
     for field in changed_fields:
         takers = [node for node, names in taken_by_node.items() if _covers(names, field)]
         capturers = [node_name for node_name, names in captured_by_node.items() if _covers(names, field)]
-        # A node of the user's own class may be built with a value, and get the later ones in `configure`.
+        # A FunctionNode wraps a user's function. A node of another class may be built with the first value and replace
+        # it in `configure`, so for such a node a value that was read while building need not be stale.
         only_functions_take_it = all(isinstance(node, FunctionNode) for node in takers)
         if not takers:
             notes.append(f"{field}: no node takes it, so the change has no effect before a restart; {remedy}")
@@ -71,13 +73,14 @@ def describe_ineffective_changes(graph: Graph, config: Config, changed: Iterable
 def _is_process_setting(config: Config, field: str) -> bool:
     """Return whether a field is in a section that no node needs to take, such as that of the log."""
     section = getattr(config, field.partition(".")[0])
-    return hasattr(section, "goes_before")  # only such sections list the variables and options that override them
+    # Only the class of such a section has `goes_before`: the environment variable and the option that override it.
+    return hasattr(section, "goes_before")
 
 
 def _names_taken_by(node: Node) -> Iterable[str]:
     """Return the dotted names that a node may read from each new configuration."""
     configure = type(node).configure
-    if configure is Node.configure:
+    if configure is Node.configure:  # the default, which reads nothing
         return ()
     is_built_in = origin_of(configure.__module__) == "package"
     if is_built_in and getattr(node, "config_type", Config) is None:  # it was made without `config=`
@@ -88,7 +91,7 @@ def _names_taken_by(node: Node) -> Iterable[str]:
     positional, keywords = node._arguments  # those with which the node was made
     functions = [each for each in (*positional, *keywords.values()) if callable(each) and not isinstance(each, type)]
     if len(functions) != 1 or not isinstance(functions[0], FunctionType):
-        return (_WHOLE,)
+        return (_WHOLE,)  # it is unclear which code gets the configuration
     function = functions[0]
     required_parameters = function.__code__.co_argcount - len(function.__defaults__ or ())
     return _names_read_from_parameter(function, required_parameters - 1)

@@ -21,7 +21,7 @@ from streamweave_lab.status.document import EventStatus
 OLD_RESULTS = "earlier results are from the old code"
 _MAX_NAMES = 8
 
-# The warnings that are printed under the cell, in addition to those about data.
+# The warnings that are printed under the cell, in addition to all whose names begin with "data.".
 _PRINTED_FOR_ANY_RUN = frozenset(("node.state_lost", "source.used_before"))
 _PRINTED_FOR_A_LIVE_RUN = frozenset(
     (
@@ -78,8 +78,8 @@ def say_under_the_cell(run: str, line: str, *, is_warning: bool = False) -> None
 def warn_under_the_cell(run: str, happened: EventStatus, *, is_live: bool) -> None:
     """Print an event if it warns about a run's results, or about something that running a cell again can cause.
 
-    This is called for each event of a run. A run `is_live` if `start()` has begun it. Its console shows the other
-    warnings about its sources. A run of `run_to_end()` has no console, so these are printed too.
+    This is called for each event of a run. A run `is_live` if `start()` has begun it. Such a run has a console, so only
+    a few warnings about its sources are printed. A run of `run_to_end()` has no console, so all of those are printed.
     """
     if _is_printed(happened, is_live=is_live):
         say_under_the_cell(run, happened.message, is_warning=True)

@@ -47,7 +47,7 @@ class RealWaits:
         module = _module_of(creator)
         if module in _TASK_AND_TIMER_MODULES or _is_for_engine(creator):
             return _InsideFuture(loop=self._loop)
-        if module == "asyncio.locks" and creator.f_code.co_name == "acquire":
+        if module == "asyncio.locks" and creator.f_code.co_name == "acquire":  # a lock or semaphore, not an event
             return _InsideFuture(loop=self._loop)
         future: asyncio.Future[Any] = asyncio.Future(loop=self._loop)
         if module not in _LOCK_AND_QUEUE_MODULES and is_library(creator.f_code.co_filename):
@@ -62,11 +62,12 @@ class RealWaits:
         threads = threading.enumerate()
         if not watches_files and len(threads) == 1:
             return False
-        # Only awaited futures count, and they have callbacks. A connection also has others, such as one for its end.
+        # A future with callbacks is being awaited. Others do not count, such as the one for the end of a connection.
         if self._library_futures and any(future._callbacks for future in self._library_futures):
             return True
         if not watches_files and not any(map(self._may_complete_a_future, threads)):
             return False
+        # asyncio keeps the future that a task awaits in `_fut_waiter`.
         awaited_futures = (getattr(task, "_fut_waiter", None) for task in asyncio.all_tasks(self._loop))
         return any(map(_may_be_outside, awaited_futures))
 
@@ -74,7 +75,7 @@ class RealWaits:
         """Return whether a thread may be one that the user's code has started in this run, and waits for."""
         if thread in self._older_threads:
             return False
-        # The thread of an executor lives on without work, and each of its jobs has a future of a library.
+        # An executor's thread does not count: it lives on without work, and its jobs are in `_library_futures` anyway.
         work = thread.function if isinstance(thread, threading.Timer) else getattr(thread, "_target", None)
         module = getattr(work, "__module__", None) or ""
         return not module.startswith(("concurrent.futures.", _OUR_MODULES_PREFIX))

@@ -1,8 +1,9 @@
 """Check that a node has the methods that the engine calls on it, its *hooks*, and that calling them does something.
 
 These checks catch the usual mistakes in a user's own node class: `on_item` is missing or misspelt, or a hook is `async`
-or has `yield`, so that a plain call would run none of its code. `kind_of(method)` tells which of these a method is, and
-gives None for a plain one. Each check yields a sentence for each problem, and the caller raises them together.
+or has `yield`, so that a plain call would run none of its code. `kind_of(method)` returns "coroutine", "generator" or
+"async generator", and None for a plain method. Each check yields a sentence for each problem, and the caller raises
+them together.
 """
 
 from __future__ import annotations
@@ -79,7 +80,8 @@ def missing_logic(node: Node) -> Iterator[str]:
             hint = _misspelling_hint(node, "poll")
             yield f"{node!r} must define poll(limit), which returns items, Wait(seconds) or END{hint}"
     elif node_class.on_batch is Node.on_batch and "on_batch" not in vars(node) and not node.awaits:
-        # The default `on_batch` is in use, which calls one method for each input port.
+        # The default `on_batch` is in use, which calls one method for each input port. (A node that `awaits` gets its
+        # items through `work` instead.)
         for port in node.inputs:
             yield from _problems_of_method(node, port, "on_item" if port == "in" else f"on_{port}")
 
@@ -89,6 +91,7 @@ def _problems_of_method(node: Node, port: str, name: str) -> Iterator[str]:
     method = _find_hook(node, name)
     if method is None or method is Node.on_item:
         hint = _misspelling_hint(node, name)
+        # A node with other logic may keep the default `on_item`, unless it seems to have misspelt its own.
         if hint or method is None or not _acts_without_items(node):
             yield f"{node!r} must define {name}(item), which takes the items of its port {port}{hint}"
     elif (kind := kind_of(method)) is not None:
@@ -100,6 +103,7 @@ def _problems_of_method(node: Node, port: str, name: str) -> Iterator[str]:
 
 def _find_hook(node: Node, name: str) -> Any:
     """Return the hook that is set on the node itself, or else that of its class; None if there is none."""
+    # `declares` is False for an attribute that only happens to have the name of a hook.
     own_hook = vars(node)[name] if declares(node, name) else None
     return own_hook or getattr(type(node), name, None)
 

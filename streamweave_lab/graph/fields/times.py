@@ -1,7 +1,10 @@
 """Combine the arguments `time=` and `zone=` of a source into one function that returns an item's event time.
 
-An event time is in seconds since 1970. `time=` is a function, or names fields. The function that is made here carries
-up to three attributes for the engine:
+An event time is in seconds since 1970. `time=` is a function, or names fields. `picker` turns names into a function
+of an item, and `expression_of` gives the `Expression` behind that function, or None for a function of the user's. The
+expression for a list of names has the symbol "tuple".
+
+The function that is made here carries up to three attributes for the engine:
 
 - `named_time`: the expression and the zone, if `time=` names fields. With them, times can be computed from columns.
 - `changing_zone`: the zone, if its offset changes, as for summer time.
@@ -42,8 +45,9 @@ def time_function(
 ) -> Callable[[Any], Any] | None:
     """Return the function for `Source.time`. Without `zone`, a function of the user's is returned as it is.
 
-    A time without a zone is in `zone`; of an hour that the clocks repeat, it is in the first. A list of names gives
-    the parts of a time: a date and a time of day, or numbers from the year on.
+    `pick` is the argument `time=`. A time without a zone is in `zone`; in an hour that the clocks repeat, it counts as
+    the earlier of the two. A list of names gives the parts of a time: a date and a time of day, or numbers from the
+    year on.
 
     Raises: GraphError if `pick` is not a function or name, or if `zone` is unknown or is given without `pick`.
     """
@@ -58,7 +62,8 @@ def time_function(
     if expression is None and zone is None:
         return read
     resolved_zone = None if zone is None else _resolve_zone(owner, zone)
-    # For keys, an expression gives ambiguous times a fixed offset. Seconds need no such step, so it is left out.
+    # An expression normally "settles" an ambiguous time, by giving it a fixed offset, so that it can serve as a key.
+    # Conversion to seconds does not need that.
     read_raw = read if expression is None else function_of(expression, settle=False)
     function = _in_zone(read_raw, resolved_zone, has_parts=expression is not None and expression.symbol == "tuple")
     if expression is not None:
@@ -84,7 +89,10 @@ def changing_zone_of(f: object) -> tzinfo | None:
 
 
 def has_own_zone(f: object, item: Any) -> bool:
-    """Return whether a source's `time` names one field, in which an item has a time that does not need `zone=`."""
+    """Return whether an item's time needs no `zone=`, because it is a number or has a zone of its own.
+
+    `f` is a source's `time`. The answer is False unless that names a single field.
+    """
     named = named_time_of(f)
     if named is None or named.expression.symbol == "tuple":
         return False
@@ -126,7 +134,8 @@ def _in_zone(read: Callable[[Any], Any], zone: tzinfo | None, *, has_parts: bool
     def at_once(items: list[Any]) -> list[float]:
         values = [read(item) for item in items]
         is_local = fixed is not None and bool(values) and getattr(values[0], "tzinfo", None) is None
-        seconds = seconds_since(epoch if is_local else _UTC_EPOCH, values)  # None unless all are datetimes alike
+        seconds = seconds_since(epoch if is_local else _UTC_EPOCH, values)
+        # That shortcut gives None unless all values are datetimes of the same kind.
         return [seconds_of(each) for each in values] if seconds is None else seconds
 
     def seconds_of(value: Any) -> float:
@@ -156,7 +165,7 @@ def _as_datetime(value: Any) -> Any:
         return from_iso(value)
     if type(value).__name__ == "datetime64":
         value = value.astype("datetime64[us]").item()
-    if value is None or (isinstance(value, datetime) and value != value):
+    if value is None or (isinstance(value, datetime) and value != value):  # the latter is NaT of pandas
         raise ValueError("the event time is missing; connect the port error of the source to keep such items")
     is_day = isinstance(value, date) and not isinstance(value, datetime)
     return datetime(value.year, value.month, value.day) if is_day else value

@@ -53,9 +53,8 @@ def is_nan(value: object) -> bool:
 def check_order(value: V) -> V:
     """Return `value` if it can be ordered.
 
-    Values of different kinds, such as 1 and "one", raise a TypeError later, when they are compared. So for every node
-    and aggregate that compares, an item leaves by `error` if its value is None or NaN, or cannot be compared with those
-    before it.
+    Values of different kinds, such as 1 and "one", raise a TypeError later, when they are compared. Either error makes
+    the node send the item by its port `error`.
 
     Raises: UnorderedError for None, NaN, sets, and objects that do not define `<`, also inside tuples and lists.
     """

@@ -41,6 +41,7 @@ def listen() -> Listener | None:
         return None
     try:
         listener = Listener(Path(os.environ[FOLDER]), _answer)
+        # `announce` leaves the listener's address in the folder under a name, here that of the kernel.
         listener.announce(Path(_application().connection_file).stem)
     except OSError:  # the kernel does not share the server's disk; its widgets work alone
         return None
@@ -52,11 +53,11 @@ def add_widget(widget: Any, draw: Callable[[Any], str]) -> None:
     if listener := listen():
         _WIDGETS[widget.model_id], _DRAW[widget] = widget, draw
         with suppress(OSError):  # the server has ended
-            listener.announce(widget.model_id)
+            listener.announce(widget.model_id)  # so that the server finds this kernel by the widget
 
 
 def leave_pictures() -> None:
-    """Leave the last picture of each widget with the server: the newest first, because a kernel has little time."""
+    """Write a last picture of each widget. The newest come first, because an ending kernel has little time."""
     until = SYSTEM_CLOCK.now() + _LAST_PICTURES_SECONDS
     with suppress(OSError):  # the server has ended
         _write_pictures(model for model in reversed(list(_WIDGETS)) if SYSTEM_CLOCK.now() < until)
@@ -79,6 +80,7 @@ def _write_pictures(models: Iterable[str]) -> None:
 
 
 def _answer(question: Message) -> Message:
+    """Carry out a request of the server. `key` identifies a run, and "again" marks a refusal as only temporary."""
     match question:
         case {"do": "list"}:
             return {"runs": runs.rows()}
@@ -102,7 +104,10 @@ def _answer(question: Message) -> Message:
 
 
 async def _open_console(key: str) -> Message:
-    """Return the console of a run with its state. It is made on the kernel's loop, as in a cell."""
+    """Return the model id and the state of a run's console. It is made on the kernel's loop, as in a cell.
+
+    JSON cannot hold bytes, so such values move from "state" to "binary", in base64.
+    """
     from streamweave_lab.jupyter.display import console
 
     widget = console(runs.find(key))

@@ -88,7 +88,8 @@ class Settings:
             return run.history.versions
         status = run.status()
         newest = next((event for event in status.events if event.event.startswith("config.")), None)
-        return status.started_at, status.stale_seconds is None, newest
+        is_answering = status.stale_seconds is None
+        return status.started_at, is_answering, newest
 
     def _form_answer(self) -> Result:
         """Return the answer with the form, the present version, the one that Undo restores, and the history."""
@@ -96,9 +97,10 @@ class Settings:
         number = read.status.config.version if read.status.config else 0
         history = [_history_entry(version) for version in read.versions]
         more = {"version": number, "before": _undo_target(read.versions, number), "history": history, "note": read.note}
-        return {"form": asdict(read.form) | more}, []
+        return {"form": asdict(read.form) | more}, []  # no binary buffers
 
     async def _answer_change(self, run: Run, request_id: str, message: dict[str, Any]) -> None:
+        """Make the requested change, and send its outcome or why it was refused."""
         form = Form()
         answer: dict[str, Any]
         try:
@@ -181,4 +183,5 @@ def _history_entry(version: Version) -> dict[str, Any]:
 
 
 def _difference(change: Change) -> list[str]:
+    """Return the field, its old value and its new value as text, with 5.0 shown as 5."""
     return [change.field, show(change.old).removesuffix(".0"), show(change.new).removesuffix(".0")]

@@ -2,7 +2,8 @@
 
 `table_of` checks the arguments and chooses between the two. The other functions write the HTML without scripts that is
 saved in a cell's output. A `Page` is the rows that are shown at one time, already formatted, and a `Query` says which.
-A node's `Origin` ties it to its run, which may be in another process (`origin.remote`).
+A node's `Origin` ties it to its run, which may be in another process (`origin.remote`). A `Collect` is a
+sink that keeps all its items in a list.
 """
 
 from __future__ import annotations
@@ -52,7 +53,8 @@ def last_page(node: Any, origin: Origin, query: Query) -> Page | None:
     """Return the rows of a node whose run has ended, and None while the run goes on."""
     if not origin.ended:
         return None
-    run = origin.run() if origin.copied else None  # a copy from workers may be out of date, so it is fetched again
+    # If the node is a copy from workers, it may be out of date. Then get a new copy from the run.
+    run = origin.run() if origin.copied else None
     return read_page(node if run is None else run[node.name], origin, query)
 
 
@@ -66,11 +68,12 @@ def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None,
             raise ValueError(f"the table of {node!r}: {option} must be the name of a column, not {show(name)}")
     if type(rows) is not int or not 1 <= rows <= MOST_ROWS:
         raise ValueError(f"the table of {node!r}: rows must be a whole number from 1 to {MOST_ROWS}, not {show(rows)}")
+    # A node in another process says by `is_history` whether it is a Collect.
     is_collect = isinstance(node, Collect) if origin.remote is None else origin.remote.is_history
     # A Collect only appends, so while it runs its first rows would never change.
     newest_first = sort is None and is_collect and not origin.ended
     query = Query(sort, bool(descending) or newest_first, bars, rows)
-    if problem := misfit(node, origin, query):
+    if problem := misfit(node, origin, query):  # `sort` or `bars` names no suitable column
         raise ValueError(f"the table of {node!r}: {problem}")
     try:
         with needing("the live table", "console"):
@@ -86,7 +89,7 @@ def captioned_html(name: str, text: str, more: str = "") -> str:
 
 
 def trouble_html(origin: Origin) -> str:
-    """Return a line for the failure of the run and one for its losses, or nothing if all is well."""
+    """Return a line for the failure of the run and one for the items that it has lost, or nothing if all is well."""
     return "".join(
         f'<div style="{BOX};padding:2px 8px;border-left:3px solid {_TROUBLE_COLOURS[kind]}">{escape(text)}</div>'
         for kind, text in origin.trouble.sentences().items()

@@ -6,6 +6,9 @@ the event time that later nodes take as complete.
 
 Two kinds of hooks serve others: `_state_views` and `_timers_of` describe the state to users who inspect it, and
 `_dealt` redistributes snapshots by key when a run resumes on another number of shards (copies of the graph).
+
+`NOT_VALUES` are the types of coroutines and generators, which a key function may return by mistake. `check_value`
+raises for them. `reject` sends an item by the port `error`.
 """
 
 from __future__ import annotations
@@ -42,7 +45,7 @@ class _ClockStep(Step[T, T], HasTables, Divisible, WithStateViews):
         seconds = seconds_above_zero(self, "seconds", seconds)
         key = picker(self, "key", key)
         self._seconds = seconds
-        self._key = key or no_key
+        self._key = key or no_key  # `no_key` gives all items the same key
 
     def opened(self) -> None:
         """Start following the clock."""
@@ -71,8 +74,8 @@ class Throttle(_ClockStep[T]):
 
         sw.Throttle("calm", 100, seconds=1, key=lambda request: request.user)
 
-    Without `key` there is one limit for all items. The seconds are of the run's clock, not of event time. They begin
-    with the first item that is sent after the previous ones are over. An item on which `key` raises leaves by `error`.
+    Without `key` there is one limit for all items. The seconds are of the run's clock, not of event time. A period of
+    `seconds` begins with the first item after the previous period. An item on which `key` raises leaves by `error`.
 
     Raises: GraphError if `items` or `seconds` is out of range.
     """
@@ -169,7 +172,7 @@ class Debounce(_ClockStep[T], WaitsForItems):
     Raises: GraphError if `seconds` or `hold` is out of range.
     """
 
-    cut_short_at_end = True
+    cut_short_at_end = True  # tells the engine that the end of the input makes this node send early
 
     def __init__(
         self, name: str, seconds: Duration, *, key: Callable[[T], Hashable] | Names | None = None, hold: int = 1_000_000
@@ -190,8 +193,9 @@ class Debounce(_ClockStep[T], WaitsForItems):
         Replaced items stay until they are skipped.
         """
         self._earliest = EarliestTime()
+        """Knows the earliest event time of the held items."""
         self._wakeup_set = False
-        self.holds = 0
+        self.holds = 0  # how many items wait in this node, for the run's status
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Hold each item in the place of the one before, unless that one is due."""
@@ -208,7 +212,7 @@ class Debounce(_ClockStep[T], WaitsForItems):
         times = batch.times
         held = self._held
         queue = self._due
-        touch = self._key_table.toucher()
+        touch = self._key_table.toucher()  # None if no checkpoint tracks changes
         for index, item in enumerate(batch.items):
             time = times[index] if times else None
             try:
@@ -217,12 +221,12 @@ class Debounce(_ClockStep[T], WaitsForItems):
                 if replaced is not None:
                     _, replaced_time, _ = replaced
                     self._earliest.remove(replaced_time)
-                elif type(key) in NOT_VALUES:  # only a new key can be a coroutine
+                elif type(key) in NOT_VALUES:  # a held key has passed this check already
                     check_value(self, "key", key)
                 elif len(held) >= self._hold:
                     raise HoldFullError(self.name, self._hold, "keys")
-                # The key was popped and is now added last, so the dict is in due order too. A snapshot has only the
-                # dict.
+                # The key was popped and is now added last. So the dict is in due order too, and the queue can be
+                # rebuilt from it, as after a restore.
                 held[key] = entry = (item, time, due)
                 if touch is not None:
                     touch(key)
@@ -270,7 +274,10 @@ class Debounce(_ClockStep[T], WaitsForItems):
         do_in_turns(self, self._sending_due(math.inf))
 
     def _sending_due(self, until: float, next_batch: Batch | None = None) -> Iterator[None]:
-        """Send the items due by `until`, one by one. Only then take the next batch, which may replace held items."""
+        """Send the items due by `until`, one by one. Only then take the next batch, which may replace held items.
+
+        `do_in_turns` drives this generator, and may let other nodes run at each `yield`.
+        """
         while self._held and self._next_due() <= until:
             key, (item, time, _) = self._due.popleft()
             self._key_table.remove(key)
@@ -293,7 +300,7 @@ class Debounce(_ClockStep[T], WaitsForItems):
         """Postpone the held items after a downtime or pause, because newer items of their keys may be waiting."""
         latest = self._time.now() + self._seconds  # the items that come next must not be due earlier
         for key, (item, time, due) in [*self._held.items()]:
-            if due < standstill.horizon:
+            if due < standstill.horizon:  # later deadlines leave enough time anyway
                 self._key_table.set(key, (item, time, min(standstill.put_off(due), latest)))
         self._due = deque(self._held.items())
 

@@ -1,4 +1,4 @@
-"""TimedQueue: the queue in which the items of one side of a Zip wait for their partners.
+"""TimedQueue: the queue in which the items of one input of a Zip node wait for their partners from the other.
 
 Zip must know the earliest event time of all waiting items, and these are not sorted by time. Searching them after each
 batch would be slow. So the queue stores whole batches ("parts"), each with its minimum, and keeps a second, monotonic

@@ -6,6 +6,9 @@ and sets an alarm, at which the keys that were idle for too long are deleted.
 
 A snapshot is the dict itself, or with `expire_after` the pair `(dict, (expired count, [(key, last use), …]))`. Both
 forms can be restored, so the option can be added or removed between runs.
+
+A `KeyedTable` wraps a dict, and collects its changed keys in `touched`, so that a checkpoint can write only those. A
+shard is a copy of the graph that handles some of the keys, and a `Deal` divides dicts and lists among shards by key.
 """
 
 from __future__ import annotations
@@ -131,8 +134,8 @@ class IdleKeys:
         self._seconds = seconds
         self.alarm = Alarm(node)
         self._last_used: OrderedDict[Any, float] = OrderedDict()
-        self.ages = KeyedTable(self._last_used, "items")
-        """Wraps `_last_used`, so that a checkpoint can write only what has changed."""
+        self.ages = KeyedTable(self._last_used, form="items")
+        """Wraps `_last_used` for checkpoints. In a snapshot it becomes a list of (key, last use)."""
         self._next_report_at = -math.inf
         self._reported_count = 0
         """The number of expired keys in the last event."""
@@ -166,7 +169,7 @@ class IdleKeys:
     def expiring(self, now: float) -> Iterator[None]:
         """Forget the idle keys, and report their number. Yield after each key, so that other nodes get a turn."""
         node = self._node
-        time_of_day = self.alarm.woken(now)
+        time_of_day = self.alarm.woken(now)  # `now` is by the monotonic clock
         for _ in range(len(self._last_used)):  # bounded, because the node may keep a key by touching it again
             key, used_at = next(iter(self._last_used.items()))
             if used_at + self._seconds > time_of_day:
@@ -193,6 +196,7 @@ class IdleKeys:
     def put_off(self, standstill: Standstill) -> None:
         """Postpone the keys that would expire before the items from a downtime or pause have had time to arrive."""
         seconds = self._seconds
+        # Deadlines from `standstill.horizon` on can stay, and `standstill.put_off` gives an earlier one its new time.
         safe_from = standstill.horizon - seconds  # a key that was used since then expires late enough
         at_risk = [*takewhile(lambda entry: entry[1] < safe_from, self._last_used.items())]
         now = self.alarm.now()
@@ -212,7 +216,7 @@ class IdleKeys:
         self._node.expired_keys = self._reported_count
         self._last_used = OrderedDict((key, min(at, now)) for key, at in ages)  # the clock may have been set back
         self._last_used.update([(key, now) for key in keys if key not in self._last_used])
-        self.ages = KeyedTable(self._last_used, "items")
+        self.ages = KeyedTable(self._last_used, form="items")
         self._set_alarm()
 
     def _set_alarm(self) -> None:

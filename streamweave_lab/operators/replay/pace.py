@@ -59,7 +59,7 @@ class Pace:
         return self._anchor_event_time + (now - self._anchor_clock_time) * self.speed + _EARLY_TOLERANCE
 
     def wait(self, event: float, now: float) -> float:
-        """Return in how many seconds of the clock `event` is due; 0 if it is."""
+        """Return in how many seconds of the clock the event time `event` is due; 0 if it is due already."""
         if self.speed is None:
             return 0.0
         due_after = (event - self._anchor_event_time) / self.speed
@@ -67,7 +67,10 @@ class Pace:
         return max(0.0, due_after - elapsed)
 
     def sent(self, event: float, now: float) -> None:
-        """Note that the item with the time `event` was sent. Without a speed, this sets the event time."""
+        """Note that the item with the time `event` was sent.
+
+        Without a speed, the event time follows the items, so that a later `change` of speed continues from there.
+        """
         if self.speed is None:
             self.begin(event, now)
 

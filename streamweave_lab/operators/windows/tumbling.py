@@ -10,6 +10,9 @@ their end. This file only takes items, in one of two ways with the same result:
 
 An item is "behind" if its window is already due. It is late, unless `allowed_lateness` lets it correct the result. Most
 streams use these windows, so the loops are dense on purpose: benchmarks measure them per item.
+
+`node._outbox_for(…)` returns the engine's side of the node; its argument only names the action in an error message.
+`reject` sends an item by the port `error`. `Failed` is a list of (index in the batch, error).
 """
 
 from __future__ import annotations
@@ -29,6 +32,7 @@ from streamweave_lab.operators.windows.folds.folds import AtOnce
 from streamweave_lab.operators.windows.open_windows import EventTimeState, OpenWindow
 
 # The loops below write `a <= time and time < b`, which CPython runs faster than `a <= time < b`.
+# A time of minus infinity does not count as behind. It goes on to `windows.at`, which raises, so its item is rejected.
 
 _MIN_ITEMS_PER_KEY = 4
 """How many items of each key a batch must have, on average, for it to be faster to group them by key first."""
@@ -68,8 +72,9 @@ class TumblingState(EventTimeState):
     def _without_late(self, items: list[Any], times: list[float]) -> tuple[list[Any], list[float]]:
         """Send the late items by the port `late`, and return the others with their times.
 
-        An item is late if its window has ended, or had ended by the watermark at which the item left its source. The
-        time of an item that was behind that watermark is a `BehindTime`, a float that carries the watermark.
+        An item is late if its window has ended, or had ended by its source's watermark (the promise that no earlier
+        time follows) when the item was sent. If the item was earlier than that watermark, its time is a `BehindTime`,
+        a float that carries the watermark.
         """
         on_time, had_ended = self.windows.on_time, self.windows.had_ended
         # The index of a late item follows from how many the iterator has left, which is faster than `enumerate`.
@@ -183,7 +188,7 @@ class TumblingState(EventTimeState):
         for window, grouped in parts:
             failed_before = len(failed)
             find_indexes = partial(self._indexes_by_key, window, items, times, failed)
-            window.touch(grouped)
+            window.touch(grouped)  # marks these keys as changed for the next checkpoint
             failed += fold_batch(at_once.take, window.panes, grouped, find_indexes)
             taken = sum(map(len, grouped.values())) - (len(failed) - failed_before)
             window.item_count += taken
@@ -200,7 +205,7 @@ class TumblingState(EventTimeState):
         key = self.options.key
         on_time = self.windows.on_time
         minus_inf = -inf
-        parts: dict[float, tuple[OpenWindow, _Grouped]] = {}
+        parts: dict[float, tuple[OpenWindow, _Grouped]] = {}  # by the start of the window
         behind: list[Any] = []
         behind_times: list[float] = []
         failed: Failed = []
@@ -302,4 +307,4 @@ def _reorder(panes: dict[Any, Any], old_key_count: int, indexes: _Indexes, faile
         key: next(index for index in indexes[key] if index not in failed_indexes) for key in list(panes)[old_key_count:]
     }
     for key in sorted(first, key=first.__getitem__):
-        panes[key] = panes.pop(key)
+        panes[key] = panes.pop(key)  # moves it to the end

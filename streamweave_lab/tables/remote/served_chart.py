@@ -4,6 +4,9 @@ A chart draws *marks* (points or bars). It polls with a `Request` that names the
 (zoom None), and one for each zoomed range of x. The HTTP server keeps one ServedChart for each chart. This remembers
 which marks it last sent for each zoom, under a random version, and sends only the difference. If the chart names
 another version, an answer was lost, and it gets all marks again.
+
+A `Reader` goes over the node's rows in *passes*, and one pass may take several requests. Its `maker` makes the
+drawings, and is None before the first row. An `Origin` ties a node to its run, and knows the secrets to hide.
 """
 
 from __future__ import annotations
@@ -82,13 +85,14 @@ class ServedChart:
     def _change(self, wanted: Wanted, drawing: Drawing) -> Change:
         """Return how `drawing` differs from the version that the chart has, and remember it as sent."""
         if self._lacks(wanted):
-            since, sent_marks = "", SentMarks()
+            since, sent_marks = "", SentMarks()  # no earlier version, so all marks count as added
         else:
             since, sent_marks = self._sent[wanted.zoom]
+        # `change_to` notes the new marks, and returns two arrays. They are sent as little-endian doubles.
         removed, added = (marks.astype("<f8").tobytes() for marks in sent_marks.change_to(drawing.marks))
         version = token_hex(8)
         self._sent[wanted.zoom] = version, sent_marks
-        texts = Texts(**{field.name: getattr(drawing, field.name) for field in fields(Texts)})
+        texts = Texts(**{field.name: getattr(drawing, field.name) for field in fields(Texts)})  # all but the marks
         if (plan := texts.plan) is not None:  # the name of a column may hold a secret
             hide = self.origin.secrets.hide
             plan = replace(plan, x=plan.x and hide(plan.x), y=tuple(map(hide, plan.y)), by=tuple(map(hide, plan.by)))
@@ -96,6 +100,7 @@ class ServedChart:
 
 
 def _finite(zoom: Zoom | None) -> Zoom | None:
+    """Return the zoom, or None (all rows) if a bound is infinite or NaN."""
     return zoom if zoom is not None and all(map(isfinite, zoom)) else None
 
 

@@ -1,5 +1,8 @@
 """Find out whether a shard has changed since its last commit, so that the `Pacer` can skip needless commits.
 
+A shard is a copy of the graph that handles some of the keys, and to commit is to save its checkpoint. Each node has a
+*runner*, the engine's object that drives it and keeps its counters. A `Send` is a node that sends to other shards.
+
 The check compares the counters of all nodes and the snapshots of the sources. It need not be perfect: every checkpoint
 is consistent, so a change that is missed here loses nothing, and only waits for the next commit.
 """
@@ -45,6 +48,7 @@ class ChangeDetector:
         )
 
     def _progress(self) -> object:
+        """Return a value that changes when the configuration does, or when a node runs."""
         return self._run.config, [_progress_of(runner) for runner in self._run.core.runners]
 
     def _has_source_changed(self, runner: SourceRunner) -> bool:
@@ -53,7 +57,8 @@ class ChangeDetector:
             return False
         try:
             return bool(runner.node.snapshot() != self._run.core.newest_snapshots[runner.node.name].state)
-        except user_failure():  # arrays cannot be compared like this; the commit reports an error of `snapshot`
+        except user_failure():
+            # Either the state has arrays, whose `!=` gives no bool, or `snapshot` has failed, which the commit reports.
             return True
 
 
@@ -68,7 +73,7 @@ def _progress_of(runner: NodeRunner) -> tuple[object, ...]:
         runner.dropped,
         runner.restarts,
         alarms,
-        runner.frontier,
+        runner.frontier,  # the event time before which it expects no more items
         runner.promised,  # the last watermark that it has sent
         runner.idle,
         runner.finished,

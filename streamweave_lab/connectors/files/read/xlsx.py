@@ -102,17 +102,20 @@ class XLSX(RecordSource, GivesTexts):
         self._given_types: dict[str, Any] | None = None
         if isinstance(types, Mapping):
             self._given_types = dict(types)
-            types = "guess"
+            types = "guess"  # for the columns that the mapping leaves out
         check_types(self, types)
         names = columns if columns is None or isinstance(columns, str) else list(map(str, columns))
-        table = HeaderOptions(None, names, skip_rows, field_names(types), units_row=units_row, totals_row=totals_row)
-        self._spelling = Spelling(decimal, date_format, missing)
+        table = HeaderOptions(
+            columns=names, skip_rows=skip_rows, fields=field_names(types), units_row=units_row, totals_row=totals_row
+        )
+        self._spelling = Spelling(decimal, date_format, missing)  # how values are written in cells that hold text
         if (
             problem := table.problem()
-            or self._spelling.problem("guess")
+            or self._spelling.problem(types="guess")  # unlike in CSV, these options are allowed without `types`
             or given_types_problem(self._given_types or {})
         ):
             raise GraphError(f"{self!r}: {problem}")
+        # With this flag, the reader first looks at the first few files, so that all files get the same column types.
         self._samples_first_files = types is not None
         self.sheet = sheet
         self.header = header
@@ -130,7 +133,11 @@ class XLSX(RecordSource, GivesTexts):
         return False
 
     def _records(self, content: Content, name: str, start: int, stop: Event) -> Generator[Records, None, None]:
-        """Yield the rows of one workbook in batches. The caller drops the first `start`, which were sent before."""
+        """Yield the rows of one workbook in batches. The caller drops the first `start`, which were sent before.
+
+        A batch is `Records(number of its first row, rows, a checksum for each row, findings for the run's status)`.
+        A resumed run compares a checksum to notice a replaced file. Here all rows have that of the whole file.
+        """
         with content.seekable(stop) as file:
             head, _, checksum = identify(file)
             if not head.startswith(b"PK\x03\x04"):  # a workbook is a zip file
@@ -146,14 +153,16 @@ class XLSX(RecordSource, GivesTexts):
                 content.estimated_records = sheet.max_row
                 with closing(_rows(sheet, place)) as rows:
                     first_number, items = self._items(rows, place, content.added_columns, detected)
-                    if start < first_number:  # an old checkpoint lies above the data, and needs a checksum to compare
+                    # The checkpoint of an earlier release may point above the data. It needs a checksum to compare.
+                    if start < first_number:
                         yield Records(start + 1, [], [checksum], detected)
                     first = first_number
                     while batch := list(islice(items, _BATCH_ROWS)):
                         count = len(batch)  # the caller empties the list
                         yield Records(first, batch, [checksum] * count, detected)
                         first += count
-                if first == first_number and other_sheets and self.sheet is None:
+                is_empty = first == first_number
+                if is_empty and other_sheets and self.sheet is None:
                     raise ValueError(f"{place} has no rows; give sheet= one of {', '.join(map(repr, other_sheets))}")
 
     def _sheet_of(self, sheets: list[Any], name: str) -> Any:
@@ -168,28 +177,33 @@ class XLSX(RecordSource, GivesTexts):
     ) -> tuple[int, Iterator[Any]]:
         """Find the table in a sheet. Return the number of its first item, and an item for each row that is not empty.
 
+        That number is usually 0; see `_legacy_rows_above`.
+
         `place` names the sheet in messages, and `added` has the columns from the file's path. The rows of the header
         and of the units are noted in `detected`.
         """
         rows = ((number, row) for number, row in islice(enumerate(cells, 1), self.skip_rows, None) if row)
         if not (sample := _with_gaps(islice(rows, _SAMPLE_ROWS))):
             return 0, iter(())
-        margin = min(_leading_empty_cells(row) for _, row in sample if row)
+        margin = min(_leading_empty_cells(row) for _, row in sample if row)  # empty columns left of the table
         width = max(len(row) for _, row in sample) - margin
         numbers = [number for number, _ in sample]
         texts = [texts_of(row[margin:], width) for _, row in sample]
-        findings = TableFindings(self._findings, place)  # shared with the source's other files
+        findings = TableFindings(self._findings, place)  # what was detected, shared with the source's other files
         uses = self._uses.with_time(self.time)  # how the graph uses each column
-        # The header of other files may help only with `types`, because only then all shards sample the same files.
+        # The header that other files have may help to find this one. It is used only with `types`, because only then
+        # all shards (copies of the graph) have sampled the same files, and so come to the same result.
         known = findings.header if self.types is not None else ()
         try:
             found_header = find_header(
                 texts, numbers, self._header_options, added=added, known=known, warn=findings.doubt_header
             )
             if found_header.present and self.columns is None:
+                # Strip the spaces around those names that the graph uses, or around all if a table node gets the rows.
                 found_header = found_header._replace(
                     names=trimmed(found_header.names, {*uses.by_name, *(self._given_types or ())}, always=uses.is_table)
                 )
+            # `found_header.start` is the index of the first row of data. In "continental" data, 1.234 may mean 1234.
             spelling = self._spelling._replace(prefer_point=not is_continental(texts[found_header.start :]))
             body = SheetRows(
                 place, found_header.names, margin, self.types, self._given_types, spelling, added, findings, uses
@@ -214,14 +228,11 @@ class XLSX(RecordSource, GivesTexts):
         Those rows still count in the numbers of the items, so that the checkpoints of those releases stay valid.
         """
         try:
-            return max(
-                0,
-                len(nonempty_rows)
-                - data_rows
-                - find_header(nonempty_rows, range(len(nonempty_rows)), self._header_options).start,
-            )
+            legacy_header = find_header(nonempty_rows, range(len(nonempty_rows)), self._header_options)
         except ValueError:
             return 0
+        legacy_data_rows = len(nonempty_rows) - legacy_header.start
+        return max(0, legacy_data_rows - data_rows)
 
 
 def _load(file: IO[bytes]) -> Any:
@@ -229,7 +240,8 @@ def _load(file: IO[bytes]) -> Any:
 
     openpyxl's own `read_strings` removes one kind of escape and obscures the rest, so a subclass replaces it.
     """
-    import_module("openpyxl")  # on a worker, threads that begin with different submodules would see each other's halves
+    # Import the package first. Threads that began with different submodules could see half-imported modules.
+    import_module("openpyxl")
     from openpyxl.cell.text import Text
     from openpyxl.reader.excel import ExcelReader
     from openpyxl.xml.constants import SHARED_STRINGS, SHEET_MAIN_NS

@@ -36,15 +36,19 @@ class CommittingReader(KafkaReader):
         self._group = group
 
     def acknowledge(self, positions: Mapping[str, Any]) -> None:
-        """Commit the offsets of a checkpoint that is now durable. Nothing depends on them, so a failure only warns."""
+        """Commit the offsets of a checkpoint that is now durable. Nothing depends on them, so a failure only warns.
+
+        `positions` is by the name of a split (a partition of a topic), and each position begins with the offset.
+        """
         offsets = {}
         for name, (offset, *_) in positions.items():
             topic, number = parse_split_name(name)
             if topic in self._source.topics:
                 offsets[topic, number] = offset
         try:
+            # `commit` returns a reason too if the broker refuses.
             refusal = self._why_group_is_foreign() or self._cluster.commit(self._group, offsets, _OWN_METADATA)
-        except AwayError:
+        except AwayError:  # the broker cannot be reached
             return  # the next checkpoint tries again
         except ServerError as error:
             refusal = str(error)
@@ -54,6 +58,9 @@ class CommittingReader(KafkaReader):
         """Return why the group seems to be another reader's; None if we may commit to it.
 
         This is checked before each commit, because another reader may begin to use the group at any time.
+
+        An earlier release wrote offsets without metadata. The source's flag `_trusts_unmarked` is set if this run
+        follows a run of that release. Such offsets then count as ours, until they have all been replaced.
         """
         source = self._source
         metadata_by_partition = self._cluster.offset_metadata(self._group)
@@ -68,8 +75,6 @@ class CommittingReader(KafkaReader):
         if not foreign_in_our_topics:
             source._trusts_unmarked = False
             return None
-        # An earlier release wrote no metadata. A run that follows one of its runs takes such offsets as its own,
-        # until it has replaced them all.
         if source._trusts_unmarked and foreign_in_our_topics == {""}:
             return None
         return _FOREIGN_GROUP_REASON

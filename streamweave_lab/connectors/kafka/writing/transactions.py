@@ -3,6 +3,8 @@
 `EffectivelyOnce` uses it: first `take_over`, which ends whatever earlier producers have left and reads the count, and
 then `commit` for each batch. The count is stored as an offset of a consumer group, because Kafka can commit such an
 offset in the same transaction as messages. After an error or a refused row, close this object and make a new one.
+
+An AwayError is a failure that may pass, so the caller tries again. A ServerError is one that will not.
 """
 
 from __future__ import annotations
@@ -30,7 +32,9 @@ _GRACE_SECONDS = 2.0
 
 
 class Transactions(TopicProducer):
-    """`name` is the transactional id, and also the group whose offset for partition 0 of the topic is the count.
+    """Writes the transactions of one sink.
+
+    `name` is the transactional id, and also the group whose offset for partition 0 of the topic is the count.
 
     The base class has the librdkafka `_producer`, delivers rows with `send` and `wait`, and translates Kafka's errors.
     """
@@ -62,7 +66,7 @@ class Transactions(TopicProducer):
     def commit(self, rows: Sequence[Row | None], count: RowCount) -> str | None:
         """Write the rows and the count. If the broker refuses a row, write nothing and return the reason.
 
-        Raises: AwayError, after which they may be written or not; ServerError.
+        Raises: AwayError, after which the rows and the count may be written or not; ServerError.
         """
         with self._translating_errors("sending messages"):
             self._producer.begin_transaction()
@@ -71,7 +75,7 @@ class Transactions(TopicProducer):
             if refusals := self.wait(self.timeout_seconds):
                 return refusals[0].why
         with self._translating_errors("committing"):
-            offset = TopicPartition(self._topic, 0, count.rows, count.metadata())
+            offset = TopicPartition(self._topic, 0, count.rows, count.metadata())  # partition, offset, metadata
             group = self._group_consumer.consumer_group_metadata()
             self._call_with_timeout(partial(self._producer.send_offsets_to_transaction, [offset], group))
             self._call_with_timeout(self._producer.commit_transaction)
@@ -79,7 +83,7 @@ class Transactions(TopicProducer):
         return None
 
     def close(self) -> None:
-        """Abort what is open, if the broker answers soon: readers of the topic wait for it."""
+        """Close the clients. First try briefly to abort an open transaction, because readers wait for its end."""
         if self._has_open_transaction:
             with suppress(KafkaException):
                 self._producer.abort_transaction(_ABORT_SECONDS)
@@ -116,8 +120,8 @@ class Transactions(TopicProducer):
         """Make a call that takes a timeout. Raises: KafkaException, also if the call does not keep to it.
 
         If the broker goes down during `send_offsets_to_transaction`, librdkafka may never return
-        (confluentinc/librdkafka#5511). Its producer is then left behind. That cannot commit anything: nobody asks it
-        to, and the next producer fences it.
+        (confluentinc/librdkafka#5511). The call is then abandoned in its thread. Its producer cannot commit anything:
+        nobody asks it to, and the next producer fences it.
         """
         future = self._thread.submit(partial(call, self.timeout_seconds))
         if not wait([future], self.timeout_seconds + _GRACE_SECONDS).done:
@@ -126,7 +130,7 @@ class Transactions(TopicProducer):
         future.result()
 
     def _hidden_cause(self) -> KafkaError | None:
-        """Return why the open transaction has failed, which the failed deliveries do not say."""
+        """Tell the base class why the open transaction has failed, which the failed deliveries do not say."""
         try:
             self._producer.begin_transaction()  # this fails with the error of the transaction that is open
         except KafkaException as error:
@@ -140,7 +144,7 @@ class Transactions(TopicProducer):
         try:
             yield
         except KafkaException as error:
-            self._poll()
+            self._poll()  # lets the client run its callbacks
             if error.args[0].code() == KafkaError._TIMED_OUT:
                 self._clients.raise_if_refused()
                 raise self._clients.away_error(f"{step} has taken more than {self.timeout_seconds:g} s") from None

@@ -83,15 +83,22 @@ class PostDestination:
         self._current_client()
 
     def write(self, pending: Pending) -> Written:
-        """Send the rows that the server has not answered for."""
+        """Send the rows that the server has not answered for, and return the errors of the refused ones.
+
+        `pending` has the rows numbered from `pending.first` to before `pending.end`.
+        """
         if pending.writer != self._writer:
             self._reset_for(pending.writer)
-        first_new_number = self._open_requests[-1][-1].number + 1 if self._open_requests else self._first_unanswered
+        first_new_number = self._first_unanswered
+        if self._open_requests:
+            last_request = self._open_requests[-1]
+            first_new_number = last_request[-1].number + 1
         waiting = deque(map(_NumberedRow._make, pending.since(first_new_number)))
         while waiting or self._has_open_row_before(pending.end):
             if not self._open_requests:
                 self._open_requests.append(self._next_request(waiting))
             self._send_or_halve(self._open_requests[0])
+        # An error is kept as long as its row is pending, because a repeated `write` must report it again.
         self._refused = {number: error for number, error in self._refused.items() if number >= pending.first}
         return Written({number: error for number, error in self._refused.items() if number < pending.end})
 
@@ -117,7 +124,7 @@ class PostDestination:
         """Take as many rows out of `waiting` as fit into one request, and at least one."""
         rows = [waiting.popleft()]
         size = len(rows[0].json)
-        max_rows = self._sink.batch or 1
+        max_rows = self._sink.batch or 1  # without the option `batch`, each row has its own request
         while waiting and len(rows) < max_rows:
             size += 1 + len(waiting[0].json)  # with a comma or a newline
             if size > self._max_request_bytes:
@@ -126,7 +133,7 @@ class PostDestination:
         return rows
 
     def _send_or_halve(self, rows: _Request) -> None:
-        """Send the first open request. Then it is done, or its halves take its place."""
+        """Send `rows`, the first open request. Then it is done, or its halves take its place."""
         body = self._body([row.json for row in rows])
         status, refusal = self._post(body, self._idempotency_key(rows, body))
         self._open_requests.popleft()

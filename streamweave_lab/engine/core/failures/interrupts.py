@@ -1,8 +1,8 @@
 """Let "Interrupt kernel" stop a node whose code blocks the event loop of a Jupyter kernel, as an endless loop does.
 
 A kernel ignores SIGINT between cells. While a cell awaits, it passes the signal to the event loop, which is blocked. So
-a `Guard` installs its own signal handler for as long as code of a run works on that loop: for a series of turns, or for
-one step of a task.
+a `Guard` installs its own signal handler for as long as code of a run works on that loop: for a series of turns (calls
+of nodes), or for one step of a task. `core` is the run's scheduler, and its `fail(node, error)` fails the run.
 
 If a signal comes when the code has run for more than `STALL_SECONDS`, the handler raises KeyboardInterrupt in it, and
 the run fails. Otherwise the signal was meant for a cell. In both cases the kernel's own handler gets it afterwards.
@@ -30,7 +30,7 @@ STALL_SECONDS = 1.0
 """An event loop that has not answered for so long counts as blocked."""
 
 _CELL_SECONDS = 0.2
-"""How much later the interrupt of a blocked run reaches the cell. A cell that awaits the run gets its failure first."""
+"""The delay between interrupting a run and the cell, so that a cell which awaits the run gets its failure first."""
 
 # `signal.signal` wraps this function, and takes 15 times as long, because it looks for each handler in an enum.
 _set_handler: Callable[[int, Any], Any] = import_module("_signal").signal
@@ -48,11 +48,11 @@ class _Kernel:
     is_signalled = False
     """Whether a signal has come while a Guard's handler was installed."""
     raised: KeyboardInterrupt | None = None
-    """The interrupt that was raised because of it, if one was."""
+    """The interrupt that the handler has raised for that signal, if any."""
 
 
 def let_interrupts_in(loop: asyncio.AbstractEventLoop) -> bool:
-    """Guard the runs on the running `loop` of a kernel. Return whether signals reach its thread."""
+    """Enable guards on a kernel's running `loop`, and return whether they are: only the main thread gets signals."""
     if threading.current_thread() is threading.main_thread():
         _Kernel.loop = loop
     return _Kernel.loop is loop
@@ -69,14 +69,18 @@ def lets_interrupts_in() -> bool:
 def callback_failure() -> tuple[type[BaseException], ...]:
     """Return the exception classes to catch around a user's callback at the end of a run, such as `closed`.
 
-    They are those of `user_failure`, or KeyboardInterrupt if a Guard has just raised one. That still fails the run, but
-    must not leave its end half done.
+    They are those of `user_failure`, or KeyboardInterrupt if a Guard has just raised one. That interrupt still fails
+    the run, but must not skip the rest of the clean-up. Write `except callback_failure():`, which Python evaluates only
+    after something was raised.
     """
     return (KeyboardInterrupt,) if sys.exception() is _Kernel.raised else user_failure()
 
 
 def node_at_work(core: Turns) -> str | None:
-    """Return the node whose turn it is; of fused nodes the one whose function is being called. From any thread."""
+    """Return the name of the node whose turn it is. May be called from any thread.
+
+    Several nodes may be fused into a chain that takes one turn. Then it is the one whose function is being called.
+    """
     runner = core.current
     if runner is None:
         return None

@@ -42,13 +42,14 @@ class AsyncSourceRunner(SourceRunner):
         self.task: asyncio.Task[None] | None = None
         """The task that reads the stream; None once it was told to end."""
         self.is_flowing = False
+        """False while the task waits for the stream. The base class does not hold the source then."""
         self._unsent: list[Any] = []
         """Items that the task has read, and that are not sent yet."""
         self._may_read: asyncio.Future[None] | None = None
         """The task waits for this until its items have been sent."""
 
     def has_input(self) -> bool:
-        """Return whether the task has items to send."""
+        """Return whether the task has items to send. A failure drill may silence the source, which hides them."""
         return bool(self._unsent) and not self.is_silenced
 
     def opened(self) -> None:
@@ -57,7 +58,10 @@ class AsyncSourceRunner(SourceRunner):
         self._start_task()
 
     def step(self) -> int:
-        """Send the items that the task has ready."""
+        """Take a turn: send the items that the task has ready, and return their number.
+
+        The base class takes the turn instead if earlier output still waits for room, or if the source has finished.
+        """
         for channel in self.out_channels:
             if channel.waiting:
                 return super().step()
@@ -86,7 +90,7 @@ class AsyncSourceRunner(SourceRunner):
             self.core.clean_ups.end(self.node.name, [task])
 
     def begin_again(self, kept: NodeSnapshot | None) -> None:
-        """Open the source again where it was, with a new task."""
+        """After a failure, open the source again where it was, with a new task."""
         self._send_unsent()
         super().begin_again(kept)
         self._start_task()
@@ -102,7 +106,7 @@ class AsyncSourceRunner(SourceRunner):
         return len(items)
 
     def _hold(self, edge: Channel | None) -> None:
-        """Begin or cease to wait for credit because of `edge`. The task reads on only after the wait."""
+        """Hold the source because the node after `edge` has enough work. With None, release it, so the task reads."""
         super()._hold(edge)
         if not self._unsent and not self.finished:
             self._ask_for_more()
@@ -128,7 +132,7 @@ class AsyncSourceRunner(SourceRunner):
         core = self.core
         if core.runnable or core.host.occupied:  # other nodes have work
             return False
-        if core.paused or core.halted or core.observers:
+        if core.paused or core.halted or core.observers:  # observers, such as taps and profiles, need ordinary turns
             return False
         if self.activity is not IDLE or self.held_by:
             return False
@@ -139,12 +143,13 @@ class AsyncSourceRunner(SourceRunner):
         self._unsent = []
         self.deliver(items)
         core.run_downstream_now(self)
-        core.host.run_now()
+        core.host.run_now()  # the host runs the scheduler, for any work that is left
         return True
 
     async def _run_task(self) -> None:
         """Be the task: read the whole stream, then end the source. On an error, restart it or fail the run."""
-        clear_actor()  # else everything the task does would count as asked for by the author of the restart
+        # Events name the actor who has asked for them. The task must not inherit the one who asked for a restart.
+        clear_actor()
         self.core.clean_ups.begin_task(self.node.name)
         try:
             await self._read_stream(self.source.stream())
@@ -165,11 +170,11 @@ class AsyncSourceRunner(SourceRunner):
                 if not isinstance(error, GeneratorExit):  # else the loop has ended, and this coroutine is being closed
                     self.core.clean_ups.failed(self.node.name, error)
                 return
-            if not interrupted and self.core.restarts.tolerate(self, error):
+            if not interrupted and self.core.restarts.tolerate(self, error):  # its supervision lets the run continue
                 self.core.restarts.handle_failures()
                 return
             self.core.fail(self.node.name, error)
-            if interrupted:  # SystemExit would end the loop, and with it the kernel
+            if interrupted:  # raise no other error: SystemExit would end the loop, and with it a Jupyter kernel
                 raise
 
     def _is_task_obsolete(self) -> bool:
@@ -185,6 +190,7 @@ class AsyncSourceRunner(SourceRunner):
                 if items:
                     self._unsent = items[:]  # the source may fill its list again
                     self.is_flowing = True
+                    # The time of this read. The source is granted its next credit that much earlier.
                     self.waited = min(self.core.clock.now() - self.quiet_since, _LONGEST_READ)
                     if self._send_at_once() and not self.held_by:
                         self.is_flowing = False
@@ -199,6 +205,6 @@ class AsyncSourceRunner(SourceRunner):
             if close is not None:
                 try:
                     await close()
-                except user_failure() as error:  # it has ended, or its first failure is known
-                    if not isinstance(error, asyncio.CancelledError | GeneratorExit):  # else it was cut off
+                except user_failure() as error:  # the stream has ended or failed already, so this is only noted
+                    if not isinstance(error, asyncio.CancelledError | GeneratorExit):  # else closing was cut off
                         self.core.clean_ups.failed(self.node.name, error)

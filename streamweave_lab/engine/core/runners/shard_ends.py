@@ -4,8 +4,9 @@ On the sending shard the edge ends in a sink, and on the receiving shard it begi
 event times on the way, and watermarks (promises that no earlier item follows) travel with them. So this sink must get
 every watermark, and this source makes none of its own.
 
-Both classes override hooks of the ordinary runners. There, `_mark_all` sends a watermark or a barrier (the marker for a
-checkpoint or the end) on all outputs, and a watermark without a time means that the sender is idle.
+A runner is the engine's object that drives one node, and both classes here override hooks of the ordinary runners.
+There, `_mark_all` sends a watermark or a barrier (the marker for a checkpoint or the end) on all outputs, and a
+watermark without a time means that the sender is idle.
 """
 
 from __future__ import annotations
@@ -53,17 +54,21 @@ class ReceivingEndRunner(SourceRunner):
         """Do nothing. An ordinary source without `time=` would declare itself idle here."""
 
     def _wait(self, seconds: float) -> None:
+        """Poll the source again after `seconds`."""
         if seconds == inf:  # no timer: the source calls `ask_again` when something arrives
             self.wait_until = inf
         else:
             super()._wait(seconds)
 
     def not_needed(self) -> None:
-        """Let the source stop its senders too."""
+        """No node needs more items from this source, so let it stop its senders too."""
         self.source.stop()
 
     def inject(self, barrier: Barrier) -> None:
-        """Send a barrier. A drain does not end this source: it ends when its senders have."""
+        """Send a barrier, unless it is the last one of a drain (an orderly end) and the senders have not ended yet.
+
+        The last barrier of a suspend is sent at once, because that run will be resumed.
+        """
         if barrier.last and not barrier.suspend and not self.source.is_over:
             return
         super().inject(barrier)
@@ -76,6 +81,7 @@ class ReceivingEndRunner(SourceRunner):
         for entry in items:
             if isinstance(entry, Watermark):
                 if entry.time is not None:
+                    # The source's own event time, and the last watermark that it has sent.
                     self.frontier = self.promised = max(self.frontier, entry.time)
                 self._mark_all(entry)
             else:

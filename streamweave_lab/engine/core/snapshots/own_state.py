@@ -62,6 +62,7 @@ def note_first_values(drawn: Node) -> list[str]:
         return []
     attributes = vars(drawn)
     before: dict[str, _FirstValue] = attributes.get(_FIRST_VALUES, {})
+    # Forget the attributes to which the program has assigned another object since.
     noted = {name: first for name, first in before.items() if attributes.get(name) is first.in_use}
     used_before = list(noted)
     for name in attributes.keys() - noted.keys():
@@ -114,7 +115,8 @@ def _will_change(node: Node, name: str) -> bool:
     changed = changed_attributes(type(node))
     if type(value) in CONTAINER_TYPES:
         return name in changed.by_any_method and name not in Node._internal_attributes
-    return name in changed.used and _changes_itself(value, node)
+    is_used_for_items = name in changed.used  # a method that processes items mentions it
+    return is_used_for_items and _changes_itself(value, node)
 
 
 def _changes_itself(value: object, node: Node) -> bool:
@@ -130,6 +132,7 @@ def _changes_itself(value: object, node: Node) -> bool:
 
 def unsaved_attributes(drawn: Node, node: Node) -> list[str]:
     """Return the attributes in which the `node` of a run has gathered something that its snapshot leaves out."""
+    # A user who has defined one of these hooks has taken care of the state.
     hooks = ("snapshot", "seek") if isinstance(node, Source) else ("snapshot",)
     if type(node).__module__.startswith(_PACKAGE_PREFIX) or users_hook(node, hooks) is not None:
         return []
@@ -141,6 +144,7 @@ def unsaved_attributes(drawn: Node, node: Node) -> list[str]:
         is_for_engine = name in Node._internal_attributes or (name in _ENGINE_ATTRIBUTES and hasattr(type(node), name))
         if is_shared or is_for_engine:
             continue
+        # The methods that process items change the attributes in `by_items`, and mention those in `used`.
         has_gathered = name in changed.by_items and _has_data(value)
         if has_gathered or (name in changed.used and _changes_itself(value, node)):
             unsaved.append(name)

@@ -9,6 +9,7 @@ the graph can be read back:
         read -->|out->in| parse
 
 In Mermaid each box has an *id*, which allows fewer characters than the name of a node. The id is the name if possible.
+A port is written as "node.port", which `split_port` takes apart. A `GraphShape` describes the nodes and edges to draw.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ class MermaidNotes:
     shard: tuple[int, int] | None = None
     """The number of this shard, counted from 0, and the number of all shards."""
     supervision: Mapping[str, Supervision] = field(default_factory=dict)
-    """The Supervision of nodes by name."""
+    """By the name of a node: its Supervision, which says what happens when it fails."""
     units: tuple[str, ...] = ()
     """Subgraphs that are supervised as a whole."""
     capacities: Mapping[EdgeShape, int] = field(default_factory=dict)
@@ -74,8 +75,8 @@ class MermaidNotes:
             texts.append(f"node {node} supervision_policy={policy}{group}{_changed_numbers(supervision)}")
         texts += [f"subgraph_unit {unit}" for unit in self.units]
         texts += [
-            f"edge {_quoted_port(e.source)} -> {_quoted_port(e.target)} capacity={n}"
-            for e, n in self.capacities.items()
+            f"edge {_quoted_port(edge.source)} -> {_quoted_port(edge.target)} capacity={capacity}"
+            for edge, capacity in self.capacities.items()
         ]
         return [f"{COMMENT} {line}" for line in texts]
 
@@ -155,7 +156,8 @@ def _lines_with_labelled_edges(shape: GraphShape, ids: dict[str, str]) -> list[s
 def _lines_with_port_boxes(shape: GraphShape, ids: dict[str, str], notes: MermaidNotes) -> list[str]:
     """Return the lines of the style "boxes". Inputs and outputs of the whole graph get nodes of their own."""
     outer_names = dict.fromkeys(binding.name for binding in (*notes.inputs, *notes.outputs))
-    free_ids = (f"io{n}" for n in count() if not any(i.startswith(f"io{n}") for i in ids.values()))
+    # Their boxes get the ids io0, io1 and so on, except those with which the id of a node begins.
+    free_ids = (f"io{n}" for n in count() if not any(node_id.startswith(f"io{n}") for node_id in ids.values()))
     outer_ids = dict(zip(outer_names, free_ids, strict=False))
     input_ids = _port_box_ids(
         ids, "in", [edge.target for edge in shape.edges] + [binding.port for binding in notes.inputs]
@@ -216,7 +218,7 @@ def _node_ids(names: list[str], *, reserve_prefixes: bool) -> dict[str, str]:
     for index, name in enumerate(names):
         is_valid = _VALID_ID.fullmatch(name) and name.lower() not in _RESERVED
         is_prefix_of_other = reserve_prefixes and any(other.startswith(f"{name}_") for other in names)
-        substitutes = (f"v{'_' * n}{index}" for n in count())
+        substitutes = (f"v{'_' * n}{index}" for n in count())  # v3, v_3, v__3, …
         ids[name] = name if is_valid and not is_prefix_of_other else next(filter(is_free, substitutes))
     return ids
 

@@ -6,7 +6,8 @@ each key in each window. The public functions here (`sw.count`, `sw.mean`, …) 
 
 Most take a field name, a `sw.col` expression or a function. `_as_function` turns each into a function of an item, and
 `expression_of` returns None if that is the user's own. A fold of a field or an expression skips missing values, as
-pandas does, and its calculation is in `arithmetic.py`. A fold of a function refuses them.
+pandas does, and its calculation is in `arithmetic.py`. A fold of a function refuses them: it raises, and the item
+leaves its node by the port `error`.
 
 `sum`, `min` and `max` hide Python's own functions in this file.
 """
@@ -77,7 +78,7 @@ class Fold(Generic[I, V]):
     name: str = ""
     """The name of a fold of this package, such as "sum". Checkpoints save it, to know what the accumulators mean."""
     of: Callable[[Any], Any] | Callable[[Any, Any], Any] | None = None
-    """The function that the user gave to such a fold, or that was made of a field name."""
+    """For a fold of this package: the function that the user gave, or that was made of a field name."""
     parts: Mapping[str, Fold[Any, Any]] | None = None
     """The folds by name, if this one stands for several. Its accumulator is a tuple of theirs, in this order."""
     check: Callable[[list[Any]], object] | None = None
@@ -86,7 +87,7 @@ class Fold(Generic[I, V]):
     A fold whose accumulator changes in place has this, so that an item can be refused before any aggregate changes.
     """
     columns: tuple[str, ...] | None = None
-    """How the result is spread over columns, among several aggregates. None gives one column.
+    """How the result is spread over columns if a window has several named aggregates. None gives one column.
 
     `("p50", "p99")` gives `name_p50` and `name_p99` for a result with two members. `()` means that the result is an
     item, with a column for each of its fields.
@@ -154,6 +155,7 @@ def mean(f: Any) -> Fold[Any, Any]:
     if expression_of(f) is not None:
         return _skipping_fold("mean", f, arithmetic.averaging(written("mean", f)))
 
+    # The accumulator is (count, total).
     def merge(one: tuple[int, float], other: tuple[int, float]) -> tuple[int, float]:
         return one[0] + other[0], one[1] + other[1]
 
@@ -164,7 +166,7 @@ def mean(f: Any) -> Fold[Any, Any]:
     def take(accumulator: tuple[int, float], values: list[Any]) -> tuple[int, float]:
         try:
             return accumulator[0] + len(values), _add_all(accumulator[1], values)
-        except TypeError:
+        except TypeError:  # perhaps a Decimal, which cannot be added to a float
             return accumulator[0] + len(values), _add_all(
                 accumulator[1], [float(v) if type(v) is Decimal else v for v in values]
             )
@@ -319,7 +321,10 @@ def _as_function(name: str, f: Any, argument: str = "f") -> Callable[[Any], Any]
 def _skipping_fold(
     name: str, f: Callable[[Any], Any], how: Arithmetic, read: Callable[[Any], Any] | None = None
 ) -> Fold[Any, Any]:
-    """Return a fold that calculates with `read(item)` unless that is None. By default it is the value of `f`."""
+    """Return a fold that calculates with `read(item)`, and skips the items for which that is None.
+
+    The default `read` is `f`, with missing values treated as in `_reader`.
+    """
     value_of = read or _reader(name, f)
     plus = how.add
     take_all = how.take
@@ -339,7 +344,10 @@ def _skipping_fold(
 
 
 def _reader(name: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:
-    """Return `f` if it was made from a name, and else a function that refuses the missing values of `f`."""
+    """Return a function that reads an item's value, and gives None only for a value that is to be skipped.
+
+    For a field or an expression, that is `f` itself. A user's function is wrapped, so that a missing value raises.
+    """
     if expression_of(f) is not None:
         return f
 
@@ -358,7 +366,7 @@ def _reader(name: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:
 
 def _item_with(name: str, by: Any, pick: Any) -> Fold[Any, Any]:
     """Return the fold `max_by` or `min_by`."""
-    f = _as_function(name, by, "by")
+    f = _as_function(name, by, argument="by")
     value_of = _reader(name, f)
     picked = picker(f"sw.{name}()", "pick", pick)
     how = arithmetic.item_with(_name_for_text_warning(name, f), picked, greatest=name == "max_by")
@@ -376,8 +384,8 @@ def _item_with(name: str, by: Any, pick: Any) -> Fold[Any, Any]:
 
 
 def _in_order(name: str, f: Any, by: Any) -> Fold[Any, Any]:
-    """Return `first` or `last` by a field. Its `of` gives both the place in the order and the value."""
-    picks = _as_function(name, by, "by"), _as_function(name, f)
+    """Return the fold `first` or `last` with `by=`. It folds pairs of an item's `by` (its place) and its value."""
+    picks = _as_function(name, by, argument="by"), _as_function(name, f)
     place_of, value_of = (_reader(name, each) for each in picks)
 
     def read(item: Any) -> tuple[Any, Any] | None:
@@ -385,7 +393,7 @@ def _in_order(name: str, f: Any, by: Any) -> Fold[Any, Any]:
         return None if place is None or value is None else (place, value)
 
     expressions = [each for each in map(expression_of, picks) if each is not None]
-    # If both are fields, the pair is an expression too, and the fold can work on columns.
+    # If both are fields, the pair is an expression too, and the fold can work on whole NumPy columns.
     both = Expression("tuple", *expressions).function if len(expressions) == 2 else partial(_both, *picks)
     # The name for a warning that numbers are ordered as text, or None for no warning.
     owner = f"by={picks[0].__name__} of sw.{name}()" if may_be_mistaken_text(picks[0]) else None

@@ -5,8 +5,11 @@ bounds [(0, 60), (60, 120)] and the indexes [0, 1, 0]. Then the rows are grouped
 group `of_row`, and the `first_rows` and `sizes` of the groups. At last each group updates its pane, the accumulator of
 that key in that window. Sliding windows use `intervals`, `add_to_panes` and `send_late` too.
 
-A row is "behind" if its window is already due to be sent. `NeedsRows` is raised, before any pane has changed, if
-columns cannot give exactly the result of rows; the engine then falls back to rows.
+A row is "behind" if its window is already due to be sent. `NeedsRows` is raised, before any pane has changed, if NumPy
+cannot give exactly the same result as a loop over the rows. The engine then falls back to that loop.
+
+`state` has the open windows of a Window node, and `state.node._outbox_for(…)` returns the engine's side of that node.
+Its argument only names the action in an error message.
 """
 
 from __future__ import annotations
@@ -38,8 +41,8 @@ def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
     seconds, windows = times.seconds, state.windows
     bounds, interval_of_row = intervals(seconds, state.options.size.bounds)
     is_behind = seconds < windows.on_time  # the start of the earliest window that is not due
-    # A row is also behind if its window had ended by the watermark at which it left its source. The engine sets
-    # `rows_behind` if the node is to judge that.
+    # A row is also behind if its window had ended by its source's watermark (the promise that no earlier time follows)
+    # when the row was sent. The engine sets `rows_behind` if the node must check this.
     if times.watermarks is not None and state.node._outbox_for("take").rows_behind:
         ends = np.array([end for _, end in bounds])
         is_behind |= ends[interval_of_row] <= times.watermarks
@@ -47,9 +50,10 @@ def take_tumbling(state: TumblingState, columns: Columns, times: Times) -> None:
     on_time = columns
     if len(behind):
         kept = np.flatnonzero(~is_behind)
-        on_time = columns.at(kept)
+        on_time = columns.at(kept)  # the rows with these indexes
         interval_of_row = interval_of_row[kept]
     if len(on_time):
+        # One group for each pair of a "code", here the index of the interval, and a key.
         groups, keys = by_code_and_key(interval_of_row, len(bounds), expression_of(state.options.key), on_time)
         interval_of_group = interval_of_row[groups.first_rows]
         indexes = interval_of_group.tolist()
@@ -91,7 +95,10 @@ def intervals(seconds: Array, around: _Around) -> tuple[list[tuple[float, float]
 def _few_intervals(
     seconds: Array, around: _Around, start: float, end: float
 ) -> tuple[list[tuple[float, float]], Array]:
-    """Return `intervals` without sorting, by comparing all times with each end. `start` and `end` are the first."""
+    """Return the same as `intervals` without sorting, by comparing all times with the end of each interval.
+
+    `start` and `end` are the bounds of the earliest interval.
+    """
     bounds: list[tuple[float, float]] = []
     interval_of_row = np.zeros(len(seconds), np.int16)  # small numbers are added faster
     left = len(seconds)  # how many times are in this interval or a later one
@@ -109,7 +116,7 @@ def _few_intervals(
 
 
 def _interval_after(before: float, time: float, around: _Around) -> tuple[float, float]:
-    """Return the interval of a time, which must not begin earlier than `before`.
+    """Return the interval around `time`. It must not begin before `before`, the end of the previous interval.
 
     Raises: NeedsRows if there is none, or if the time is so large that rounding has moved the bounds.
     """
@@ -133,7 +140,7 @@ def _fold_groups(
     state: EventTimeState, columns: Columns, groups: Groups, keys: list[Any], windows: list[OpenWindow]
 ) -> None:
     """Add the rows of each group to the pane with its key and window. Raises: NeedsRows."""
-    # If a checkpoint tracks the changes of a window, "touch" its keys, so that the next one writes them.
+    # If checkpoints track the changes of a window, mark ("touch") its keys, so that the next checkpoint writes them.
     touchers = {window: window.table.toucher() for window in dict.fromkeys(windows) if window.table is not None}
     if any(touchers.values()):
         for window, key in zip(windows, keys, strict=True):

@@ -2,11 +2,13 @@
 
 Each item covers the time from its event time to a gap later, and overlapping ones form a session. With a gap of 10,
 items at 0 and 15 give the sessions 0-10 and 15-25; an item at 8 then merges them into 0-25. A session is a tuple
-(`OpenSession`) with the accumulator of a fold, the aggregate that is updated with each item.
+(`OpenSession`): `(serial number, start, end, is sent, unsent items, accumulator)`. Constants such as `END` are its
+indexes. The accumulator is that of a fold, the aggregate that is updated with each item.
 
 The frontier is the event time before which no more items are expected. A session is due, and is sent, when the frontier
 passes its end. It closes `allowed_lateness` later; until then each new item sends it again. A heap has the next such
-deadline of each key. An item is late if it overlaps no open session and its own would be closed already.
+deadline of each key. An item is late if it overlaps no open session and its own would be closed already. It is
+partly late if it joins an open session, but may also belong to one that has closed.
 
 The base class makes and sends the results. Generators yield None where the engine may pause them. To "touch" a key
 marks it as changed for the next checkpoint, and `node.holds` counts the items that were not sent yet.
@@ -75,11 +77,11 @@ _KeySession = tuple[Any, OpenSession]
 class SessionState(WindowState):
     """Has the open sessions of every key.
 
-    The frontier counts only up to the last multiple of the gap that it has passed, because only there it is the same
-    for every size of batches. So these sizes do not change which sessions are sent, joined or late.
+    The frontier is rounded down to a multiple of the gap, because only at those multiples it is the same for every size
+    of batches. So the sizes of batches do not change which sessions are sent, joined or late.
     """
 
-    dealt = staticmethod(dealing.sessions)
+    dealt = staticmethod(dealing.sessions)  # divides snapshots by key, for a resume on another number of shards
 
     def __init__(self, node: Node, options: WindowOptions) -> None:
         self._numbers_items = False
@@ -88,7 +90,7 @@ class SessionState(WindowState):
         size: Session = options.size
         self._gap = size.gap
         self._multiples = Tumbling(seconds=size.gap)
-        """Its bounds are the exact multiples of the gap."""
+        """Serves only to round: `bounds(time)[0]` is the last exact multiple of the gap up to `time`."""
         self._initial = Accumulators(self.fold.initial)
         """A dict that stays empty: looking up any key gives a fresh initial accumulator."""
         self._begin_empty()
@@ -99,6 +101,7 @@ class SessionState(WindowState):
         self._closed_until = -inf
         """Sessions that end by then accept no more items."""
         self._closed_sessions = ClosedSessions()
+        """Remembers for a while when the last closed session of each key ended, to recognise partly late items."""
         self.key_memory = self._closed_sessions  # so that the Window saves it
         self._watches_order = bool(folds_by_arrival(options.how))
         """Whether to warn of an item out of time order, because `sw.first` or `sw.last` goes by arrival."""
@@ -117,14 +120,19 @@ class SessionState(WindowState):
         self._table = KeyedTable(self._sessions, save=None if save is None else partial(_converted, save))
 
     def choose_fold(self, how: Any) -> tuple[Fold[Any, Any], MakeResult]:
-        """Return the fold and what makes the results. Without `merge`, the fold must keep numbered items as well."""
+        """Return the fold, and the function that makes a result of a session's key, start, end and accumulator.
+
+        `how` is the user's Fold, or a function of a whole Pane. Unless it is a Fold with `merge`, the items are kept
+        with their arrival numbers, so that they can be put in order when two sessions become one.
+        """
         if isinstance(how, Fold) and how.merge is not None:
             return super().choose_fold(how)
         self._numbers_items = True
         if not isinstance(how, Fold):
             return KEEP_NUMBERED, lambda key, start, end, kept: how(Pane(key, start, end, [item for _, item in kept]))
         fold = mergeable(how)
-        if row_maker := self.row_maker:  # the accumulator of `fold` is a pair: that of `how`, and the items
+        # There is a `row_maker` if `how` has several aggregates. `pair` is the accumulator of `how`, and the items.
+        if row_maker := self.row_maker:
             return fold, lambda key, start, end, pair: row_maker.make(key, start, end, pair[0])
         return fold, fold_result(fold, self.options.resends)
 
@@ -159,8 +167,8 @@ class SessionState(WindowState):
     def _put(self, key: Any, item: Any, time: float) -> bool:
         """Put one item into its session. Return False if it is late. If this raises, nothing has changed."""
         end = plus(time, self._gap)
-        # `plus` adds exact decimals: it reads 59.999…, the time of an earlier window's result, as 60. If it has rounded
-        # `end`, round the start in the same way.
+        # `plus` adds times as exact decimals. It reads 59.999…, the time that an upstream window gives its result, as
+        # 60. If it has rounded `end`, round the start in the same way.
         if end - self._gap != time:
             time = plus(time, 0.0)
         start = time
@@ -168,7 +176,7 @@ class SessionState(WindowState):
             raise ValueError(f"the event time {time} belongs to no session; it must be finite")
         of_key = self._sessions.get(key, ())
         if not of_key:
-            check_key(key)
+            check_key(key)  # raises for a coroutine or a generator
         # Find the sessions that the item overlaps. In a tuple they are those from index `low` to before `high`.
         low = high = 0
         if isinstance(of_key, SessionList):
@@ -314,7 +322,7 @@ class SessionState(WindowState):
             del self._sessions[key]
             return
         later = of_key.after(passed) if isinstance(of_key, SessionList) else of_key
-        # After a resume from several shards, one with a later frontier may have sent some of these.
+        # After a resume from several shards (copies of the graph), one that was ahead may have sent some of these.
         unsent = (session for session in later if not session[IS_SENT])
         for first in (next(iter(of_key)), next(unsent, None)):
             if first is not None:
@@ -333,7 +341,8 @@ class SessionState(WindowState):
         self._deadline_by_key = {}
         self._deadlines = []
         self._begin_empty()
-        self.send_in_turns(chain(self._sending_due(_unsent(sessions)), free(deadline_by_key, deadlines)), len(sessions))
+        freeing = free(deadline_by_key, deadlines)  # in small steps, so that the event loop is not blocked
+        self.send_in_turns(chain(self._sending_due(_unsent(sessions)), freeing), count=len(sessions))
 
     def open_panes(self) -> int:
         """Return how many keys have sessions. Most have one."""
@@ -382,6 +391,7 @@ class SessionState(WindowState):
         return [SeveralView(self._sessions, self._describe_session)]
 
     def _describe_session(self, session: OpenSession) -> Held:
+        """Return a session for users who inspect the state: its value, its bounds, and its number of items."""
         _, start, end, _, unsent, accumulator = session
         if not isinstance(self.options.how, Fold):
             return Held(Items("in", (item for _, item in accumulator)), (start, end), len(accumulator))
@@ -394,7 +404,7 @@ class SessionState(WindowState):
         return description._replace(items=unsent)
 
     def snapshot(self) -> Any:
-        """Return how far the frontier counts, and the sessions."""
+        """Return the next arrival number, the rounded frontier, and the sessions."""
         return self._next_arrival, self._passed, self._table
 
     def restore(self, state: Any) -> None:
@@ -466,7 +476,7 @@ def _by_end(rows: Iterable[_KeySession | None]) -> Iterator[_KeySession | None]:
 
 
 def _order(row: _KeySession) -> tuple[float, float, int]:
-    """Sort by end, then by start, then by number."""
+    """Sort by end, then by start, then by serial number."""
     serial, start, end, *_ = row[1]
     return end, start, serial
 

@@ -16,7 +16,7 @@ from streamweave_lab.ops.deploy.deployment import Deployment
 _DEFAULT_SHARDS = 16
 """Among how many shards a graph is divided by default."""
 _ANSWER_SECONDS = 20.0
-"""Seconds by which workers may exceed the timeout for finishing their items (the drain), if one dies meanwhile."""
+"""At a shutdown, workers first finish their items (the drain). If one dies meanwhile, they may answer so much later."""
 
 
 @dataclass(frozen=True)
@@ -54,7 +54,7 @@ class Cluster:
                 "without --target-backlog and --target-lag nothing says when to add workers; "
                 f"give one of them, or --max-workers {self.workers}"
             )
-        # The time for the last checkpoint follows the drain timeout, so it must cover late answers.
+        # `shutdown.checkpoint` is the seconds for the last checkpoint, after the drain. They must cover late answers.
         if deployment.shutdown.checkpoint < _ANSWER_SECONDS:
             yield (
                 f"checkpoint timeout {deployment.shutdown.checkpoint:g} s: workers may answer {_ANSWER_SECONDS:g} s "
@@ -74,7 +74,10 @@ def worker_files(deployment: Deployment) -> Iterator[str]:
 
 
 def _target_problem(target: str) -> str | None:
-    """Refuse a file, because workers import the graph's functions by the name of their module."""
+    """Return a problem if `target` names the graph by a file, as in "app.py:graph"; None if by a module.
+
+    Workers import the graph's functions by the name of their module.
+    """
     file_or_module, _, name = target.rpartition(":")
     path = PurePosixPath(file_or_module or target)
     if path.suffix not in (".py", ".ipynb") and len(path.parts) == 1:

@@ -20,7 +20,7 @@ class LogFolders:
 
     def __init__(self, files: Files, graph: str, shard: int | None) -> None:
         self._files = files
-        prefix = "" if shard is None else f"shard_{shard}-"  # stores of several shards may share one folder
+        prefix = "" if shard is None else f"shard_{shard}-"  # shards (copies of the graph) may share one folder
         self._folder = f"pieces/{prefix}of-{file_name_for(graph)}"
 
     def names(self) -> set[str]:
@@ -48,9 +48,8 @@ class LogFolders:
             return
         # The names come from stored data. Accept only those in our folder, so that none can point elsewhere.
         for log in self.names().intersection(logs):
-            self._files.delete_folder(
-                f"{self._folder}/{log}", last=_file_name(0)
-            )  # without piece 0 a log counts as lost
+            # The file `last` disappears first. A log without piece 0 counts as lost, so a half-deleted one is not used.
+            self._files.delete_folder(f"{self._folder}/{log}", last=_file_name(0))
 
     def _path(self, log: str, number: int) -> str:
         return f"{self._folder}/{log}/{_file_name(number)}"
@@ -59,7 +58,10 @@ class LogFolders:
         return all(self._files.exists(self._path(log, number)) for number in numbers)
 
     def _files_to_write(self, pieces: Pieces) -> Iterator[tuple[str, bytes]]:
-        """Yield names and contents. Skip a file that an earlier attempt has completed: a checkpoint may use it."""
+        """Yield the file name and the content of each new piece.
+
+        A file that an earlier attempt has completed is not written again, because a checkpoint may already use it.
+        """
         for number, stored in new_pieces(pieces):
             if self._files.read(self._path(pieces.log, number)) != stored:
                 yield _file_name(number), stored

@@ -6,6 +6,9 @@ in which they remember the event times that they have sent.
 
 In a cluster, items that travel to another shard (another copy of the graph) are measured before they leave, because
 only there are their sources known.
+
+A *runner* drives one node. Its `ins` are channels (edges), and `channel.sender` is the index of the runner at the other
+end. A source's *lag* is how many seconds an item may be older than the newest and still be on time.
 """
 
 from __future__ import annotations
@@ -28,13 +31,14 @@ from streamweave_lab.operators.windows.late_rule import late_rule_of
 def put_gauges(runners: Sequence[NodeRunner]) -> None:
     """Prepare the nodes and sources of a run. Call this after all are wired."""
     for runner in runners:
-        if (rule := late_rule_of(runner.node)) is None:
+        if (rule := late_rule_of(runner.node)) is None:  # no item can be late for this node
             continue
-        # A node that sends to other shards knows the sources of the whole graph. For all others this is None.
+        # Only a node that sends to other shards `hears_marks`. Its `_upstream` has its sources in the whole graph.
         cluster_upstream: Upstream | None = getattr(runner.node, "_upstream", None) if runner.node.hears_marks else None
+        # `lags` is by source, and `is_mixed` says whether streams meet on the way.
         lags, is_mixed = cluster_upstream or upstream_of(runner.core.graph, runner.node.name)
         gauge = runner.gauge = Gauge(runner, rule, lags, is_mixed=is_mixed)
-        if inf in lags.values():  # there is no lag to advise
+        if inf in lags.values():  # no greater lag could be advised
             continue
         for channel in runner.ins:
             if cluster_upstream or not _is_from_shards(runners[channel.sender]):
@@ -42,17 +46,21 @@ def put_gauges(runners: Sequence[NodeRunner]) -> None:
                 _attach_trails(way, channel)
         if cluster_upstream:
             gauge.is_for_others = True
-            runner.process = partial(gauge.foresee, runner.process)
+            runner.process = partial(gauge.foresee, runner.process)  # measures each batch before it is sent
 
 
 def _is_from_shards(runner: NodeRunner) -> bool:
+    """Return whether this is a source that receives from other shards, which `gives_marks` (watermarks) as well."""
     return isinstance(runner, SourceRunner) and runner.source.gives_marks
 
 
 def _way_to(runners: Sequence[NodeRunner], channel: Channel, *, by_time_alone: bool) -> Way:
-    """Follow a channel upstream to its source. `by_time_alone` says that only its time decides if an item is late."""
+    """Follow a channel upstream to its source. `Way(None)` stands for items whose source or event times are unknown.
+
+    `by_time_alone` says that nothing but an item's time decides whether it is late.
+    """
     between: list[NodeRunner] = []
-    ports = [channel.source]
+    ports = [channel.source]  # the output ports on the way, such as "parse.out"
     while not isinstance(sender := runners[channel.sender], SourceRunner):
         if len(sender.ins) != 1:
             return _merged_way(runners, [*between, sender])
@@ -61,9 +69,11 @@ def _way_to(runners: Sequence[NodeRunner], channel: Channel, *, by_time_alone: b
         ports.append(channel.source)
     if _is_from_shards(sender) or sender.source.time is None:
         return Way(None)
+    # A node `keeps_times` if each item leaves it at once or not at all, and with the event time with which it came.
     is_direct = all(each.node.keeps_times for each in between)
     never_adds_items = all(isinstance(each.node, Map | Filter | RowStep) for each in between)
     uses_main_ports = all(port.endswith(".out") for port in ports)
+    # If all this holds, the gauge can find an item in the source's batch by its position.
     keeps_positions = is_direct and never_adds_items and uses_main_ports and by_time_alone
     return Way(sender, tuple(between), is_direct, keeps_positions)
 
@@ -91,4 +101,4 @@ def _attach_trails(way: Way, reader: Channel) -> None:
         if source is not None:
             source.trail = source.trail or Trail(source.source.lag)
             source.trail.readers.append(reader)
-            source.trail.keeps_all |= not way.is_direct
+            source.trail.keeps_all |= not way.is_direct  # every batch, because items may overtake watermarks
