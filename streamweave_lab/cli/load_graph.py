@@ -97,7 +97,7 @@ class Target:
             graph.close()  # otherwise Python warns that it was never awaited
         if not isinstance(graph, Graph):
             raise LoadError(f"{self.spec} returned {_describe_value(graph)}, not a Graph")
-        # After a reload, the engine looks into this function to warn of settings that were only read here, once.
+        # A reload does not call the function again. The engine inspects it, to warn of settings that only it has read.
         graph._built_by = self.value if self.takes_config else None
         return graph
 
@@ -109,9 +109,9 @@ class Target:
     def config_class(self, named: str | None = None, *, file: Path | None = None) -> type[Config] | None:
         """Return the Config class with which to read the settings, or None if the graph needs none.
 
-        That is the class called `named`, or else the one that the function or the graph's nodes ask for. If none asks
-        for one, it is the only Config class of the module, provided that there is a `file` to read or that all its
-        settings have defaults.
+        That is the class called `named`, or else the one that the function or the graph's nodes ask for. Failing that,
+        the module's only Config class is taken. It needs a `file` to read or defaults for all its settings, unless the
+        function takes the configuration.
 
         Raises: LoadError if there are several, or none called `named`.
         """
@@ -126,8 +126,8 @@ class Target:
 def load(text: str, config_class: str | None = None) -> Target:
     """Import the code that `text` names, and find the graph in it.
 
-    `config_class` is the value of --config-class. Of a notebook only the needed statements run, so it must be known
-    now. Raises: LoadError.
+    `config_class` is the value of --config-class. Only the needed statements of a notebook run, and these must
+    include the ones that define this class. Raises: LoadError.
     """
     spec = Spec.parse(text)
     extra_names = [config_class] if config_class and config_class.isidentifier() else []
@@ -194,7 +194,7 @@ def blame_user_code(spec: Spec) -> Iterator[None]:
     try:
         with skipping_file_checks():
             yield
-    except (LoadError, EndedBySignal):
+    except (LoadError, EndedBySignal):  # the latter is a SystemExit, but not one of the user's code
         raise
     except (Exception, SystemExit) as error:
         raise LoadError(f"{spec}: {_error_location(error)}{_error_text(error)}") from error
@@ -206,6 +206,7 @@ def _error_location(error: BaseException) -> str:
         return f"{error.filename}, line {error.lineno}: "
     package_folder = str(PACKAGE_FOLDER)
     for frame in reversed(traceback.extract_tb(error.__traceback__)):
+        # A name in angle brackets, such as "<string>", is not a file.
         if not frame.filename.startswith((package_folder, "<")) and "importlib" not in frame.filename:
             return f"{frame.filename}, line {frame.lineno}: "
     return ""
@@ -227,7 +228,7 @@ def _module_of(spec: Spec, *extra_names: str) -> ModuleType:
     with blame_user_code(spec), contextlib.redirect_stdout(sys.stderr):
         if spec.path is None:
             return _import_module(spec)
-        if spec.path.is_dir():
+        if spec.path.is_dir():  # the hint looks for a likely file inside it
             raise LoadError(f"{spec.place} is a folder, not a file; {_similar_files(spec.path / 'graph.py')}")
         if not spec.path.is_file():
             raise LoadError(f"there is no file {spec.place}; {_similar_files(spec.path)}")

@@ -93,11 +93,12 @@ def _cell_text(value: Any) -> str:
 
 
 def _put_framed(heads: Sequence[str], rows: list[list[str]], title: str, right: set[str]) -> None:
+    """Print the table of `put_table` for a terminal."""
     from rich.table import Table
 
     table = Table(title=title or None, title_justify="left")
     for head in heads:
         table.add_column(head, justify="right" if head in right else "left", overflow="fold")
     for row in rows:
-        table.add_row(*map(Text, row))  # `_cell_text` has already escaped them
+        table.add_row(*map(Text, row))  # as Text, so that Rich does not read brackets as markup
     Console().print(table)

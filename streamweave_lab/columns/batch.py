@@ -22,9 +22,12 @@ BLOCK_ROWS = 8192
 class Block:
     """Consecutive rows that a source has read as a table. None of them is one that the source would refuse.
 
-    `column(name)` returns an Arrow array of the values that the rows have in that field; None, or NeedsRows, if it
-    cannot. `rows(indexes)` returns these rows exactly as the source would have given them without columns. The indexes
-    are a range or a list, ascending. Both may be called after the source has gone on or was closed.
+    The source gives two functions, which must still work after it has read on or was closed:
+
+    - `column(name)` returns one field of all rows as an Arrow array. If it cannot, it returns None or raises NeedsRows.
+    - `rows(indexes)` returns some rows exactly as the source would have given them without columns. The indexes are a
+      range or a list, ascending.
+
     `names` are all fields of the rows, if they are known without making a row.
     """
 
@@ -42,7 +45,7 @@ class Block:
         self._vector_or_reason: dict[str, Vector | str] = {}
         """A cache by field name: the converted column, or the message of the NeedsRows that it raised."""
         self.seconds: Array | None = None
-        """The event times of all rows, once they are known. A source that merges files needs them before the engine."""
+        """The event times of all rows, once computed. A source that merges files does that before the engine."""
         self.known_labels: KnownLabels = {}
         """A cache of the texts and dates in each column. A source shares it among its blocks, to convert each once."""
 
@@ -61,7 +64,10 @@ class Block:
 
 
 class Columns(InColumns, Sequence[Any]):
-    """Rows of a Block in the place of a list of items. Slices cost nothing; indexing and iterating make rows."""
+    """Rows of a Block in the place of a list of items. Slices cost nothing; indexing and iterating make rows.
+
+    `at` selects the rows by their indexes in the block; the default is all of them.
+    """
 
     __slots__ = ("_indexes", "_rows", "block")
 
@@ -120,7 +126,6 @@ class Columns(InColumns, Sequence[Any]):
     def places(self) -> slice | Array:
         """The indexes of these rows in their Block, for indexing NumPy arrays: a slice if they are consecutive."""
         selected = self._indexes
-        is_slice = isinstance(selected, range) and selected.step == 1
-        return (
-            slice(selected[0], selected[0] + len(selected)) if is_slice and len(selected) else np.asarray(selected, int)
-        )
+        if isinstance(selected, range) and selected.step == 1 and len(selected):
+            return slice(selected[0], selected[0] + len(selected))
+        return np.asarray(selected, int)

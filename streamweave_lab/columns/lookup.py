@@ -3,6 +3,8 @@
 Each distinct key of a batch is looked up once. NumPy then gives every row of the batch the index of its table row.
 The added columns (`Vector`s) and the Python rows are made from these indexes only if a later node asks for them.
 `NeedsRows` tells the engine to handle the batch row by row instead.
+
+A Vector has an array of `values`, and a mask `missing` for the rows without a value; the mask is None if all have one.
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ class LookupResult(NamedTuple):
     unmatched: int
     """How many rows have no match."""
     unmatched_keys: list[Any]
-    """The key of one of these rows, unless all their keys are missing. The keys of a batch are of one kind."""
+    """The key of the first such row that has one, if any. One example will do: a batch's keys are of one kind."""
 
 
 class ColumnLookup:
@@ -77,21 +79,26 @@ class ColumnLookup:
         sample_keys = []
         if unmatched:
             with_key = is_unmatched if missing is None else is_unmatched & ~missing
-            first = with_key.argmax()
+            first = with_key.argmax()  # the first True, or 0 if there is none
             sample_keys = [keys[codes[first]]] if with_key[first] else []
         unmatched_mask = is_unmatched if unmatched else None
         factories = {
             name: partial(self._matched_column, name, table_rows, unmatched_mask) for name in self._table_columns
         }
+        # The batch with further columns. It calls a factory when a column is needed, and `_new_rows` when rows are.
         block = DerivedBlock(columns, [*names, *factories], factories, partial(self._new_rows, table_rows))
         return LookupResult(Columns(block), unmatched, sample_keys)
 
     def _distinct_keys(self, columns: Columns) -> tuple[Sequence[Any], Array, Array | None]:
-        """Return keys that include those of the batch, each row's index among them, and the mask of missing keys."""
+        """Return a list of distinct keys, each row's index in it (its code), and the mask of rows without a key.
+
+        The list may also have keys that no row of the batch has.
+        """
         vectors = [columns.vector(name) for name in self._key.fields]
         masks = [each.missing for each in vectors if each.missing is not None]
         missing = np.logical_or.reduce(masks) if masks else None
         first = vectors[0]
+        # The symbol "field" means that the key is one field as it is, not a tuple or a calculation.
         # A column of texts is held as indexes into a list of its distinct values, `labels`.
         if self._key.symbol == "field" and first.labels is not None and len(first.labels) <= _SMALL:
             return first.labels, first.values, missing
@@ -101,6 +108,7 @@ class ColumnLookup:
             high = (int(first.values.max()) // 256 + 1) * 256
             if high - low <= len(columns):
                 return range(low, high), first.values - low, missing
+        # Any other key: group the rows by it. All get the code 0, so that only the key tells the groups apart.
         groups, keys = by_code_and_key(codes=np.zeros(len(columns), int), bound=1, key=self._key, columns=columns)
         return keys, groups.of_row, missing
 
@@ -110,7 +118,8 @@ class ColumnLookup:
         if not is_known:
             self._last_keys, self._last_table_rows = keys, np.empty(0, int)
         if new := keys[len(self._last_table_rows) :]:  # batches share a list of labels, which grows at its end
-            joinable = new if {str, int}.issuperset(map(type, new)) else map(join_key, new)  # it leaves these unchanged
+            # `join_key` would not change a str or an int, so spare the calls.
+            joinable = new if {str, int}.issuperset(map(type, new)) else map(join_key, new)
             table_rows = np.fromiter(map(self._row_by_key.get, joinable, repeat(self._no_match_row)), int, len(new))
             self._last_table_rows = np.concatenate((self._last_table_rows, table_rows))
         return self._last_table_rows
@@ -153,7 +162,7 @@ def _vector_of_cells(name: str, cells: Sequence[Any]) -> Vector:
     kinds = set(map(type, cells)) - {type(None)}
     if len(kinds) > 1:
         raise NeedsRows(f"{name!r} of the table has values of several types")
-    kind = kinds.pop() if kinds else float
+    kind = kinds.pop() if kinds else float  # if all cells are None, any allowed type will do
     if issubclass(kind, datetime):
         if len({each.tzinfo is None for each in cells if each is not None}) > 1:
             raise NeedsRows(f"{name!r} of the table has times with and without a zone")

@@ -58,7 +58,7 @@ class Leaf:
 
 
 def leaves(model: type[BaseModel], prefix: str = "", live: bool = False) -> Iterator[Leaf]:
-    """Yield all leaves of `model` in the order of declaration. In a live section all fields are live."""
+    """Yield all leaves of `model` in the order of declaration. `prefix` and `live` describe the section around it."""
     for name, info in fields_of(model).items():
         can_change = live or is_live(info)
         section_model = section(info)
@@ -106,7 +106,7 @@ def aliases_of(
     """
     for name, info in fields_of(model).items():
         section_model = section(info)
-        # The first combination has no alias in it: it is the field's own dotted name.
+        # `spellings` yields the field's name first and then its aliases, so the first combination has no alias in it.
         own_name, *aliases = [
             start + spelling for start in (prefix, *alias_prefixes) for spelling in spellings(name, info)
         ]
@@ -122,7 +122,7 @@ def flatten(model: type[BaseModel], values: Mapping[str, Any], prefix: str = "")
     Values that belong to no field of `model` are included under their dotted name.
     """
     flat: dict[str, Any] = {}
-    for name, value in by_name(model, values).items():
+    for name, value in by_name(model, values).items():  # translates the aliases of this level
         info = fields_of(model).get(name)
         section_model = section(info) if info else None
         if isinstance(value, BaseModel) and section_model:
@@ -147,7 +147,10 @@ def _without_aliases(model: type[BaseModel], flat: dict[str, Any]) -> dict[str, 
 
 
 def unflatten(values: Mapping[str, Any]) -> dict[str, Any]:
-    """Nest values again: the reverse of `flatten`. A single value instead of a section stays, and is refused later."""
+    """Nest values again: the reverse of `flatten`.
+
+    If "sink" has a plain value, such as 5, a later "sink.path" is ignored. Validation then refuses that value.
+    """
     tree: dict[str, Any] = {}
     for name, value in values.items():
         *sections, last = name.split(".")
@@ -180,7 +183,7 @@ def live_fields(model: type[BaseModel], environ: Mapping[str, str]) -> tuple[str
 
 
 def without_effect(model: type[BaseModel], set_fields: Iterable[str], environ: Mapping[str, str]) -> tuple[str, ...]:
-    """Return a warning for each section that is among `set_fields` in vain, because a variable overrides it."""
+    """Return a warning for each section that has a field in `set_fields`, but that `environ` overrides as a whole."""
     set_fields = tuple(set_fields)
     return tuple(
         f"{name}: has no effect, because {' or '.join(overriders)} overrides it; remove that, and restart the run"

@@ -6,8 +6,8 @@ rule that it breaks, its source, and a hint if there is one:
     limit = -1: must be greater than 0, in plant.toml
 
 No sentence may show a secret. A "leaf" is a field with a value, as opposed to a section, which is a nested model.
-Problems travel as plain texts in `ConfigError.problems`; two subclasses of `str` mark those that are not the fault of
-the values, because they affect how a command reports them.
+Problems travel as plain texts in `ConfigError.problems`. Two subclasses of `str` mark the problems that are not the
+fault of the values, so that a command can report these differently.
 """
 
 from __future__ import annotations
@@ -44,7 +44,10 @@ def all_transient(problems: Iterable[str]) -> bool:
 
 
 def describe_errors(model: type[BaseModel], error: ValidationError, place: Callable[[str], str]) -> tuple[str, ...]:
-    """Return a sentence for each problem that pydantic found. `place(field)` says where a value came from."""
+    """Return a sentence for each problem that pydantic found.
+
+    `place(field)` says where a value came from, such as "in plant.toml", or returns "".
+    """
     leaf_by_name = {leaf.name: leaf for leaf in leaves(model)}
     # A value of a union breaks one rule for each alternative. These share a sentence, so group by (subject, where).
     rules_by_key: dict[tuple[str, str], list[str]] = {}
@@ -99,6 +102,7 @@ def without_secrets(problems: tuple[str, ...], values: Mapping[str, Any], model:
         if leaf.secret and isinstance(text, SecretStr):
             text = text.get_secret_value()
         if leaf.secret and isinstance(text, str) and text:
+            # The second replacement is for the secret as `repr` escapes it, without the quotes.
             problems = tuple(problem.replace(text, MASK).replace(repr(text)[1:-1], MASK) for problem in problems)
     return problems
 
@@ -114,7 +118,7 @@ def _sentence_parts(problem: ErrorDetails, name: str, leaf_by_name: Mapping[str,
     rule = describe(problem.get("ctx", {})) if describe else problem["msg"].replace("Input should be", "must be")
     if leaf and leaf.holds_secret and error_type in ("value_error", "assertion_error"):
         rule = "is not accepted"  # the text of a user's validator may quote the secret
-    # A table is too long for a sentence, and may have a secret in it.
+    # Show no value for a whole model or a dict: it is too long for a sentence, and may have a secret in it.
     if not name or error_type == "missing" or isinstance(value, dict | BaseModel):
         return name, "", rule
     if leaf:

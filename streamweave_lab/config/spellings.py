@@ -53,7 +53,7 @@ def _encodings(text: str) -> set[bytes]:
 def _quoted_forms(text: str) -> Iterator[str]:
     """Yield a text as Python, JSON, SQL and shells write it between quotes."""
     yield repr(text)[1:-1]  # the slices here cut off the quotes
-    yield repr(text + '"')[1:-2]  # as part of a text that has both kinds of quotes
+    yield repr(text + '"')[1:-2]  # as inside a longer text with both kinds of quotes, where ' is escaped
     for written in (json.dumps(text)[1:-1], json.dumps(text, ensure_ascii=False)[1:-1]):
         yield written
         yield written.replace("/", "\\/")  # some JSON writers escape slashes
@@ -72,14 +72,14 @@ def _byte_forms(data: bytes) -> Iterator[str]:
     """Yield bytes as Python writes them, and as they appear in base64, also as a part of longer data."""
     yield data.decode("utf-8", "backslashreplace")
     yield repr(data)[2:-1]  # without b' and '
-    yield repr(data + b'"')[2:-2]
+    yield repr(data + b'"')[2:-2]  # with ' escaped, as in `_quoted_forms`
     # Base64 encodes groups of three bytes, so the result depends on whether 0, 1 or 2 bytes of a group come first.
     for offset in range(3):
         encoded = b64encode(bytes(offset) + data).decode()
         # A character has six bits, so those at the edges also depend on the unknown bytes next to the secret.
         first = (8 * offset + 5) // 6  # the first character without bits of earlier bytes: rounded up
         end = 8 * (offset + len(data)) // 6  # after the last one without bits of later bytes: rounded down
-        # At the end of the data the secret has padding, or none. In the middle, only the part up to `end` is certain.
+        # Three forms: the secret ends the data, with or without padding; or more follows, which is unknown after `end`.
         for form in (encoded[first:], encoded[first:].rstrip("="), encoded[first:end]):
             yield form
             yield form.translate(_URL_SAFE)

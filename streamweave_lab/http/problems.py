@@ -113,7 +113,10 @@ def to_json(value: Any) -> bytes:
 
 
 def to_jsonable(value: Any, level: int = 0) -> Any:
-    """Return `value` made of JSON's types: dataclasses and models become objects; NaN and unknown values, text."""
+    """Return `value` made of JSON's types. Dataclasses and models become objects; NaN and unknown values become text.
+
+    `level` is how deeply `value` is nested.
+    """
     if value is None or isinstance(value, bool):
         return value
     if isinstance(value, int | float | str | Enum):

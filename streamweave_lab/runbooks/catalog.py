@@ -44,10 +44,10 @@ RUNBOOKS: dict[str, tuple[str, ...]] = {
     "commands_cannot_reach_the_run": ("commands_cannot_reach_the_run",),
     "metrics_are_folded": ("metrics_are_folded",),
 }
-"""For each notebook, the faults that it can practise. The first is its default. The name of each opens it too."""
+"""For each notebook, the faults that it can practise. The first is its default. A fault's name opens its notebook."""
 
 ALERTS = {alert: heading.replace("-", "_") for alert, heading in PROCEDURES.items()}
-"""For each alert, the fault that sets it off."""
+"""For each alert, the fault that sets it off. `PROCEDURES` has the same names with hyphens, as in the docs."""
 
 FAULT_OF = (
     {notebook: faults[0] for notebook, faults in RUNBOOKS.items()}

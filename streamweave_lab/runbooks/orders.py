@@ -2,7 +2,8 @@
 
 A fire drill runs a throwaway service, breaks it, and lets a runbook repair it. In that service an order is just its
 number, and order n belongs to customer n % 20. The graph counts the orders of each customer, and writes one row for
-each: `{"order": 41, "number": 3}`. So `check_rows` notices a lost or repeated order, and also lost state.
+each order: `{"order": 41, "number": 3}` says that order 41 is its customer's third. So `check_rows` notices a lost or
+repeated order, and also a count that was lost in a restart.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ class Orders(Source[int]):
         self._per_second = config.per_second
 
     def poll(self, limit: int) -> Poll[int]:
-        """Return the orders that are due."""
+        """Return up to ten orders when they are due. Once the file `TOTAL` exists, send the rest without pauses."""
         if Path(TOTAL).exists():
             count = min(limit, int(Path(TOTAL).read_text()) - self.position)
             if count <= 0:
@@ -64,6 +65,7 @@ def _customer(order: int) -> int:
 
 
 def _number(before: dict[str, int], order: int) -> dict[str, int]:
+    """Return the row for an order, given the row `before` of the same customer."""
     return {"order": order, "number": before["number"] + 1}
 
 
@@ -88,7 +90,7 @@ def wrong_version() -> Graph:
 
 
 def missing_orders(folder: Path) -> list[int]:
-    """Return the orders that are not in `rows*.jsonl`, although a later one of their customer is."""
+    """Return the orders that are not in `rows*.jsonl`, although the next one of their customer is."""
     lines = [line for path in folder.glob("rows*.jsonl") for line in path.read_text().splitlines(keepends=True)]
     found = {json.loads(line)["order"] for line in lines if line.endswith("\n")}  # a last line may be unfinished
     return sorted({order - CUSTOMERS for order in found if order >= CUSTOMERS} - found)

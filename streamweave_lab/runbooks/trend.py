@@ -20,6 +20,7 @@ from streamweave_lab.status.lag import is_behind
 
 _MAX_REFUSED_SHARE = 0.01  # the threshold of the alert StreamweaveErrors
 _EXTRA_IDLE_SECONDS = 15
+"""How much longer `Over` watches if no item moves."""
 _MAX_WATCH_SECONDS = WAIT_SECONDS / 3
 """Several Trends must fit into the time for which `Incident.over_when` waits."""
 
@@ -70,24 +71,25 @@ class Trend:
         """
         edges = [
             EdgeUse(
-                name_of(edge),
-                _node_of(edge.source),
-                _node_of(edge.target),
-                self._share(edge.blocked_seconds - old.blocked_seconds),
-                min(old.queued, edge.queued),
-                edge.capacity,
+                name=name_of(edge),
+                sender=_node_of(edge.source),
+                receiver=_node_of(edge.target),
+                waited=self._share(edge.blocked_seconds - old.blocked_seconds),
+                queued=min(old.queued, edge.queued),
+                capacity=edge.capacity,
             )
             for old, edge in zip(self.before.edges, self.after.edges, strict=True)
         ]
-        # Such a release counts a node as busy while any of its concurrent calls runs. Only a queue shows that all do.
+        # Such a release counts a node as busy while even one of its concurrent calls runs, although it could take more.
+        # So count a node's time only if items queue up for it.
         nodes_with_queue = {edge.receiver for edge in edges if edge.queued}
         nodes = []
         for old, node in zip(self.before.nodes, self.after.nodes, strict=True):
             has_work_waiting = node.role == "source" or node.name in nodes_with_queue
             load = self._share(node.run_seconds - old.run_seconds) if has_work_waiting else 0.0
             occupied = 1 - self._share(node.idle_seconds - old.idle_seconds) if has_work_waiting else 0.0
-            nodes.append(NodeUse(node.name, None, load, occupied))
-        bottleneck = find_bottleneck(nodes, edges, sum(node.load for node in nodes))
+            nodes.append(NodeUse(node.name, slots=None, load=load, occupied=occupied))
+        bottleneck = find_bottleneck(nodes, edges, loop_load=sum(node.load for node in nodes))
         return None if bottleneck is None else bottleneck.node
 
     def _share(self, seconds: float) -> float:
@@ -137,7 +139,7 @@ def check_watch_seconds(seconds: object) -> None:
 async def watch(incident: Incident, seconds: float) -> Trend:
     """Watch a run for at least `seconds`. Raises: UnreachableError; TimeoutError if it does not stay up."""
     over = Over(seconds, lambda _trend: True)
-    await incident.answering()
+    await incident.answering()  # waits until the run can be reached
     await incident.until(f"the run has stayed up for {seconds:g} s", over)
     return over.trend
 

@@ -61,9 +61,9 @@ class Health:
 
     ok: bool
     reasons: tuple[str, ...] = ()
-    """Why not, one sentence for each reason; empty if `ok`."""
+    """Why the probe fails, one sentence for each reason; empty if `ok`."""
     since: float | None = None
-    """Since when, as wall time in seconds; None if that is not known."""
+    """Since when the answer has been the same, as wall time in seconds; None if that is not known."""
 
 
 def live(status: Status, silent: float, limit: float = SILENT) -> Health:
@@ -127,7 +127,7 @@ def without_item(reason: str) -> str:
 
 def hanging_calls(status: Status) -> tuple[str, ...]:
     """Return a sentence for each node with a call that hangs, without its item."""
-    pairs = zip(status.reasons, status.causes, strict=False)
+    pairs = zip(status.reasons, status.causes, strict=False)  # `causes` has a code for each reason
     return tuple(without_item(reason) for reason, cause in pairs if cause == "hanging_item")
 
 
@@ -142,6 +142,7 @@ def _without_paths(reason: str, status: Status) -> str:
 
 
 def _blocker_clause(status: Status) -> str:
+    """Return the end of a sentence that names what blocks the event loop; "" if that is not known."""
     return f"; {status.loop.blocked_by} blocks it" if status.loop.blocked_by else ""
 
 

@@ -105,7 +105,7 @@ class Loss:
 
 
 def losses_of_node(name: str, dropped: int, by_cause: Mapping[str, int]) -> Iterator[Loss]:
-    """Yield the losses of a node, which add up to `dropped`."""
+    """Yield the losses of a node. What `by_cause` lacks of the total, `dropped`, gets the cause "other"."""
     for cause, items in by_cause.items():
         if items or cause in _TEXT_OF_UNCOUNTED:
             yield Loss(name, cause, items)
@@ -133,10 +133,10 @@ def losses_text(losses: Sequence[Loss], nothing: str = "nothing dropped", *, pla
     If all items were in flight at the end, their places are named only with `places`.
     """
     counted = [loss for loss in losses if loss.items]
-    parts = [str(loss) for loss in losses if not loss.items]
+    parts = [str(loss) for loss in losses if not loss.items]  # losses that cannot be counted
     if counted:
         at_least = "at least " if any(loss.cause == "pipe" for loss in counted) else ""
-        names_places = places or any(loss.advice for loss in counted)
+        names_places = places or any(loss.advice for loss in counted)  # "end" and "other" have no advice
         where = f" ({', '.join(map(str, counted))})" if names_places else ""
         parts.insert(0, f"{at_least}{how_many(total_of(counted), 'item')} dropped{where}")
     return ", ".join(parts) or nothing

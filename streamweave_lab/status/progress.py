@@ -18,13 +18,15 @@ from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.work import Input, Stage, Work, inputs_in, stages_in, work_done
 
 _SECONDS_BETWEEN_POINTS = 0.2
+"""The least time between two samples that are kept."""
 _FEWEST_POINTS = 4
-# A speed is measured over ten seconds, or for up to a minute until enough items even out slow and fast calls.
+"""So many samples are kept, however old they are."""
+# A speed is measured over ten seconds. With too few items to even out slow and fast calls, over up to a minute.
 _SHORTEST_SECONDS = 10.0
 _LONGEST_SECONDS = 60.0
 _ENOUGH_ITEMS = 300
 _STALLED_AFTER_GAPS = 5
-"""Work has stalled if it has not advanced for this many of its usual gaps, and for `_SHORTEST_SECONDS`."""
+"""Work has stalled after this many times its usual gap between two advances, but not before `_SHORTEST_SECONDS`."""
 
 
 class _Point(NamedTuple):
@@ -43,16 +45,18 @@ class _Pace:
         """Replaced as a whole, because any thread may ask for a Status."""
 
     def measure(self, now: _Point) -> tuple[float, float]:
-        """Add a sample. Return the items a second, and the seconds of work that have gone into the next burst.
+        """Add a sample. Return the speed in items a second, and the seconds since the last advance.
 
-        Both are 0 if the speed is not known yet, or the work has stalled.
+        Those seconds, at most one usual gap, have gone into work that the counts do not show yet. Both numbers are 0
+        if the speed is not known yet, or the work has stalled.
         """
         points = self._points
-        while points and points[-1].done > now.done:  # a node has made more work, or a shard repeats some
+        # The count can fall, when a node has made more work or a shard repeats some. Forget the higher samples.
+        while points and points[-1].done > now.done:
             points = points[:-1]
         if now.done < self._start.done:
             self._start = now
-        last = points[-1] if points else self._start
+        last = points[-1] if points else self._start  # the last advance
         if now.done > last.done:
             if now.seconds - last.seconds >= _SECONDS_BETWEEN_POINTS:
                 points = (*points, now)
@@ -93,6 +97,7 @@ class ProgressMeter:
         self._paces: dict[tuple[str, ...], _Pace] = {}
         """By the names of a group of sources."""
         self._setup: object = None
+        """The argument `setup` of the last `measure`."""
         # Only `follow` uses these, to keep a clock that stands still while the run starts or is paused.
         self._last_uptime = 0.0
         self._working_seconds = 0.0
@@ -116,8 +121,8 @@ class ProgressMeter:
         speed.
         """
         work = work_done(inputs, stages, seconds)
-        if not self._starts and not counts_earlier_runs:
-            # `read - counted` is the number of items that were read before a resume.
+        # A source has `read` items in all runs, and `counted` of them in this one. `expected` is its total, if known.
+        if not self._starts and not counts_earlier_runs:  # the first call: measure from the start of this run
             self._starts = {name: _Point(0.0, each.read - each.counted) for name, each in inputs.items()}
         elif not self._starts or setup != self._setup:
             self._starts = {name: _Point(seconds, each.done) for name, each in work.items()}
@@ -150,6 +155,7 @@ class ProgressMeter:
 
     def _paces_for(self, work: Mapping[str, Work]) -> dict[tuple[str, ...], _Pace]:
         """Return one pace for all sources that have waited for the same node, because they share its speed."""
+        # `queue` names the busy node before which most of a source's items wait, or is "".
         self._awaited_nodes = {name: each.queue or self._awaited_nodes.get(name, name) for name, each in work.items()}
         groups: dict[str, tuple[str, ...]] = {}
         for name, awaited_node in self._awaited_nodes.items():
@@ -164,7 +170,7 @@ class ProgressMeter:
     def follow(self, status: Status) -> ProgressStatus:
         """Measure the progress from a run's latest Status, for a Status that does not bring its own.
 
-        That is one which sums up the parallel copies (shards) of a graph, or one from an older release.
+        Such a Status sums up the parallel copies (shards) of a graph, or comes from an older release.
         """
         inputs = inputs_in(status)
         is_waiting = status.state in ("starting", "paused")
@@ -176,6 +182,7 @@ class ProgressMeter:
             self._working_seconds += status.uptime - self._last_uptime
         self._last_uptime = status.uptime
         self._was_waiting = is_waiting
+        # Only a resumed cluster has counters that include earlier runs.
         is_resumed = bool(status.cluster and status.checkpoint and status.checkpoint.resumed_from)
         answering = sum(1 for shard in status.shards if shard.nodes)  # the sums jump when one more answers
         config_version = status.config.version if status.config else None

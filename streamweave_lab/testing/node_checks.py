@@ -5,8 +5,9 @@ output. The first pass, with all items in one batch, is the reference. Further p
 or interrupt the node and restore a new one from its snapshot, and must give the same output.
 
 A script is the input of one pass: batches, and between them watermarks. A watermark promises that no item with an
-earlier event time will follow, and moves the node's frontier. `cuts` are the indexes after which a batch ends.
-`drive.sleep(0.0)` fires the node's timers that are due, as the engine would between batches.
+earlier event time will follow, and moves the node's frontier, the event time up to which its input is complete.
+`cuts` are the indexes after which a batch ends. `drive.sleep(0.0)` fires the node's timers that are due, as the engine
+would between batches. `node.holds` is the number of items that a node has taken and not yet passed on.
 """
 
 from __future__ import annotations
@@ -70,7 +71,7 @@ def check_logic(
     lag = seconds_if_duration("check_logic", "lag", lag)
     check = _Check(node, _rows(items, times, ports), config, lag, in_order)
     check.check_items_unchanged()
-    reference = check.run_uninterrupted([])
+    reference = check.run_uninterrupted(cuts=[])
     if all_leave:
         check.check_all_leave(reference)
     random = Random(seed)  # noqa: S311 - not used for secrets
@@ -78,7 +79,7 @@ def check_logic(
         cuts = [*range(len(items))] if number == 0 else check.random_cuts(random)  # first, each item comes alone
         check.run_uninterrupted(cuts, like=reference)
         check.run_interrupted(cuts, random, reference.outcome)
-    check.run_interrupted([], random, reference.outcome)
+    check.run_interrupted([], random, reference.outcome)  # without cuts
     return reference.drive
 
 
@@ -110,6 +111,7 @@ class _Outcome:
 
     @classmethod
     def of(cls, *drives: Drive) -> _Outcome:
+        """Return the joint output of drives that ran one after another. Each item is in a tuple with its event time."""
         sent: dict[str, list[Any]] = {}
         for drive in drives:
             for port, items in drive.out.items():
@@ -142,7 +144,7 @@ class _Check:
         self.config = config
         self.lag = lag
         self.in_order = in_order
-        pickled = getattr(node, "pickled_state", False)
+        pickled = getattr(node, "pickled_state", False)  # whether the node wants its state saved with pickle
         self._encode = codec.encode_pickled if pickled else codec.encode
         self._decode = codec.decode_pickled if pickled else codec.decode
 
@@ -195,11 +197,12 @@ class _Check:
             self._play(drive, script[:at])
         state = lost.node.snapshot()
         encoded = self._encode(state)
-        if random.random() < 0.5:  # the engine calls it later, or not at all
+        if random.random() < 0.5:  # the engine calls `make_durable` after a snapshot, but not always
             lost.node.make_durable()
         self._play(lost, script[at:], items_fed)
         self._require(self._encode(state) == encoded, f"{where}: what snapshot() returned has changed; return a copy")
         second = Drive(self.node)
+        # Carry over the clock, and what a Drive knows of event time, to check the node's promises.
         second.node.clock.move_to(first.node.clock.now())
         second.frontier = first.frontier
         second.promised = first.promised
@@ -217,6 +220,7 @@ class _Check:
         self._check_same(expected, _Outcome.of(first, second), f"{where}, in {self._batches_text(cuts)}")
 
     def check_all_leave(self, played: _Played) -> None:
+        """Check that as many items were sent, rejected or found late as came."""
         left = sum(map(len, played.outcome.streams().values()))
         self._require(left == len(self.rows), f"{len(self.rows)} items came, but {left} left")
 
@@ -249,14 +253,13 @@ class _Check:
         """Yield batches and watermarks as a source would send them, with a cut after each place in `cuts`."""
         timed = bool(self.rows) and self.rows[0].time > -inf
         granularity = self.node.window_granularity
+        # The engine's own way to put watermarks between items.
         watermarker = Watermarker(attrgetter("time") if timed else None, self.lag, granularity)
         ends = sorted({*(cut + 1 for cut in cuts), len(self.rows)})
         for begin, end in zip([0, *ends], ends, strict=False):
             if end <= begin:
                 continue
-            for entry in watermarker.stamp(
-                self.rows[begin:end]
-            ):  # the engine's own way to put watermarks between items
+            for entry in watermarker.stamp(self.rows[begin:end]):
                 if isinstance(entry, Batch):
                     for port, group in groupby(entry.items, attrgetter("port")):
                         rows: list[_Row] = [*group]
@@ -320,7 +323,7 @@ class SharingDrive(Drive):
         super().send(port, items, times)
 
     def watch(self) -> None:
-        """Also copy the items that the node emits in its next turn, before it can change them."""
+        """Also copy the items that the node emits before its next `send`. It could change them in between."""
         self.node._emitted = _EmittedByPort(self._sent)
 
     def problem(self) -> str:

@@ -27,11 +27,13 @@ def watched(source: SplitSource[Any], limit: int) -> SplitSource[Any]:
     source.__class__ = Watched  # unlike a new object, this keeps the arguments that the user gave
     # Turn event time off, because the user's `time=` function cannot read the pairs.
     source.time = None
-    source.ahead = None
+    source.ahead = None  # the limit on event times in the future
     return source
 
 
 class _WatchedReader(SplitReader):
+    """Passes all calls on to the user's reader, but `read` gives (split, item) and at most `limit` items at once."""
+
     def __init__(self, reader: SplitReader, limit: int) -> None:
         self._reader = reader
         self._limit = limit
@@ -53,7 +55,7 @@ class _WatchedReader(SplitReader):
             if not (isinstance(chunk, Chunk) and isinstance(chunk.items, list)):
                 yield chunk  # the source itself reports what is wrong with it
                 continue
-            if chunk.items and chunk.split in splits and chunk.split not in asked:
+            if chunk.items and chunk.split in splits and chunk.split not in asked:  # the split that was left out
                 raise AssertionError(
                     f"the source breaks a promise: read was asked for {list(asked)}, and gave items of "
                     f"{chunk.split!r}; without that, a split that is far ahead cannot wait"

@@ -63,10 +63,10 @@ def show(
     With GRAPH: the settings that a run of it would get from --config and the environment. Otherwise: those of the run
     at --url.
     """
-    notes = list[str]()
+    notes = list[str]()  # about settings that only a file can set, or that something overrides
     if spec is None:
         document = asyncio.run(get_json(url, token_file, ca, "/config"))
-        values = settings(document["values"])
+        values = settings(document["values"])  # pairs of a dotted name and a value
         sources = document["sources"]
         live = set(document.get("live", ()))
     else:
@@ -75,7 +75,7 @@ def show(
 
         loaded = _load_config(spec, file, config_class)
         values = settings(loaded.public())  # with secrets masked
-        sources = loaded.provenance()
+        sources = loaded.provenance()  # where each value came from
         notes = [*only_in_files(type(loaded)), *overridden_in(loaded)]
         live = set(live_fields_of(loaded))
         document = {
@@ -185,6 +185,7 @@ def rollback(
     """
     from streamweave_lab.cli.commands.remote import reload_result, request
 
+    # `request` waits for the answer, prints it as `reload_result` words it, and exits.
     request(
         remote_run(url, token_file, ca), "rollback", as_json, reload_result, version=version, why=why, verify=verify
     )
@@ -195,7 +196,7 @@ def _load_config(spec: str, file: Path | None, config_class: str | None) -> Conf
     from streamweave_lab.cli.load_graph import load
 
     target = load(spec, config_class)
-    # Only whether there is a `file` matters here. Pretend so, to find a class with required settings too.
+    # Without a `file`, this would overlook a class that has required settings. It never reads the file, so any will do.
     config_type = target.config_class(config_class, file=file or Path())
     if config_type is None:
         raise ConfigError(spec, ("its nodes do not ask for a configuration; if it takes one, say --config-class NAME",))
@@ -208,11 +209,11 @@ def _saved_versions(path: Path) -> list[dict[str, Any]]:
 
     if not path.exists():
         raise ConfigError(str(path), ("there is no such file; name the one that was given to `run --history`",))
-    return [version.public() for version in Journal(path, None).versions()]  # None: of whichever graph
+    return [version.public() for version in Journal(path, graph=None).versions()]  # of whichever graph
 
 
 def _source_of(name: str, sources: dict[str, str]) -> str:
-    """Return where a setting came from. If it has no entry, that of the nearest section around it counts."""
+    """Return where a setting came from. If `sources` lacks "sink.path", the entry of "sink" counts."""
     while name and name not in sources:
         name = name.rpartition(".")[0]
     return sources.get(name, "default")

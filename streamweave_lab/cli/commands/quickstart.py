@@ -68,6 +68,7 @@ def _run_in_terminal(settings: Path | None) -> int:
     from streamweave_lab.ops.logs.logs import from_environment
 
     log = from_environment(sys.stderr)  # None unless STREAMWEAVE_LOG is set
+    # This returns when the run has ended. Unpaced, the graph reads the year as fast as it can.
     run = run_headless(flights_graph(paced=False), FlightsConfig.load(settings), Console(stderr=True))
     if log is not None:
         log.close()
@@ -77,7 +78,7 @@ def _run_in_terminal(settings: Path | None) -> int:
         out.print(table(run))
         for line in counts(run):
             out.print(line, highlight=False)
-    say(sentence(status), err=True)
+    say(sentence(status), err=True)  # how the run has ended
     return exit_code(status)
 
 
@@ -95,7 +96,7 @@ def _open_in_lab(folder: Path, *, fresh: bool, browser: bool, port: int | None) 
         open_lab(copy.path, run=not copy.changed, browser=browser, port=port)
     except SystemExit as ended:  # Jupyter's server has already printed why
         sys.exit(ended.code)
-    return Exit.DRAINED  # 0
+    return Exit.DRAINED  # 0, success
 
 
 # --- The result in the terminal ---
@@ -126,4 +127,5 @@ def counts(run: LocalRun) -> Iterator[str]:
         yield f"{status.uptime:.1f} s, {rows / status.uptime:,.0f} rows per second"
 
 
+# Also exports the names with which tests find and copy the notebook.
 __all__ = ["NAME", "TAG", "Copy", "counts", "find", "open_lab", "place", "quickstart", "table"]

@@ -3,9 +3,12 @@
 A runbook is a notebook that leads an operator through a fault. A "drill" practises it on a service that the notebook
 starts and breaks itself. The command copies the notebooks, and fills the run's address and store into their parameters.
 
-The names come from `runbooks/catalog.py`. `RUNBOOKS` has the faults that each runbook covers, and `ALERTS` the fault
-behind each Prometheus alert. For any name that a user may give, `FAULT_OF` has the fault and `NOTEBOOK_OF` the
-notebook. `START` is the runbook that finds the cause.
+A user may name a runbook, a fault or a Prometheus alert. The tables come from `runbooks/catalog.py`:
+
+- `RUNBOOKS`: the faults that each runbook covers;
+- `ALERTS`: the fault behind each alert;
+- `FAULT_OF` and `NOTEBOOK_OF`: the fault and the notebook for each of these names;
+- `START`: the runbook that finds the cause. It is in none of the tables.
 """
 
 from __future__ import annotations
@@ -65,7 +68,7 @@ def runbook(
     The runbooks are copied into a new folder, with the run's address and store filled in. Keep that folder as the
     record of the incident. No cell runs by itself.
     """
-    # STREAMWEAVE_URL alone must not keep the user from getting the list.
+    # `url` may also come from STREAMWEAVE_URL. That variable alone must not keep the user from getting the list.
     has_url_option = click.get_current_context().get_parameter_source("url") is ParameterSource.COMMANDLINE
     if name is None and not (has_url_option or store or drill):
         _print_list()
@@ -111,7 +114,7 @@ def _resolve_name(given: str) -> str:
     hint = "`streamweave-lab runbook` lists them"
     if near:
         name = name_by_key[near[0]]
-        hint = f"did you mean {ALERTS.get(name, name)}?"
+        hint = f"did you mean {ALERTS.get(name, name)}?"  # for an alert, suggest its fault
     raise click.UsageError(f"there is no runbook or alert {given!r}; {hint}")
 
 
@@ -131,6 +134,7 @@ def _parameters(url: str | None, store: str | None, token_file: Path | None, ca:
         try:
             parameters["url"] = address(url)
         except ValueError as error:
+            # The message advises an argument of the Python API. Name the command's option instead.
             raise click.UsageError(str(error).replace("token=", "--token-file")) from None
     if store:
         parameters["store"] = _checked_store(store)

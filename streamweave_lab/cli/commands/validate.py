@@ -6,7 +6,8 @@ It takes the options of `run`. The result is a `Validation`, which sorts the pro
 - `topology`: the graph cannot be loaded, or does not fit the configuration;
 - `environment`: files, the checkpoint store and its state, ports or tokens.
 
-`unchecked` names the layers that could not be checked, because of a problem in another.
+`unchecked` names the layers that could not be checked, because of a problem in another. `as_cli_options` rewrites an
+error message so that it names the command's options instead of Python arguments.
 """
 
 from __future__ import annotations
@@ -88,7 +89,7 @@ def _load_and_check(
         problem = as_cli_options(str(error))
         if code_of(error) is Exit.TRY_AGAIN:
             problem = TransientProblem(problem)  # marks it as one that may pass by itself
-        if isinstance(error, StateError) or isinstance(error.__cause__, OSError):
+        if isinstance(error, StateError) or isinstance(error.__cause__, OSError):  # the store or a file is at fault
             return None, Validation(correct=syntax_problems, environment=(problem,), unchecked=("correct", "topology"))
         return None, Validation(correct=syntax_problems, topology=(problem,), unchecked=("correct", "environment"))
 
@@ -107,15 +108,17 @@ def _problems_of_state(
     if store is None or begins_anew(graph.name, store, resume):
         resume = False
     elif isinstance(resume, str) and has_gone_back(store, graph.name, resume):
-        resume = True  # a repeated command goes back to its savepoint only once
+        # An earlier run has returned to this savepoint already. `run` would then continue from the newest checkpoint.
+        resume = True
     on_workers = options["workers"] is not None or options["cluster"] is not None
     try:
+        # Into how many parallel copies the graph would be divided. This raises if it cannot be divided.
         shards = planned_shards(graph, store, resume, options["shards"]) if on_workers else 0
         if store is None or not resume:
             return
         chosen: Checkpoint | str | None
         if resume is True:
-            chosen = None
+            chosen = None  # `rehearse` then takes the newest
         elif isinstance(resume, str):
             chosen = resume
         else:
@@ -127,9 +130,9 @@ def _problems_of_state(
     except StateError as error:
         yield f"store: {as_cli_options(str(error))}"
         return
-    outcomes = set(report.outcomes.values())
-    # The trial also saves each restored state again, and says "differs" if that is not the same. A run does not do
-    # this, and would start all the same.
+    outcomes = set(report.outcomes.values())  # a word for each node
+    # The trial also saves each restored state again, and says "differs" if the result is not what it has read. A run
+    # makes no such test, and would start regardless.
     only_differs = "differs" in outcomes and "failed" not in outcomes
     if not report.ready and not only_differs:
         yield from (f"state: {as_cli_options(problem)}" for problem in report.problems)
@@ -184,7 +187,7 @@ def _token_problems(name: str, options: dict[str, Any]) -> Iterator[str]:
     if file is not None and not file.exists():  # `run` creates it
         yield from (f"--token-file {file}: {problem}" for problem in writable(file))
     else:
-        token_for(name, host, None, file)  # raises if the token cannot be read, or one is needed for this host
+        token_for(name, host, token=None, token_file=file)  # raises if the token is unreadable, or needed and missing
 
 
 def _certificate_problems(options: dict[str, Any]) -> Iterator[str]:
@@ -202,11 +205,12 @@ def _history_problems(name: str | None, validation: Validation, options: dict[st
     from streamweave_lab.ops.config.journal import Journal
     from streamweave_lab.ops.preflight import writable  # yields why a path cannot be written
 
+    # `made`: the folder may be missing, because `run` creates it.
     yield from (f"--history {path}: {problem}" for problem in writable(path, made=True))
     if validation.ok and validation.config is None:
         yield "--history: the run would have no configuration to save; give one with --config FILE"
     if path.is_file():
-        Journal(path, name).check()
+        Journal(path, graph=name).check()  # raises if a run could not continue the file
 
 
 def _log_problems(validation: Validation) -> Iterator[str]:

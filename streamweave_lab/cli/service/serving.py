@@ -52,7 +52,10 @@ class Serving:
         check(name, self.host, self.port, **self._file_arguments)
 
     def begin(self, run: LocalRun | ClusterRun, verify: float = 0.0) -> Server:
-        """Serve `run`. After a change of its configuration, it is by default watched for `verify` seconds.
+        """Start the server of `run`.
+
+        After a request has changed the configuration, the run is watched for `verify` seconds, unless the request says
+        how long. If the change does harm in that time, it is rolled back.
 
         Raises: OSError that names the port if it is in use; ConfigError; ValueError.
         """
@@ -75,10 +78,12 @@ class Serving:
             add_event("server.weak_token", f"warning: {weakness}", level="warning")
 
     def _describe_access(self, server: Server) -> str:
+        """Return a sentence about where the run is served, and which token a client needs."""
         access = "with a token"
         if self.token_created:
             access = f"with the new token in {self.token_file}"
         elif self.token_file is None and not {"STREAMWEAVE_TOKEN", "STREAMWEAVE_TOKEN_FILE"} & set(os.environ):
+            # The server has made up a random token, which no client knows.
             access = "probes and metrics only; to read items and control the run, add --token-file FILE"
         return f"served at {server.url} ({access})"
 

@@ -52,8 +52,9 @@ class Header(NamedTuple):
 class HeaderOptions(NamedTuple):
     """What the user has said about the beginning of a table.
 
-    With `columns`, the table has a header only if `header` says so. With `skip_rows`, it begins in the first row that
-    is not empty. `fields` has the names that the user's class asks for. An option that is None is detected.
+    With `columns`, the table has a header only if `header` says so. With `skip_rows`, the caller skips those rows, and
+    no titles are looked for. `fields` has the names that the user's class asks for. `pad_rows` allows rows that are too
+    short. An option that is None is detected.
     """
 
     header: bool | None = None
@@ -110,16 +111,17 @@ def unique_names(given: Sequence[str]) -> list[str]:
 
 
 def trimmed(names: list[str], named: Collection[str], *, always: bool) -> list[str]:
-    """Strip the spaces around the names of a header, if `always` or if the graph asks for "at" where it has "at ".
+    """Return the names of a header, perhaps without the spaces around them. `named` has those that the graph asks for.
 
-    `named` has the names that the graph asks for. Otherwise the spaces stay, because a function of the user's may know
-    the column as "at ". A name also stays if it is `named` with its spaces, or if the header has it both ways.
+    They are stripped if `always` is set, or if the graph asks for "at" and the header has "at ". Otherwise the spaces
+    stay, because a function of the user's may know the column as "at ". A single name also keeps its spaces if it is
+    `named` with them, or if the header has it both ways.
     """
     taken = set(names)
-    short = {name: name.strip() for name in names if name.strip() not in taken and name not in named}
-    if not always and not any(name in named for name in short.values()):
+    stripped = {name: name.strip() for name in names if name.strip() not in taken and name not in named}
+    if not always and not any(name in named for name in stripped.values()):
         return names
-    return unique_names([short.get(name) or name for name in names])
+    return unique_names([stripped.get(name) or name for name in names])
 
 
 def find_header(
@@ -142,11 +144,11 @@ def find_header(
     filled = [index for index, row in enumerate(rows) if _filled_length(row)]
     if not filled or (columns is not None and not header):
         return Header(start=0, names=list(columns or ()), present=False, titles=0)
-    elsewhere = set(map(simplified, added))
-    expected = [name for name in options.fields if simplified(name) not in elsewhere]
+    from_path = set(map(simplified, added))
+    expected = [name for name in options.fields if simplified(name) not in from_path]
     wanted = set(map(simplified, expected or known)) - {""}
-    has_titles = options.skip_rows is None and header is not False
-    top = _first_table_row(rows, line_numbers, filled, wanted, advice, warn) if has_titles else filled[0]
+    may_have_titles = options.skip_rows is None and header is not False
+    top = _first_table_row(rows, line_numbers, filled, wanted, advice, warn) if may_have_titles else filled[0]
     first = rows[top]
     below = [rows[index] for index in filled if index > top]
     is_present = header
@@ -197,7 +199,7 @@ def has_names(row: Row, wanted: set[str]) -> bool:
 
 
 def _stands_out(row: Row, below: Sequence[Row]) -> bool:
-    """Return whether more cells differ in kind from the numbers, dates or addresses below them than are alike."""
+    """Return whether a row differs from most of the columns of numbers, dates or addresses below it."""
     return _contrast(row, below) > 0
 
 
@@ -219,8 +221,9 @@ def _first_table_row(
     advice: str,
     warn: Callable[[str], None] | None,
 ) -> int:
-    """Return the index of the first row of the table."""
-    # The second half of the rows shows the usual shape of the table, without and with empty cells at the end.
+    """Return the index of the first row below the titles. `advice`, `warn` and the errors are as in `find_header`."""
+    # The second half of the rows shows the usual size of a row: `width` without the empty cells at its end, and
+    # `length` with them.
     body = [rows[index] for index in filled[(len(filled) - 1) // 2 :]]
     width = Counter(map(_filled_length, body)).most_common(1)[0][0]
     length = Counter(map(len, body)).most_common(1)[0][0]
@@ -266,7 +269,7 @@ def _check_no_second_header(
     """
     top = rows[filled[0]]
     has_gaps = sum(not cell.strip() for cell in top[: _filled_length(top)]) > 1
-    for place, index in enumerate(filled[1:_ROWS_COMPARED], 1):
+    for place, index in enumerate(filled[1:_ROWS_COMPARED], 1):  # `place` counts in `filled`, and `index` in `rows`
         row = rows[index]
         below = [rows[each] for each in filled[place + 1 :][:_ROWS_COMPARED]]
         is_set_apart = not _filled_length(rows[index - 1]) or (has_gaps and place == 1)
@@ -295,8 +298,10 @@ def _has_numbered_names(row: Row, below: Sequence[Row]) -> bool:
     if all(map(_YEAR.fullmatch, labels.values())):
         return not any(all(map(_YEAR.fullmatch, _cells_at(below, index))) for index in labels)
     # "0,1,2" counts from 0. Behind a first cell of text, as in "name,1,2,3", it may count from 1, but must be longer.
-    start = 0 if 0 in labels or "0" in labels.values() else 1
-    return len(labels) > 1 + start and list(labels.values()) == [str(start + n) for n in range(len(labels))]
+    has_number_in_first_cell = 0 in labels
+    start = 0 if has_number_in_first_cell or "0" in labels.values() else 1
+    min_count = 2 + start
+    return len(labels) >= min_count and list(labels.values()) == [str(start + n) for n in range(len(labels))]
 
 
 def _is_header(row: Row, below: Sequence[Row]) -> bool:

@@ -76,11 +76,12 @@ def _typed_dict_field(types: Any, name: str, kind: Any) -> Field:
 
 
 def _model_fields(model: Any) -> list[Field]:
-    """Return the fields of a pydantic model. A field whose validator wants the raw input has the kind Any."""
+    """Return the fields of a pydantic model. A field whose validator wants unconverted input has the kind Any."""
     validators = model.__pydantic_decorators__.field_validators.values()
     with_raw_input = {name for each in validators if each.info.mode != "after" for name in each.info.fields}
     fields = []
     for name, info in model.model_fields.items():
+        # The constructor takes a field by its alias, so that is both its keyword and its column.
         key = info.validation_alias if isinstance(info.validation_alias, str) else name
         annotated_with = {type(each).__name__ for each in info.metadata}
         has_raw_validator = bool(annotated_with & {"BeforeValidator", "PlainValidator", "WrapValidator"})
@@ -109,6 +110,7 @@ def keeps_values(types: Any) -> bool:
         return type(types) is type(msgspec.Struct)  # it has no metaclass of its own
     # A dataclass remains. The `__init__` that `dataclasses` generates has no source file.
     is_generated = inspect.isfunction(types.__init__) and types.__init__.__code__.co_filename == "<string>"
+    # A frozen one has a `__setattr__` of its own, but its `__init__` does not call that.
     sets_plainly = types.__dataclass_params__.frozen or types.__setattr__ is object.__setattr__
     takes_fields = set(signature_of(types).parameters) == {field.name for field in fields_of(types)}
     is_made_plainly = type(types).__call__ is type.__call__ and types.__new__ is object.__new__

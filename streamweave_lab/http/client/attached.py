@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class AttachedRun(Run, Protocol):
-    """A run whose nodes are in other processes."""
+    """The local handle of a run whose nodes are in other processes."""
 
     url: str
 
@@ -56,7 +56,7 @@ def _name_at_address(run: AttachedRun) -> str:
 
 
 def register(run: AttachedRun) -> None:
-    """Add a run to the attached ones."""
+    """Add a run to the attached ones, and call `hook_kernel`."""
     _ATTACHED[run.url] = run
     hook_kernel()
 

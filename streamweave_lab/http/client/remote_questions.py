@@ -28,7 +28,7 @@ _SERVER_WAIT_SECONDS = 10.0
 
 
 class RemoteInsight:
-    """Asks the server of a run. `ask` may be called from any thread."""
+    """Asks the server of a run. `status` returns the latest Status that was polled. Any thread may call `ask`."""
 
     def __init__(self, http: HttpClient, loop: AbstractEventLoop, status: Callable[[], Status]) -> None:
         self._http = http
@@ -39,21 +39,24 @@ class RemoteInsight:
     def ask(self, question: Question[T]) -> Future[T]:
         """Send the question to its route, or answer it from the last Status if the run has ended."""
         seconds = ANSWER_SECONDS
-        if not question.is_quick:  # a quick question has its answer at hand, even after the run's end
+        # The server answers a quick question without the nodes, even after the run's end. Others need more care.
+        if not question.is_quick:
             status = self._latest_status()
             if status.ended_at is not None:  # its process is gone, or soon will be
                 return outcome_of(lambda: question.without_nodes(status))  # a future that is done already
-            seconds = question.duration() + _SERVER_WAIT_SECONDS + 1  # longer than the server, to get its explanation
+            # `duration` is what the question itself takes. Wait longer than the server, to get its explanation.
+            seconds = question.duration() + _SERVER_WAIT_SECONDS + 1
         return on_loop(self._loop, self._get(question, seconds))
 
     async def _get(self, question: Question[T], seconds: float) -> T:
+        """Send the question, and wait at most `seconds` for its answer. Raises: ValueError, RemoteError."""
         path = f"/{question.name}"
         query = {name: value for name, value in asdict(question).items() if value is not None}
         try:
             body = await self._http.get(f"{path}?{urlencode(query, errors='replace')}", seconds=seconds)
             answer: T = adapter(question.answer_type).validate_python(body)
         except RefusedRequest as refused:
-            if refused.kind == "refused":  # the run has raised ValueError, as a local one would for this caller
+            if refused.kind == "refused":  # the question itself is wrong, so raise what a local run would
                 raise ValueError(str(refused)) from None
             version_hint = f"the run's process does not answer GET {path}; do both processes have the same version?"
             raise RemoteError(version_hint if refused.status == 404 else str(refused)) from None

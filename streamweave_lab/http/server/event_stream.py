@@ -44,6 +44,7 @@ class EventFeed:
         # are held back to keep the order, and may be among the earlier ones as well.
         held_back: list[EventStatus] = []
         self._held_back: list[EventStatus] | None = held_back
+        """Collects new events while the earlier ones are read; None afterwards."""
         self._stop_observing = run.observe(self._on_event)
         for event in reversed(run.status().events):  # the Status has the newest first
             self._append(event)
@@ -74,9 +75,10 @@ class EventFeed:
         self._loop = asyncio.get_running_loop()
         wakeup = asyncio.Event()
         self._wakeups.add(wakeup)
-        after = min(after, self.newest_number)
+        after = min(after, self.newest_number)  # a number from the future would hide the next events
         ends_at = self._loop.time() + seconds
         try:
+            # A line that begins with a colon is a comment, which clients ignore.
             yield b": the events of a run; Last-Event-ID resumes, and 0 begins with the oldest that is kept\n\n"
             while not self._closed:
                 wakeup.clear()

@@ -91,8 +91,8 @@ def serve(
     Raises: ConfigError if the token or the certificate cannot be used, or if the address needs a token and has none;
     OSError if the port is taken or the address belongs to another machine.
     """
-    verify = seconds_if_duration("serve", "verify", verify)
-    if not 0 <= port <= _LARGEST_PORT:  # the resolver would take the lower 16 bits
+    verify = seconds_if_duration("serve", "verify", verify)  # the two names are for its error message
+    if not 0 <= port <= _LARGEST_PORT:  # `getaddrinfo` would silently take the lower 16 bits
         raise ConfigError(
             f"run {run.name!r}", (f"port {port} is out of range; use 1 to {_LARGEST_PORT}, or 0 for any free port",)
         )
@@ -105,7 +105,8 @@ def serve(
     allowed_hosts = {*map(bracketed, hosts), *LOOPBACK, bracketed(host)} if checks_host else {ANY_HOST}
     listening = _listen(host, port)
     internals = internals_of(run)  # the package's private interface of a run
-    report_folded(internals, run.status(), port_limit())  # an event, if the graph is too large for metrics per node
+    # Warn with an event if the graph has too many ports of nodes for each to get metrics of its own.
+    report_folded(internals, run.status(), port_limit())
     internals._keep_recent()  # record the last minutes, for GET /past
     thread = _ServerThread(
         run,
@@ -204,6 +205,7 @@ class _ServerThread:
         self.token = token
         self._certificate = certificate
         self._listener = BoundedListener(listening, limits.arriving)
+        """The socket, with a limit on connections that have just been opened or are in a TLS handshake."""
         self._link = RunLink(run)
         certfile, keyfile = certificate.files if certificate is not None else (None, None)
         self._api = Api(cast("ServableRun", self._link), token, limits, verify, self._link._fetch_past)
@@ -253,9 +255,10 @@ class _ServerThread:
             runner.run(self._serve_until_stopped())
 
     async def _serve_until_stopped(self) -> None:
+        """Run uvicorn, and meanwhile watch the files of the certificate and the token for renewals."""
         config = self._uvicorn.config
         certificate = self._certificate
-        config.load()
+        config.load()  # makes the TLS context, `config.ssl`
         emit = self._link._tell
         checks: list[Callable[[], None]] = []
         if certificate is not None and config.ssl is not None:
@@ -277,7 +280,7 @@ _servers: weakref.WeakSet[_ServerThread] = weakref.WeakSet()
 
 
 async def check_regularly(checks: list[Callable[[], None]]) -> None:
-    """Check the token and certificate files again and again, because they may be renewed."""
+    """Call each of `checks` every `CHECK_SECONDS`, until this is cancelled."""
     if not checks:
         return
     while True:
@@ -287,7 +290,7 @@ async def check_regularly(checks: list[Callable[[], None]]) -> None:
 
 
 class _ServerLoop(asyncio.SelectorEventLoop):
-    """The event loop of a server. A TLS handshake has as much time as a request."""
+    """The event loop of a server. It limits a TLS handshake to the time that a client has to send a request."""
 
     async def create_server(self, *args: Any, **kwargs: Any) -> Any:
         if kwargs.get("ssl") is not None:
@@ -299,7 +302,7 @@ class _ServerLoop(asyncio.SelectorEventLoop):
         transports: dict[int, asyncio.Transport] = getattr(self, "_transports", {})  # only asyncio itself lists them
         for transport in list(transports.values()):
             transport.abort()
-        await asyncio.sleep(0)
+        await asyncio.sleep(0)  # the sockets are closed in the loop's next turn
 
 
 class RunLink:
@@ -324,7 +327,7 @@ class RunLink:
         return run
 
     def __getitem__(self, name: str) -> Any:
-        return self.__getattr__("__getitem__")(name)
+        return self.__getattr__("__getitem__")(name)  # Python does not ask `__getattr__` for operators
 
     def _tell(self, event: str, message: str, level: str = "info") -> None:
         """Add an event to the run, or do nothing if it is gone."""
@@ -372,7 +375,7 @@ def _url(host: str, port: int, *, tls: bool) -> str:
 
 
 def bracketed(host: str) -> str:
-    """Return a host as it is written in a URL."""
+    """Return a host as it is written in a URL: an IPv6 address in brackets, and a name in lower case."""
     return f"[{host}]" if ":" in host and not host.startswith("[") else host.lower()
 
 

@@ -2,7 +2,7 @@
 
 The engine has already detected most troubles; each function here covers one part of the Status, and gives its troubles
 a `Cause` and sentences of evidence. `spans.py` calls `conditions_of` for every sample of a run, and reports only the
-conditions that last. Durations are multiples of the diagnosis's "patience", by default 10 s.
+conditions that last. How long they must last is counted in "patiences", a unit that is 10 s by default.
 
 A shard is a copy of the graph that runs on a worker, for a part of the keys. A split is one file or partition of a
 source. Event time is the time written in the items; windows close only when all sources and splits have advanced it.
@@ -30,7 +30,7 @@ from streamweave_lab.status.shards.problems import shard_troubles
 _CAUSE_BY_NODE_TROUBLE = {"server away": Cause.SERVER_AWAY, "hanging item": Cause.HANGING_ITEM}
 _CAUSE_BY_STANDSTILL = {"time in the future": Cause.FUTURE_TIME, "same time": Cause.SAME_TIME}
 LONG_PATIENCES = 6
-"""How many patiences a symptom must last that healthy runs also have for a while, such as event time standing still."""
+"""How long a symptom must last if healthy runs also have it for a while, as when event time stands still."""
 
 
 class Condition(NamedTuple):
@@ -45,7 +45,7 @@ class Condition(NamedTuple):
     """Whether it is only worth knowing, and no trouble."""
     workers: tuple[str, ...] = ()
     backlog: float = 0
-    """Items (or else seconds of input) that wait outside the graph. It fluctuates, so only its trend is used."""
+    """How much waits outside the graph, in items or else in seconds of input. Only its trend is used."""
     backlog_age: float = inf
     """For how many seconds those items have waited; infinite if that is not known."""
 
@@ -65,6 +65,7 @@ def conditions_of(status: Status) -> Iterator[Condition]:
 
 
 def _state_conditions(status: Status) -> Iterator[Condition]:
+    """Yield a blocked event loop, and a run that is paused, ending or starting."""
     if status.loop.stalled_seconds:
         blocker, line = status.loop.blocked_by, status.loop.blocked_in
         sentence = f"{blocker or 'something'} has blocked the event loop for {duration(status.loop.stalled_seconds)}"
@@ -96,7 +97,7 @@ def _reason_conditions(status: Status) -> Iterator[Condition]:
             yield Condition(Cause.STUCK, None, (reason,))
         elif cause == "lost_store" and status.cluster is None:  # on a cluster, the failed checkpoint says more
             yield Condition(Cause.STORE_LOST, None, (reason,))
-        elif cause == "stalled_loop" and not status.loop.stalled_seconds:
+        elif cause == "stalled_loop" and not status.loop.stalled_seconds:  # else `_state_conditions` has reported it
             yield Condition(Cause.BLOCKED_LOOP, blocking_node(status, reason), (reason,))
         elif cause == "outage":
             # The reason reads "[shard 2: ]NAME waits: …", where NAME is a node, or "the run" for its store.
@@ -107,9 +108,10 @@ def _reason_conditions(status: Status) -> Iterator[Condition]:
 
 
 def _node_conditions(status: Status) -> Iterator[Condition]:
+    """Yield the nodes that cannot reach their server, or whose call hangs."""
     for node in status.nodes:
         trouble = trouble_of(node)
-        kind, description = ("", "") if trouble is None else trouble[:2]
+        kind, description = ("", "") if trouble is None else (trouble.cause, trouble.text)
         if kind in _CAUSE_BY_NODE_TROUBLE:
             yield Condition(_CAUSE_BY_NODE_TROUBLE[kind], node.name, (f"{node.name} {description}",))
         elif node.splits is not None and node.splits.is_away:
@@ -117,6 +119,7 @@ def _node_conditions(status: Status) -> Iterator[Condition]:
 
 
 def _checkpoint_conditions(status: Status) -> Iterator[Condition]:
+    """Yield that checkpoints fail, or are overdue. `checkpoint.every` is the planned time between two, in seconds."""
     checkpoint = status.checkpoint
     if problem := shards.store_problem(status):
         yield Condition(_cause_of_store(problem), None, (f"checkpoints cannot be written: {problem}",))
@@ -124,9 +127,8 @@ def _checkpoint_conditions(status: Status) -> Iterator[Condition]:
         age = status.taken_at - (checkpoint.last_at or status.started_at or status.taken_at)
         if age > 3 * checkpoint.every:  # as in the alert StreamweaveCheckpointTooOld
             sentence = f"no checkpoint was written for {duration(age)}; one is due every {duration(checkpoint.every)}"
-            yield Condition(
-                Cause.CHECKPOINT_OLD, None, tuple(filter(None, (sentence, slow_barrier(status)))), min_patiences=1
-            )
+            waits_for = slow_barrier(status)  # a sentence about what the next one waits for, or None
+            yield Condition(Cause.CHECKPOINT_OLD, None, tuple(filter(None, (sentence, waits_for))), min_patiences=1)
 
 
 def _cause_of_store(problem: str) -> Cause:
@@ -140,17 +142,19 @@ def _cause_of_store(problem: str) -> Cause:
 
 
 def _shard_conditions(status: Status) -> Iterator[Condition]:
+    """Yield what is wrong with the scheduler, the shards and the workers of a cluster."""
     if status.cluster is None:
         return
     if shards.scheduler_is_lost(status) and (event := shards.newest_event(status, "scheduler.lost")):
         yield Condition(Cause.SCHEDULER_LOST, None, (event.message,))
-    for name, sentence, facts in shard_troubles(status, quorum=True):
+    for name, sentence, facts in shard_troubles(status, quorum=True):  # including a lost quorum
         affected = set(facts.get("shards", ()))
         workers = tuple(sorted({shard.worker for shard in status.shards if shard.shard in affected}))
         if name == "configuration skew":
             yield Condition(Cause.CONFIG_SKEW, None, (sentence,), workers=workers)
         elif affected & set(shards.crashing(status)):
             yield Condition(Cause.SHARD_CRASHES, None, (sentence,), workers=workers)
+        # A "waiting shard" has a known problem, which `_checkpoint_conditions` reports.
         elif name != "waiting shard" and status.state != "starting":
             yield Condition(Cause.SHARD_MISSING, None, (sentence,), workers=workers)
     if shards.missing(status) and not shards.workers(status):
@@ -162,7 +166,8 @@ def _shard_conditions(status: Status) -> Iterator[Condition]:
 
 def _event_time_conditions(status: Status) -> Iterator[Condition]:
     """Yield the source or split that keeps event time from advancing."""
-    standstill, holding_split = status.standstill, status.frontier_split
+    standstill = status.standstill  # the source whose event time does not advance, and why
+    holding_split = status.frontier_split  # the split that the run's event time cannot pass
     if holding_split is not None and _is_held_by_quiet_split(status.node(holding_split.source)):
         yield Condition(
             Cause.QUIET_SPLIT, holding_split.source, (holding_split.sentence,), min_patiences=LONG_PATIENCES / 2
@@ -184,7 +189,10 @@ def _event_time_conditions(status: Status) -> Iterator[Condition]:
 
 
 def _is_held_by_quiet_split(source: NodeStatus) -> bool:
-    """Return whether a quiet split holds the source's event time back, and no `idle_after=` will end that."""
+    """Return whether a split without items holds the source's event time back, while other splits have had some.
+
+    With `idle_after=` this is False, because the source then soon stops waiting for that split, the `holder`.
+    """
     splits = source.splits
     if splits is None or splits.holder is None or splits.holder.state != "quiet" or splits.is_away:
         return False
@@ -197,7 +205,7 @@ def _is_held_by_quiet_split(source: NodeStatus) -> bool:
 
 
 def _sources_ahead_of(status: Status, name: str) -> list[str]:
-    """Return the sources that have sent later items, and more recently, than a silent one."""
+    """Return the sources that are ahead of the silent source `name` in event time, and have sent more recently."""
     silent = status.node(name)
     return [
         node.name
@@ -251,7 +259,7 @@ def _backlog_age(source: NodeStatus) -> float:
 
 
 def _has_full_input(status: Status, node: NodeStatus) -> bool:
-    """Return whether a node has several inputs, of which one is full. It is never true on a cluster."""
+    """Return whether a node has several input queues, of which one is full. Always False on a cluster."""
     inputs = [edge for edge in status.edges if edge.target.rpartition(".")[0] == node.name]
     return len(inputs) > 1 and status.cluster is None and any(edge.queued >= edge.capacity for edge in inputs)
 
@@ -259,4 +267,4 @@ def _has_full_input(status: Status, node: NodeStatus) -> bool:
 def _has_finite_input(source: NodeStatus) -> bool:
     """Return whether all items of a source exist already, as in a file, so that it never waits for input."""
     is_paced = source.kind == "Replay" and source.idle_seconds > 0  # it stands in for a live source
-    return source.expected is not None and not is_paced
+    return source.expected is not None and not is_paced  # `expected` is its total number of items

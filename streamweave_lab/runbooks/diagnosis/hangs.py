@@ -31,7 +31,7 @@ class _HangingCall(NamedTuple):
 
 
 def with_hangs_as_roots(observed: Observations, findings: list[Finding]) -> list[Finding]:
-    """Return the findings, plus the hang behind an end that timed out, and minus slow nodes that really hung."""
+    """Return the findings, plus the hang behind an end that timed out, and minus "slow" nodes that in fact hung."""
     timeout = next((each for each in findings if each.cause is Cause.END_TIMED_OUT), None)
     hang_by_node = {each.node: each for each in findings if each.cause is Cause.HANGING_ITEM}
     if timeout is not None:
@@ -46,7 +46,7 @@ def with_hangs_as_roots(observed: Observations, findings: list[Finding]) -> list
 
 
 def _is_effect_of_hang(finding: Finding, hang: Finding | None) -> bool:
-    """Return whether a node looked slow only because its call had not yet waited long enough to hang."""
+    """Return whether a node looked slow only because its call had not yet waited long enough to count as hanging."""
     if hang is None or finding.cause is not Cause.SLOW_NODE:
         return False
     hang_ended_at = inf if hang.until is None else hang.until
@@ -76,9 +76,11 @@ def _hangs_behind(observed: Observations, timeout: Finding) -> list[Finding]:
 
 def _last_hangs(run: PastRun) -> list[_HangingCall]:
     """Return the calls that hung in the last Status sample from before a run ended."""
-    last = next((each for each in reversed((*run.moments, run.last)) if each.state not in ENDED), None)
+    samples = (*run.moments, run.last)  # oldest first
+    last = next((each for each in reversed(samples) if each.state not in ENDED), None)
     if last is None:
         return []
+    # `oldest_seconds` is the age of a node's oldest call that has not returned.
     return [
         _HangingCall(each.node, each.evidence[0], last.taken_at - (last.node(each.node).oldest_seconds or 0.0))
         for each in conditions_of(last)
@@ -89,7 +91,8 @@ def _last_hangs(run: PastRun) -> list[_HangingCall]:
 def _waits_again(observed: Observations, name: str) -> bool:
     """Return whether the node `name` seems to hang again in the run that is running now.
 
-    That is so if a call has waited for `patience` seconds, or for more than half of a young run's life.
+    That is so if a call has waited for `patience` seconds (how long a symptom must last to count), or for more than
+    half of a young run's life.
     """
     if observed.live_run is None:
         return False

@@ -4,6 +4,9 @@ Each rule yields Findings: a cause with its evidence, which is either still goin
 keeps one for each cause and node, and sets the hints aside, which are findings too old or too small to count as
 trouble. It sorts the rest, and the first is the cause. Without findings the service is "healthy", but only if a running
 process was really seen; otherwise the cause is "unknown".
+
+Three sets of causes matter here. `RESULT_CAUSES` make results wrong. `PROCESS_CAUSES` end a process, and those of them
+in `SELF_HEALING` leave no damage once it has been restarted.
 """
 
 from __future__ import annotations
@@ -26,10 +29,11 @@ from streamweave_lab.showing import duration
 
 _RULES = (process_findings, lasting_findings, silent_sources, counted_findings, closed_filters, event_findings)
 _POSITION_OF_CAUSE = {cause: position for position, cause in enumerate(Cause)}
+"""`Cause` lists a cause before those that it can bring about."""
 _REPAIRED_CRASH_SECONDS = 600.0
 """For so long after a crash was repaired, it is still named as the cause. Then it becomes a hint."""
 _WRONG_RESULTS_SECONDS = 86_400.0
-"""The same for a trouble that has made results wrong."""
+"""For so long after its end, a trouble that has made results wrong is still named as the cause."""
 _MAX_HINTS = 8
 
 
@@ -49,10 +53,10 @@ def judge(observed: Observations) -> Diagnosis:
     distinct = with_hangs_as_roots(observed, _one_of_each(candidates))
     hints = [replace(each, is_hint=True) for each in distinct if _is_hint(observed, each)]
     findings = sorted((each for each in distinct if not _is_hint(observed, each)), key=_rank)
-    hints.sort(key=lambda each: -(each.until or observed.now))
+    hints.sort(key=lambda each: -(each.until or observed.now))  # the most recent first
     blind_spots = tuple(_blind_spots(observed, findings))
     if blind_spots and all(each.is_over for each in findings):
-        # A trouble that is over cannot be why the present state is not known.
+        # The present state is not known, so do not name a trouble that is over as the cause.
         hints = [*findings, *hints]
         findings = []
     without_findings = Cause.UNKNOWN if blind_spots else Cause.HEALTHY
@@ -79,6 +83,7 @@ def _is_hint(observed: Observations, finding: Finding) -> bool:
     if finding.is_hint or finding.until is None:
         return finding.is_hint
     if finding.cause in RESULT_CAUSES or finding.cause is Cause.NODE_RESTARTS:
+        # Count the age only up to the last run's end or last sign of life.
         last_seen = observed.runs[-1].end.heard_at if observed.runs else None
         return (last_seen or observed.now) - finding.until > _WRONG_RESULTS_SECONDS
     cause = finding.explains or finding.cause
@@ -110,13 +115,13 @@ def _blind_spots(observed: Observations, findings: list[Finding]) -> Iterator[st
         return
     if observed.address_problem:
         yield f"{observed.address_problem}; only the store or the log of the service can say why"
-    elif observed.live_run is None and observed.is_held:
+    elif observed.live_run is None and observed.is_held:  # some process holds the store's lock
         yield "a process has the store, but keeps no record there yet; give its address"
     elif (run := observed.live_run) is None:
         yield "no figures of a running process were found; give the address or the store of the service"
     elif not run.last.ready:
         yield f"the run is not ready: {'; '.join(run.last.reasons)}"
-    elif observed.status is None:
+    elif observed.status is None:  # the run is known only from its record in the store
         age = observed.now - (run.end.heard_at or 0.0)
-        if age > 2 * run.end.silent_seconds:  # it has missed two writes to the history in its store
+        if age > 2 * run.end.silent_seconds:  # `silent_seconds` is the time within which the next write was due
             yield f"its process has the store, but has not written its record for {duration(age)}; give its address"

@@ -5,7 +5,9 @@ It returns the drill with the parameters that the runbook notebook needs for the
 function by its name, and prints its docstring as the story for the person who practises.
 
 `drill.write` creates a file in the service's folder; the drills' graphs turn their faults on when they see it.
-`drill.command` only returns a shell command, and `drill.do` runs one.
+`drill.define` sets the command line of a further program. `drill.alert` waits until an alert fires. `drill.do` runs a
+shell command. `drill.command`, `in_folder`, `edit_command` (which replaces the settings) and `deploy_command` only
+return one. `watch_seconds` is how long the notebook watches the service for each measurement.
 """
 
 from __future__ import annotations
@@ -90,6 +92,7 @@ async def the_lag_grows() -> FireDrill:
 
 
 async def _slow_down_audits(drill: FireDrill, alert: str) -> FireDrill:
+    """Make the audits of a started service slow, and wait for `alert`. The repair is to audit only a sample."""
     drill.write("audits-are-slow", "")
     await drill.alert(alert)
     await _until_diagnosed(drill, Cause.SLOW_NODE, watch_seconds=2)
@@ -97,7 +100,7 @@ async def _slow_down_audits(drill: FireDrill, alert: str) -> FireDrill:
 
 
 async def _until_diagnosed(drill: FireDrill, cause: Cause, watch_seconds: float) -> None:
-    """Wait for the diagnosis, because the drill's alerts can be quicker."""
+    """Wait until the runbook's diagnosis finds `cause`. An alert may fire before it does."""
 
     async def is_confirmed() -> object:
         return (await examine(drill.incident, watch_seconds)).confirms(cause)
@@ -122,7 +125,7 @@ async def items_are_lost() -> FireDrill:
     drill = FireDrill()
     await drill.start(f"{_GRAPHS}:counted", "--on-term", "suspend")
     drill.write("slow-till", "")
-    await drill.alert("StreamweaveItemsLate", outlasts_drill=True)
+    await drill.alert("StreamweaveItemsLate", outlasts_drill=True)  # it fires for minutes after the repair
     deploy = drill.deploy_command("patient", f"{_GRAPHS}:counted_patiently", "--on-term", "suspend")
     return drill.with_parameters(watch_seconds=1, deploy_command=deploy)
 

@@ -25,7 +25,7 @@ CONTROL = """#!/bin/sh
 cd "$(dirname "$0")" && echo "$1" > "$2.asked" && mv "$2.asked" "$2.request" || exit 1
 while [ -e "$2.request" ]; do sleep 0.1; done
 """
-"""The script that makes a request and waits for it."""
+"""A script for the drill to put into the folder. It makes a request, and waits until that is done."""
 
 _GRACE_SECONDS = 60
 """The time between SIGTERM and SIGKILL when a program is asked to stop."""
@@ -49,6 +49,7 @@ def _start(name: str) -> None:
 
 
 def _stop(name: str, grace: float) -> None:
+    """End a program, by force after `grace` seconds, and record its exit code. It may have ended already."""
     if process := _running.pop(name, None):
         process.terminate()
         with suppress(subprocess.TimeoutExpired):

@@ -90,13 +90,14 @@ def _find_by_load(nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load:
     """Return the bottleneck by the first rule that fits: a full loop, full slots, blocked edges, a slow source."""
     on_loop = [node for node in nodes if node.slots is None]
     loop_always_has_work = any(node.occupied >= _ALWAYS for node in on_loop)
-    # The loop comes first: while it is held, calls cannot return, and their slots only seem to be in use.
+    # The loop comes first: while it is busy, calls cannot return, and their slots only seem to be in use.
     if loop_always_has_work and loop_load >= _MOSTLY:
         return _describe(_busiest(on_loop), edges)
     if full := [node for node in nodes if node.slots is not None and node.load >= _ALWAYS]:
         return _describe(_busiest(full), edges)
     blocked = _blocked_at_their_cause(edges)
-    # A source that always waits may do so for several edges in turn.
+    # A source that is never idle may wait for several edges in turn, so their shares add up. Otherwise the most blocked
+    # edge alone must reach the threshold.
     counted = blocked if loop_always_has_work else blocked[:1]
     if sum(edge.waited for edge in counted) >= _MOSTLY:
         node = _busiest(_with_downstream({edge.receiver for edge in blocked}, nodes, edges))
@@ -105,9 +106,8 @@ def _find_by_load(nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load:
         # No node there is busy, so the receiver does not take its items, as when it waits to restart.
         receiver = next(each for each in nodes if each.name == blocked[0].receiver)
         return _describe(receiver, edges, is_working=False)
-    if (
-        loop_always_has_work and loop_load >= _SOMETIMES
-    ):  # the nodes get little of the loop, because other code uses it too
+    if loop_always_has_work and loop_load >= _SOMETIMES:
+        # The nodes get little of the loop's time, because other code uses it too.
         return _describe(_busiest(on_loop), edges)
     if slow_sources := [node for node in nodes if node.is_starved_source and node.occupied <= _SOMETIMES]:
         return Bottleneck(
@@ -117,19 +117,20 @@ def _find_by_load(nodes: Sequence[NodeUse], edges: Sequence[EdgeUse], loop_load:
 
 
 def _busiest(nodes: Sequence[NodeUse]) -> NodeUse:
+    """Return the node with the highest load, or the last of those that come close to it."""
     highest = max(node.load for node in nodes)
     return next(node for node in reversed(nodes) if node.load >= _TIE_RATIO * highest)
 
 
 def _blocked_at_their_cause(edges: Sequence[EdgeUse]) -> list[EdgeUse]:
-    """Return the edges that were blocked although their receivers did not wait themselves, the most blocked first."""
+    """Return the blocked edges whose receivers were not blocked further downstream, the most blocked first."""
     waiting_senders = {edge.sender for edge in edges if edge.waited >= _MOSTLY}
     blocked = (edge for edge in edges if edge.waited >= _SOMETIMES and edge.receiver not in waiting_senders)
     return sorted(blocked, key=lambda edge: -edge.waited)
 
 
 def _with_downstream(names: set[str], nodes: Sequence[NodeUse], edges: Sequence[EdgeUse]) -> list[NodeUse]:
-    """Return these nodes and all nodes after them."""
+    """Return the nodes in `names` and all after them. One pass suffices, because `nodes` are in topological order."""
     receivers: dict[str, list[str]] = {}
     for edge in edges:
         receivers.setdefault(edge.sender, []).append(edge.receiver)

@@ -2,10 +2,12 @@
 
 The engine detects the standstill, and calls the function for its cause; the result goes into the run's Status.
 
-Event time is the timestamp in an item. It advances with the newest item of a source, which is `newest` below, and items
-far behind that are late. A source may have several splits, such as files or partitions, and then the slowest one
-counts. The messages name these arguments of a source: `time=` reads the timestamp, `lag=` allows for disorder, and
-`ahead=` refuses timestamps that are too far in the future.
+Event time is the timestamp in an item. A source's event time advances with the highest timestamp that it has sent,
+which is `newest` below. Items far behind that are late. A source may have several splits, such as files or partitions,
+and then the slowest one counts.
+
+The messages name these arguments of a source: `time=` reads the timestamp, `lag=` allows for disorder, and `ahead=`
+refuses timestamps that are too far in the future. The ports `error` and `late` take refused and late items.
 """
 
 from __future__ import annotations
@@ -37,13 +39,13 @@ def silent_splits(source: str) -> Standstill:
 
 
 def source_away(source: str) -> Standstill:
-    """Return the standstill of a source in splits whose reader fails, and is tried again."""
+    """Return the standstill of a source with splits that cannot be read now. The source keeps trying."""
     return Standstill(source=source, cause="silent source", sentence=f"{source} cannot reach the system that it reads")
 
 
 def quiet_split(holder: HoldingSplit) -> Standstill:
     """Return the standstill of a source that has items, but none in the split that is furthest behind."""
-    # This has no cause of its own. Older clients refuse a Status with a cause that they do not know.
+    # It shares the cause "silent source", because older clients refuse a Status with a cause that they do not know.
     return Standstill(source=holder.source, cause="silent source", sentence=holder.sentence, split=holder.split)
 
 

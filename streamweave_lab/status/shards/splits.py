@@ -4,6 +4,9 @@ A split is one file or partition of a source. Each has a watermark: the event ti
 items. The source's event time waits for the split with the lowest watermark, the holder. A split without items is
 "quiet" and is still waited for; after `idle_after=` seconds it is "idle" and no longer is. A split that is "ahead" has
 items, but waits for the others. Each shard, a parallel copy of the graph, reads and reports only some of the splits.
+
+In a source's SplitsStatus, `counts` has the number of splits in each state, and `listed` the details of some of them.
+`is_away` says that the source cannot reach the system that it reads.
 """
 
 from __future__ import annotations
@@ -50,9 +53,9 @@ def _activity_text(holder: SplitStatus, splits: SplitsStatus) -> str:
     """Return what the holder is doing, in words that follow "it"."""
     if splits.is_away:
         return "cannot be read now"
-    if holder.state == "new":
+    if holder.state == "new":  # event time waits a moment, in case more splits for the same time appear
         return "has just appeared, and others of its period may follow"
-    if holder.state == "unopened" and holder.watermark is not None:  # its first event time was read
+    if holder.state == "unopened" and holder.watermark is not None:  # only its first event time was read
         return _ACTIVITY_BY_STATE["ahead"]
     return _ACTIVITY_BY_STATE.get(holder.state, f"is {holder.state}")
 
@@ -69,7 +72,7 @@ def has_items(splits: SplitsStatus) -> bool:
 
 
 def combined_splits(parts: Iterable[SplitsStatus | None]) -> SplitsStatus | None:
-    """Return the splits of a source from those on each shard. Its holder is the lowest of theirs."""
+    """Return the splits of a source from those on each shard. Its holder is the one that is furthest behind."""
     reports = [part for part in parts if part is not None]
     if len(reports) < 2:
         return next(iter(reports), None)
@@ -88,7 +91,7 @@ def combined_splits(parts: Iterable[SplitsStatus | None]) -> SplitsStatus | None
         holder=holder,
         idle_after=reports[0].idle_after,
         is_away=any(part.is_away for part in reports if part.holder == holder),
-        lags=limited(each for part in reports for each in part.lags),
+        lags=limited(each for part in reports for each in part.lags),  # sums up those beyond a limit
     )
 
 

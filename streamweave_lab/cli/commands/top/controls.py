@@ -20,9 +20,7 @@ from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded
 from streamweave_lab.jupyter.findings import drain_warning, enough_seconds
 from streamweave_lab.showing import printable_line
 from streamweave_lab.status.ending import ENDED, ending
-from streamweave_lab.status.losses import (
-    losses_text,
-)
+from streamweave_lab.status.losses import losses_text
 
 if TYPE_CHECKING:
     from streamweave_lab.config.diff import Plan
@@ -46,7 +44,7 @@ class Controls:
         self._question = ""
         """The question that the next key answers; "" if there is none."""
         self._choices: dict[str, Callable[[], None]] = {}
-        """The action for each key that answers it. Any other key means no."""
+        """The action for each key that answers the question. Any other key means no."""
         self._message = ""
         """The result of the last key."""
         self._message_is_bad = False
@@ -89,7 +87,7 @@ class Controls:
         timeout = self._drain_timeout
         drain = partial(self._request, "drain", "draining")
         warning = drain_warning(status, timeout)  # says that the drain is expected to need more time
-        if warning and status.to_drain:
+        if warning and status.to_drain:  # `to_drain` is the work that a drain has to wait for
             enough = enough_seconds(status.to_drain)
             self._question = f"w: allow {enough} s  y: drain now  {warning}"
             self._choices = {"w": partial(drain, timeout=enough), "y": partial(drain, timeout=timeout)}
@@ -136,7 +134,7 @@ class Controls:
     def _request(
         self, verb: Verb, progress_text: str, on_result: Callable[[Any], None] | None = None, **arguments: Any
     ) -> None:
-        """Send a request without waiting. Its report goes to `on_result`, or else is shown as a sentence."""
+        """Have the run do `verb`, without waiting. Its report goes to `on_result`, or else is shown as a sentence."""
         self._show(f"{progress_text} …")
         self._requests += 1
         number = self._requests
@@ -164,7 +162,7 @@ def result_of(report: Drained | Reloaded | Checkpointed) -> tuple[str, bool]:
     """Return a report as a sentence, and whether it describes a failure or a loss."""
     match report:
         case Drained():
-            lost = losses_text(report.losses, "0 items dropped")
+            lost = losses_text(report.losses, nothing="0 items dropped")
             return f"drained in {report.seconds:.1f} s, {lost}", bool(report.losses) or not report.complete
         case Reloaded() if report.refused:
             return "refused: " + "; ".join(report.refused), True
@@ -179,9 +177,10 @@ def _end_text(status: Status) -> tuple[str, str]:
     """Return how a run ended, and the style for it."""
     end = ending(status)
     assert end is not None  # noqa: S101 - it has ended
+    # `end.cut` says that the run ended before its nodes had finished.
     drain_time = f" in {status.drain.seconds:.1f} s" if status.drain and not end.cut else ""
     details = printable_line(end.sentence) or "nothing was dropped"
-    went_wrong = end.tone in ("short", "failed")  # "short": it was cut short
+    went_wrong = end.tone in ("short", "failed")  # "short": items were lost, or the end was incomplete
     return f"{end.word}{drain_time}: {details}", "bold red" if went_wrong else "bold"
 
 

@@ -5,7 +5,7 @@ resumed run can recognise the file under any name, a checkpoint saves its *mark*
 
     {"file": inode number, "bytes": size, "tail": digest of the last 1,024 bytes}
 
-An `append` that fails removes what it has written. A crash may leave a part of one, which the resume truncates.
+An `append` that fails removes what it has written. A crash may leave half an append, which a resumed run cuts off.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from streamweave_lab.state.system_files import lock, patiently, sync_folder
 
 _DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 TAIL = 1024
-"""How many bytes before a position identify a file."""
+"""How many of a file's last bytes go into its mark."""
 
 Change = Literal["", "deleted", "moved", "replaced", "cut", "longer"]
 """The ways in which another program can change a file: not at all, delete it, rename it, put another file at its path,
@@ -81,7 +81,7 @@ class GrowingFile:
             self.size += written
             unwritten = unwritten[written:]
         self.tail = data[-TAIL:] if len(data) >= TAIL else (self.tail + data)[-TAIL:]
-        self.size = self._file.tell()  # another program may just have emptied it
+        self.size = self._file.tell()  # not the sum from above: another program may just have emptied the file
         return self.size - len(data)
 
     def end_line(self) -> None:
@@ -97,7 +97,7 @@ class GrowingFile:
     def make_durable(self) -> None:
         """Wait until everything that was written is on the disk. Can be called from any thread.
 
-        Raises: OSError if it is not, or if the file was closed before.
+        Raises: OSError if that fails, or if the file was closed first.
         """
         with self._sync_lock:
             if self._is_durable:
@@ -176,6 +176,7 @@ class GrowingFile:
         return {"file": self._inode, "bytes": size, "tail": digest(tail)}
 
     def _write_error(self, error: OSError) -> OSError:
+        """Return an error of the same class and code, with a message that names the file."""
         if error.errno not in _DISK_FULL:
             return explained(self.path, "written", error)
         full = type(error)(f"{self.path} cannot be written: {error.strerror}; free space there, and start again")
@@ -196,7 +197,7 @@ def _lock(file: FileIO, path: Path, node: str, *, shared: bool = False) -> None:
 
 
 def check_free(path: Path, node: str) -> None:
-    """Raise the error with which a `GrowingFile` would refuse an existing file. This changes nothing."""
+    """Raise as `GrowingFile` would if an existing file is locked or cannot be written. This changes nothing."""
     try:
         file = FileIO(os.open(path, os.O_RDWR), "r+")
     except FileNotFoundError:

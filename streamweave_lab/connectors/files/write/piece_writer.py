@@ -1,11 +1,12 @@
 """PieceWriter: write a shard's rows to a file so that writing them a second time changes nothing.
 
-In a cluster, a file sink first saves its rows in a checkpoint, divided into *pieces*: numbered chunks of bytes, each
-with the file and offset where it belongs. After the checkpoint's commit, the sink does this for each piece:
+In a cluster, each shard (a parallel copy of the graph) has its own copy of a file sink. The sink first saves its rows
+in a checkpoint, divided into *pieces*: numbered chunks of bytes, each with the file and offset where it belongs. After
+the checkpoint's commit, the sink does this for each piece:
 
-    if not pieces.has(number):
-        pieces.write(number, file, offset, data)
-        pieces.count(number)
+    if not piece_writer.has(number):
+        piece_writer.write(number, file, offset, data)
+        piece_writer.count(number)
 
 A crash may leave a piece half written, or written but not counted. The next worker then writes the same bytes to the
 same offset. A worker that was thought dead can only do the same, so no lock is needed.
@@ -56,8 +57,8 @@ class PieceWriter:
         with explain_errors(target, "written"):
             with _open(target) as file:
                 fits = _fits(file, offset, data)
-                # Ask again, with the file open. If this worker has hung since the caller asked, another may have
-                # written the piece, and `target` may be a later file of the same name by now.
+                # Call `has` again, now that the file is open. If this worker has hung since the caller's check, another
+                # may have written the piece, and `target` may be a later file of the same name by now.
                 if self.has(number):
                     return True
                 if not fits:
@@ -74,6 +75,7 @@ class PieceWriter:
 
 
 def _open(path: Path) -> IO[bytes]:
+    """Open a file to write at any offset. No mode of `open` both creates a file and keeps its bytes for that."""
     return os.fdopen(os.open(path, os.O_RDWR | os.O_CREAT | getattr(os, "O_BINARY", 0), 0o666), "r+b")
 
 

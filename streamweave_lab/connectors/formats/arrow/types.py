@@ -32,7 +32,7 @@ _ARROW_TYPES = {
     timedelta: pa.duration("us"),
 }
 _MAX_DEPTH = 20
-"""Readers refuse files whose types are nested much deeper."""
+"""The deepest nesting of lists and structs in an item. Readers refuse files whose types are nested much deeper."""
 
 
 def given_schema(schema: Any) -> Any:
@@ -43,7 +43,7 @@ def given_schema(schema: Any) -> Any:
         schema = pa.schema(_types_of_fields(schema, enclosing=()))
     elif not isinstance(schema, pa.Schema):
         raise TypeError('give a class, a pyarrow.Schema, or a dict such as {"price": float}')
-    checked_names(schema.names)
+    checked_names(schema.names)  # raises ValueError unless they are distinct texts
     return schema
 
 
@@ -76,7 +76,7 @@ def _given_type(hint: Any) -> Any:
     """Return the type for an entry of `schema=`: a name such as "int32", an Arrow type, or an annotation."""
     if isinstance(hint, str):
         return pa.type_for_alias(hint)
-    return hint if isinstance(hint, pa.DataType) else _type_of_annotation(hint, ())
+    return hint if isinstance(hint, pa.DataType) else _type_of_annotation(hint, enclosing=())
 
 
 def _type_of_value(value: Any) -> Any:
@@ -87,7 +87,7 @@ def _type_of_value(value: Any) -> Any:
             return pa.duration(unit)
         return pa.timestamp(unit, None if value.utcoffset() is None else "UTC")
     if isinstance(value, Mapping) or names_in(type(value)):  # a dict, or an object with fields
-        known = _types_of_fields(type(value), ())
+        known = _types_of_fields(type(value), enclosing=())
         return pa.struct({name: known.get(name, pa.null()) for name in checked_names(row_fields(value))})
     if isinstance(value, list | tuple | set | frozenset):
         return pa.list_(pa.null())
@@ -107,13 +107,16 @@ def _types_of_fields(record_class: Any, enclosing: tuple[Any, ...]) -> dict[str,
 
 
 def _has_one_type(hint: Any) -> bool:
-    """Return whether all values of an annotation fit one column. If those of a dict do not, it becomes a struct."""
+    """Return whether all values of an annotation fit one Arrow type, as those of `int | None` do.
+
+    A dict becomes an Arrow map only if its values do. Otherwise it becomes a struct, with a type for each key.
+    """
     origin = get_origin(hint)
     parts = {each for each in get_args(hint) if each not in (NoneType, ...)}
     if origin is None:
         return isinstance(hint, type) and hint not in (Any, object, dict, list, tuple, set, frozenset)
     if origin in (Union, UnionType, tuple) and len(parts) > 1:
-        return parts == {int, float}
+        return parts == {int, float}  # both fit float64
     return bool(parts) and all(map(_has_one_type, parts))
 
 

@@ -68,13 +68,17 @@ class CSVBlocks:
             for has_quotes in (False, True)
             for is_short in (False, True)
         }
-        """The pattern of each column. Short ones compile faster, but lack words such as NA and quoted numbers."""
+        """Four variants of the list that has a regular expression for each column's cells.
+
+        The short variants compile faster, but do not accept words such as NA, or quoted numbers.
+        """
         self._short_patterns_suffice = True
         """Whether the short patterns have matched every block so far."""
         self._indexes_with_zone: set[int] = set()
         """The columns whose times had zones when they were last looked at."""
 
     def _fields_problem(self, wanted: Collection[str]) -> str | None:
+        """Return why the file's fields cannot be read as columns; None if they can."""
         if len(self._names) > _MAX_COLUMNS:
             return f"the file has more than {_MAX_COLUMNS} columns"
         for name, column in self._column_by_field.items():
@@ -82,13 +86,14 @@ class CSVBlocks:
                 return _undecided_reason(name)
             if isinstance(column, AddedColumn):
                 try:
-                    column.read("")
+                    column.read("")  # it ignores the cell, and converts its own value
                 except ValueError:
                     return f"the file's path has no value that fits the field {name!r}"
         lacking = sorted(name for name in wanted if name not in self._column_by_field)
         return f"the file has no column {lacking[0]!r}" if lacking else None
 
     def _patterns(self, *, has_quotes: bool, is_short: bool) -> list[str]:
+        """Return for each column a regular expression for the cells that both parsers read alike. Raises: NeedsRows."""
         patterns = []
         for index, name in enumerate(self._names):
             pattern = plain_cells.cell_pattern(
@@ -100,7 +105,7 @@ class CSVBlocks:
         return patterns
 
     def read(self, data: bytes, line: int) -> Columns | None:
-        """Return whole lines in UTF-8 as columns; None if they are few. `line` is the number of the first.
+        """Return a block of whole lines as columns; None if it has too few. `line` is the number of its first line.
 
         Raises: NeedsRows.
         """
@@ -122,9 +127,10 @@ class CSVBlocks:
         if data.startswith(codecs.BOM_UTF8):  # Arrow would drop it
             raise NeedsRows(f"line {line:,} begins with a byte order mark")
         lengths = np.diff(line_starts)
+        # A float might not hold such a number. Only a long line can have one, so most blocks need no search.
         if lengths.max() > plain_cells.MOST_DIGITS and plain_cells.has_huge_number(data):
             raise NeedsRows(f"some cell has {plain_cells.MOST_DIGITS} digits or more")
-        # The row parser skips a line that has only delimiters.
+        # The row parser skips a line that has only delimiters. With "\r\n", that has one byte more than columns.
         for index in np.flatnonzero(lengths <= len(self._names) + 1).tolist():
             if not data[line_starts[index] : line_starts[index + 1]].strip(f"{dialect.delimiter}\r\n".encode()):
                 raise NeedsRows(f"line {line + index:,} is empty")
@@ -148,7 +154,8 @@ class CSVBlocks:
         cells = self._dialect.columns(line.decode())
         if cells is not None and len(cells) != len(self._names):
             return f"does not have {len(self._names)} fields"
-        for name, pattern in zip(self._names, self._cells[bool(self._dialect.quote), False], strict=True):
+        full_patterns = self._cells[bool(self._dialect.quote), False]  # not the short variant
+        for name, pattern in zip(self._names, full_patterns, strict=True):
             if (match := re.compile(rf"{pattern}(?:{between}|\r?\n)".encode()).match(line, position)) is None:
                 return f"has an unusual cell in the column {name!r}"
             position = match.end()
@@ -193,6 +200,7 @@ class CSVBlocks:
                 self._indexes_with_zone.add(column.index)
 
     def _read_or_explain(self, data: bytes, columns: list[Column]) -> Any:
+        """Read as `_read_with_arrow` does, but turn Arrow's error into a NeedsRows that names the column."""
         try:
             return self._read_with_arrow(data, columns)
         except pa.ArrowInvalid as error:  # its text has the cell's value, which must not go into the status
@@ -201,11 +209,12 @@ class CSVBlocks:
             raise NeedsRows(f"{which} has values that no single Arrow type holds exactly") from None
 
     def _read_with_arrow(self, data: bytes, columns: list[Column]) -> Any:
+        """Return these columns of the block as an Arrow record batch. Raises: ArrowInvalid."""
         dialect = self._dialect
         # Copy into Arrow's memory. Its input thread would need the GIL to free Python's, even while Python exits.
         buffer = pa.allocate_buffer(len(data))
         memoryview(buffer).cast("B")[:] = data
-        names = list(map(str, range(len(self._names))))
+        names = list(map(str, range(len(self._names))))  # Arrow knows each column by its index
         types = {names[each.index]: self._type_of(each) for each in columns}
         converting = csv.ConvertOptions(
             check_utf8=False,
@@ -246,9 +255,8 @@ def _lines(data: bytes, line_starts: Array, indexes: Sequence[int]) -> str:
     if isinstance(indexes, range) and indexes.step == 1:
         return data[line_starts[indexes.start] : line_starts[indexes.stop]].decode()
     at = np.asarray(indexes)
-    return b"".join(
-        [data[a:b] for a, b in zip(line_starts[at].tolist(), line_starts[at + 1].tolist(), strict=True)]
-    ).decode()
+    spans = zip(line_starts[at].tolist(), line_starts[at + 1].tolist(), strict=True)
+    return b"".join([data[start:end] for start, end in spans]).decode()
 
 
 def _as_binary_array(data: bytes, line_starts: Array) -> Any:

@@ -18,14 +18,15 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
 _LONGEST_RECORD = 16 * 2**20
-"""How many characters of an open record are held at most."""
+"""How many characters are held at most of an "open" record: one whose quote has not been closed yet."""
 UNCLOSED = "a quote is not closed; if quotes are ordinary characters in this file, give quote=''"
+"""The `problem` of a record that ends inside quotes."""
 _LINES_COMPARED = 1000
 """How many of the lines after an open quote are looked at to tell whether they are rows."""
 
 
 def _own_csv() -> Any:
-    """Return another instance of the module behind `csv`. Its limit on fields is not the one of the user's program."""
+    """Return a private copy of the module behind `csv`, to raise its limit on a field's size for this file alone."""
     spec: Any = find_spec("_csv")
     module = module_from_spec(spec)
     spec.loader.exec_module(module)
@@ -140,7 +141,7 @@ class CSVRecords:
         return bool(self._held) or self._skipping
 
     def feed(self, lines: Iterable[str], first: int) -> list[Record]:
-        r"""Return the records that these lines complete. They come without "\n"; `first` is the number of the first."""
+        r"""Return the records that these lines complete. The lines have no "\n", and are numbered from `first`."""
         records: list[Record] = []
         for number, line in enumerate(lines, first):
             if (self._held or self._skipping) and self._continue_record(line, records):
@@ -159,21 +160,20 @@ class CSVRecords:
         return self._are_rows(self._held[1 : _LINES_COMPARED + 1])
 
     def _are_rows(self, lines: list[str]) -> bool:
-        fitting = sum(len(self._parse_record(line, 0).fields) >= self._width for line in lines)
+        """Return whether most lines have enough fields for a row. With one column that says nothing, so it is False."""
+        fitting = sum(len(self._parse_record(line, number=0).fields) >= self._width for line in lines)
         return self._width > 1 and 2 * fitting > len(lines)
 
     def so_far(self) -> list[Record]:
         """Return the open record, if there is one, as if its quote were closed now."""
-        return (
-            [self._parse_record("\n".join(self._held) + self.dialect.quote, self._first_held_line)]
-            if self._held
-            else []
-        )
+        if not self._held:
+            return []
+        return [self._parse_record("\n".join(self._held) + self.dialect.quote, self._first_held_line)]
 
     def give_up(self) -> list[Record]:
         """Stop waiting for the closing quote, and return each held line as a record.
 
-        A second open quote among them is not followed up, because it would fail where the first did.
+        Another line with an open quote is refused too. Waiting for its closing quote would fail in the same place.
         """
         held = self._held
         self._held = []
@@ -188,18 +188,18 @@ class CSVRecords:
         problem = self._parse_record(quote + line, number=0).problem if quote in line else UNCLOSED
         if self._skipping:
             self._skipping = problem == UNCLOSED
-            return self._skipping or not problem
+            return self._skipping or not problem  # the line that closes the quote is skipped too
         if problem == UNCLOSED:
             if self._has_room_for(line):
                 self._held_size += len(line) + 1
                 self._held.append(line)
                 return True
-            if not self._holds_rows_like_the_first():
+            if not self._holds_rows_like_the_first():  # so it really is one record, and too long
                 records.append(Record(self._first_held_line, self._held[0], [], _too_long_message()))
                 self._held = []
                 self._skipping = True
                 return True
-        elif not problem:
+        elif not problem:  # the quote closes, but it may be a second stray one, with ordinary rows in between
             whole = self._parse_record("\n".join([*self._held, line]), self._first_held_line)
             fits = len(whole.fields) == self._width or (self._padded and 0 < len(whole.fields) < self._width)
             if fits or not self.holds_rows():
@@ -214,7 +214,10 @@ class CSVRecords:
         return self._held_size + len(line) < _LONGEST_RECORD
 
     def _holds_rows_like_the_first(self) -> bool:
-        """Return whether most held lines have the length, and the numbers and dates, of the one with the open quote."""
+        """Return whether most held lines are rows like the first, which has the open quote.
+
+        Such a row has the table's number of fields, and a number or a date in a column where the first has one.
+        """
         first, *others = (line.split(self.dialect.delimiter) for line in self._held[: _LINES_COMPARED + 1])
         first_kinds = enumerate(map(kind_of, first[: self._width]))
         value_kinds = {index: kind for index, kind in first_kinds if kind not in ("", "text")}

@@ -35,7 +35,7 @@ INTERVAL = "interval"
 JSON = "json"
 LOCAL_TIME = "local time"
 KINDS = {"interval": INTERVAL, "json": JSON, "jsonb": JSON} | dict.fromkeys(("timestamp", "date", "time"), LOCAL_TIME)
-"""The kinds of columns by the names of their types. That of an array is `ARRAY`, a space, and that of its elements."""
+"""The kind of a column by the name of its type. An array's kind includes that of its elements, as in "array json"."""
 
 _SQL_TYPES = {
     bool: "BOOLEAN",
@@ -47,7 +47,7 @@ _SQL_TYPES = {
     bytes | bytearray | memoryview: "BYTEA",
     dict | list | tuple: "JSONB",
 }
-"""The types of new columns by those of their first values. All others are TEXT."""
+"""The SQL type of a new column by the Python type of its first value. Any other gives TEXT."""
 _COMMAS_TO_TABS = bytes.maketrans(b",", b"\t")
 _NOT_FINITE = re.compile(rb"\xcb[\x7f\xff][\xf0-\xff]")
 """How NaN and infinity begin in MessagePack. Other values rarely have these bytes."""
@@ -87,7 +87,9 @@ def to_cell(value: Any) -> Any:
         return text, LOCAL_TIME, None  # `_text` computes the alternative, because it needs the session's time zone
     if isinstance(value, bytes | bytearray | memoryview):
         return rf"\x{value.hex()}"
-    if isinstance(value, timedelta):  # ISO 8601 would count 365 days as a year, and PostgreSQL reads no sign there
+    if isinstance(value, timedelta):
+        # The default text is ISO 8601. It does not suit an interval column: it counts 365 days as a year, and
+        # PostgreSQL does not read its sign.
         return to_jsonable(value), INTERVAL, f"{value.days} days +{value.seconds}.{value.microseconds:06} seconds"
     if isinstance(value, list | tuple | set | frozenset) and not hasattr(value, "_fields"):  # but no NamedTuple
         return to_json_line(value, allow_nan=True), ARRAY, tuple(map(to_cell, value))
@@ -96,7 +98,10 @@ def to_cell(value: Any) -> Any:
 
 
 def from_json(value: Any) -> Any:
-    """Return the cell of a value that an earlier release has saved as JSON. A JSON column gets a string in quotes."""
+    """Return the cell of a value that an earlier release has saved as JSON.
+
+    A string becomes a triple, because a JSON column must get it in quotes.
+    """
     return (value, JSON, json.dumps(value)) if isinstance(value, str) else to_cell(value)
 
 
@@ -147,7 +152,7 @@ def _through_json(rows: Sequence[Row]) -> bytes:
             raise ValueError("PostgreSQL cannot store the character NUL in a text; remove it, or send bytes")
     separators = len(rows) * (len(rows[0]) - 1)
     if text.count(b",") == separators and text.count(b"[") == len(rows) == text.count(b"]"):
-        # No string has a comma or a bracket, so all can be replaced blindly.
+        # Only the rows' own commas and brackets occur, and none in a string. So all can be replaced blindly.
         nulls = text.count(b"null")
         if nulls:
             text = text.replace(b",null", rb",\N").replace(b"[null", rb"[\N")
@@ -168,7 +173,7 @@ def _through_json(rows: Sequence[Row]) -> bytes:
 
 
 def _has_float_that_is_not_finite(rows: Sequence[Row]) -> bool:
-    # A search in the encoded rows is faster than a look at each cell, and mostly finds nothing.
+    # A search in the rows as MessagePack is faster than a look at each cell, and mostly finds nothing.
     with suppress(OverflowError):  # an integer that MessagePack cannot hold
         if not _NOT_FINITE.search(msgspec.msgpack.encode(rows)):
             return False
@@ -205,7 +210,7 @@ def _array(cells: Sequence[Any], kind: str, zone: tzinfo) -> str:
     """Return an array literal whose elements have this kind. A nested list adds a dimension, unless they are JSON."""
     elements = []
     for cell in cells:
-        if type(cell) is tuple and cell[1] == ARRAY and kind != JSON:
+        if type(cell) is tuple and cell[1] == ARRAY and kind != JSON:  # the triple of a list; cell[2] has its elements
             elements.append(_array(cell[2], kind, zone))
         else:
             text = _text(cell, kind, zone)

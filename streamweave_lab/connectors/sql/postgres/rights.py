@@ -1,8 +1,10 @@
 """Find out at the start which rights the database role of a PostgresTable lacks, so that a run does not fail later.
 
 The sink makes a `Needs`, adds each right that it or a later resume will need, and calls `check`. That raises one error
-with all the GRANT statements that are missing. `target` describes the user's table; its `oid` is None if the table does
-not exist yet. *Bookkeeping* tables are the sink's own, in the same schema.
+with all the GRANT statements that are missing. *Bookkeeping* tables are the sink's own, in the schema of the user's.
+
+`target` describes the user's table. Its `oid` is None if the table does not exist yet, and `sql` is its quoted name
+with the schema. `oid_beside` and `beside` give the same for another table in that schema.
 """
 
 from __future__ import annotations
@@ -20,7 +22,10 @@ _FORBIDDEN_SEQUENCES = """SELECT s.relnamespace::regnamespace::text || '.' || qu
     JOIN pg_class s ON s.oid = refobjid
     WHERE adrelid = ?::bigint::oid AND attname <> ALL (?::text[]::name[])
     AND CASE WHEN s.relkind = 'S' THEN NOT has_sequence_privilege(s.oid, 'USAGE, UPDATE') END"""
-"""Finds the sequences that the role may not use, and that give defaults to other columns than the listed ones."""
+"""Finds the sequences that give defaults to a table's columns, and that the role may not use.
+
+Its parameters are the table's oid, and the columns to ignore.
+"""
 
 
 def lacking(db: Database, oid: int, rights: str, *, columns_suffice: bool = False) -> list[str]:
@@ -65,7 +70,7 @@ class Needs:
             self._add_schema("CREATE")
 
     def add_sequences(self, columns: Sequence[str]) -> None:
-        """Require the use of the sequences that fill other columns than these, which the sink writes itself."""
+        """Require the use of the sequences behind column defaults, except for the `columns` that the sink writes."""
         for (name,) in self._db.execute(_FORBIDDEN_SEQUENCES, (self._target.oid, list(columns))).fetchall():
             self._record_lacking(f"SEQUENCE {name}", ["USAGE"])
 
@@ -75,7 +80,7 @@ class Needs:
         return not self._lacking
 
     def check(self, sink: object, where: str) -> None:
-        """Raise StateError with the GRANTs that are needed, if there are any."""
+        """Raise StateError with the GRANTs that are needed, if any. `sink` and `where` only go into the message."""
         if self._lacking:
             role = quote(self._db.execute("SELECT current_user::text").fetchone()[0])
             grants = " ".join(f"GRANT {', '.join(rights)} ON {on} TO {role};" for on, rights in self._lacking.items())

@@ -59,7 +59,7 @@ class Deletions:
             f"WHEN OLD.rowid >= (SELECT since FROM {WATCHED} WHERE name = {name}) "
             f"BEGIN INSERT INTO {DELETED} VALUES ({name}, OLD.rowid); END"
         )
-        # VACUUM changes the row ids of a table without an index. This index is always empty.
+        # VACUUM may change the row ids of a table without an index. So add one, which `WHERE 0` keeps empty.
         self._db.execute(f"CREATE INDEX IF NOT EXISTS {quote(self._index)} ON {table} ({quote(column)}) WHERE 0")
 
     def ignore_before(self, row_id: int) -> None:
@@ -71,7 +71,7 @@ class Deletions:
         self._db.execute(f"UPDATE {WATCHED} SET since = ?1 WHERE name = ?2 AND since > ?1", (row_id, self._table))
 
     def take(self) -> list[IdRange]:
-        """Return the recorded ids, sorted and without overlaps, and forget them."""
+        """Return the recorded ids as sorted ranges without overlaps, and forget them."""
         if self._db.execute(f"SELECT 1 FROM {DELETED} WHERE name = ? LIMIT 1", (self._table,)).fetchone() is None:
             return []
         # In a run of consecutive ids, each id minus its row number gives the same value.

@@ -1,8 +1,10 @@
 """SQLiteTable: a sink that writes each item as a row of a table, and each row once even after a crash.
 
-This file has only the settings and checks. On one event loop, `SQLiteUndoable` writes the rows at once, and a resume
+This file has only the settings and checks. In a single process, `SQLiteUndoable` writes the rows at once, and a resume
 deletes those after its checkpoint. On the workers of a cluster, `SQLiteDestination` writes them after the checkpoint
-that contains them. The engine calls the private methods, which override those of `DestinationSink`.
+that contains them. The base class, `DestinationSink`, has a `_driver` that hands the rows to one of the two.
+
+The private methods after `destination` override those of the base class, and the engine calls them.
 """
 
 from __future__ import annotations
@@ -61,7 +63,7 @@ class SQLiteTable(DestinationSink):
     checkpoint is older than the last 1,000 with new rows.
     """
 
-    _can_undo = True  # it defines `_undoable`
+    _can_undo = True  # it can delete rows that it has written, with the writer that `_undoable` returns
 
     def __init__(
         self,
@@ -77,7 +79,7 @@ class SQLiteTable(DestinationSink):
         super().__init__(name)
         self.path = local_path(self, path)
         self.table = table
-        self.columns = None if columns is None else with_types(columns)
+        self.columns = None if columns is None else with_types(columns)  # a dict of SQL types by name
         self.key = key_columns(key)
         self.commit = commit
         self.mode = mode or ("append" if self.key else "new")
@@ -104,16 +106,20 @@ class SQLiteTable(DestinationSink):
 
     def reopen(self) -> None:
         """Continue in a new database now if this one was moved. Otherwise the next commit notices the move."""
-        self._driver.look_soon()  # the driver then calls `SQLiteUndoable.look`
+        self._driver.look_soon()  # has the writer check soon whether its file was moved
 
     def destination(self) -> Destination:
         """Return the table, without opening its database."""
         # Only a copy in a cluster has a `_placement`. Its worker may have another working directory.
         path = self._drawn_in / self.path if self._placement else self.path
+        # `may_go_back`: whether the run's checkpoints outlast it, so that it may be rolled back one day.
         return SQLiteDestination(self, path, may_go_back=may_go_back(self))
 
     def _check_before_replacing(self) -> None:
-        """Raise StateError before a running graph is ended for this one, if `mode` would refuse that graph's rows."""
+        """Raise StateError if `mode` would refuse the table, counting rows that are not committed yet.
+
+        The engine calls this before it ends a running graph to start this sink's graph in its place.
+        """
         if self.in_the_way() or (self.mode == "new" and has_uncommitted_rows(self.path, self.table)):
             raise StateError(f"{self!r}: {rows_message(self.path, self.table)}")
 
@@ -128,4 +134,5 @@ class SQLiteTable(DestinationSink):
     def _undoable(self, destination: SQLiteDestination) -> SQLiteUndoable:
         """Return the writer that is used outside a cluster."""
         can_resume = self._link is None or self._link.has_store  # `_link` describes the sink's run, if it has one
-        return SQLiteUndoable(destination, new_writer(self), every_batch=self.commit == "batch", can_resume=can_resume)
+        writer_name = new_writer(self)
+        return SQLiteUndoable(destination, writer_name, every_batch=self.commit == "batch", can_resume=can_resume)

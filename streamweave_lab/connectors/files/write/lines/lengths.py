@@ -16,7 +16,7 @@ from typing import Any
 from streamweave_lab.state.system_files import sync_folder
 
 _TAIL = 4096
-"""So many bytes before its end show whether a file is still the same."""
+"""The checksum covers this many bytes before the recorded size. It shows whether a file is still the same one."""
 _CHUNK_BYTES = 1 << 20
 
 
@@ -27,9 +27,10 @@ def lengths_of(files: Iterable[Path]) -> dict[str, Any]:
 
 
 def cut_back(files: Sequence[Path], lengths: Mapping[str, Any]) -> tuple[int, Path | None]:
-    """Shorten files to their `lengths`, and delete those that came later. Return the number of lines removed, and None.
+    """Shorten files to their `lengths`, and delete those that `lengths` does not list.
 
-    If a file is not the one that was measured, change nothing, and return 0 and that file.
+    Returns: (number of lines removed, None). If the checksum of a file does not match, nothing is changed, and the
+    result is (0, that file).
     """
     for file in files:
         if file.name in lengths:

@@ -1,7 +1,8 @@
 """Roll the files of a CSV, Parquet or Arrow sink back to a savepoint, by removing all rows that were written after it.
 
 A *writer* is the name of the sink in one run, or on one shard of a cluster. Each output file has a number and belongs
-to one writer, as the hidden *ledger* records. Rows of unfinished files are in *spools*, hidden staging files.
+to one writer, as the hidden *ledger* records. Rows of unfinished files are in *spools*, hidden staging files. The
+hidden *counts* have an entry for each writer that may write there now, which says how far it has come.
 
 A writer that began after the savepoint loses all its files. A writer of the savepoint returns to its *mark*: the number
 of the file that it was filling then, and how far (a `Part`). `Recovery` does both, as for a resume. The ledger's notes
@@ -23,25 +24,30 @@ from streamweave_lab.connectors.files.write.spooled.spools import Part, Spools
 
 
 def take_back_files(sink: FileSink, given_up: GivenUp) -> TakenBack:
-    """Roll back the files of one shard to the states in `given_up`. Raises: OSError, StateError."""
+    """Roll back the files of one shard. Raises: OSError, StateError.
+
+    `given_up` describes the rollback: it has the savepoint's state for each shard, and can tell when a writer began.
+    The result has the number of rows removed and, as `kept`, the reasons why some could not be.
+    """
     spools = _spools_of(sink)
     current_writers = spools.counts.read()
     files_by_writer = spools.ledger.numbers()
     later_writers = given_up.later([*files_by_writer, *current_writers])  # began after the savepoint; the newest first
     saved_states = [state for shard, state in given_up.states if shard == sink._shard]
-    if any(map(given_up.is_present, current_writers)):  # it began after this rollback, which is therefore done
-        return TakenBack(0)
+    if any(map(given_up.is_present, current_writers)):  # one began after this rollback, so that is done already
+        return TakenBack(rows=0)
     if not all(map(given_up.is_ours, current_writers)):  # an unrelated run owns the files now
         reasons = [f"another run has written to {spools.path} since"] if later_writers or saved_states else []
-        return TakenBack(0, kept=reasons)
+        return TakenBack(rows=0, kept=reasons)
     rows = 0
     for writer in later_writers:
         numbers = [*files_by_writer.get(writer, ()), *spools.numbers(writer)]
-        if numbers:
-            mark_at_start = {"writer": writer, "part": asdict(Part(min(numbers))), "schema": None}
+        if numbers:  # return to the moment at which its first file was still empty
+            mark_at_start = {"writer": writer, "part": asdict(Part(number=min(numbers))), "schema": None}
             rows += _return_to(sink, mark_at_start)
     for state in saved_states:
-        # A shard saves a Pending, which is known by the key "first". Any other writer saves a mark.
+        # A shard saves a `Pending`, the rows that it has yet to write; only that has the key "first". Any other writer
+        # saves a mark.
         mark = _complete_pending(sink, Pending(**state)) if "first" in state else state
         rows += _return_to(sink, mark)
     # Stop old workers that may still be alive. `line` stands for the writers that begin after this rollback.
@@ -55,23 +61,24 @@ def _complete_pending(sink: FileSink, pending: Pending) -> dict[str, Any]:
     spools = _spools_of(sink)
     chunks_written = spools.counts.read().get(pending.writer)  # None if another writer has followed it
     if chunks_written is not None and chunks_written < chunks_due:
-        SpoolDestination(sink, spools).write(pending._replace(begun=True))
+        SpoolDestination(sink, spools).write(pending._replace(begun=True))  # its count shows that it has written before
     part_fields = asdict(Part(*part)) | {"checksum": None}  # a shard keeps no checksum
     return {"writer": pending.writer, "part": part_fields, "schema": schema}
 
 
 def _return_to(sink: FileSink, mark: dict[str, Any]) -> int:
-    """Leave a writer with the rows of a mark, all in finished files. Return how many were removed."""
+    """Remove a writer's rows after `mark`, and put all others into finished files. Return how many were removed."""
     spools = _spools_of(sink)
     writer = mark["writer"]
     numbers = spools.ledger.numbers().get(writer, [])
     last_file = max(numbers, default=-1)
-    # Earlier releases kept no ledger, and their writers have no "_" in their names. All files may be such a writer's.
+    # Earlier releases kept no ledger, and their writers have no "_" in their names. Any file may belong to such a
+    # writer, so take the highest number that exists.
     if not numbers and writer in spools.counts.read() and "_" not in writer:
         last_file = next_number(spools.path) - 1
     recovery = Recovery(sink, spools, mark, last_file=last_file)
     rows = recovery.take_back()
-    part = recovery.part
+    part = recovery.part  # the spool with which the writer would go on
     first_removed = part.number
     if part.rows:  # this writer will not continue, so its last spool becomes a file
         spools.publish(writer, part.number, spools.format.schema)
