@@ -75,7 +75,7 @@ def exit_on_errors() -> Iterator[None]:
         fail(list_problems(error.source, error.problems), code_of(error))
     except (StreamweaveError, OSError) as error:
         if isinstance(error, OSError) and error.filename == OUTPUT:  # standard output cannot be written
-            sys.exit(output_lost(error))
+            sys.exit(output_lost(error))  # reports that, and returns the exit code
         fail(_message(error), code_of(error))
     except SystemExit as error:
         if place := _user_code_that_exits(error):
@@ -94,8 +94,9 @@ def code_of(error: Exception) -> Exit:
     if isinstance(error, StateError | LoadError):
         from streamweave_lab.state.file_errors import is_outage
 
+        # An outage is a database that is away or locked, or a full disk.
         is_io_problem = isinstance(error.__cause__, OSError | sqlite3.OperationalError) or is_outage(error)
-        # A store that another process holds is free again when that process ends, whatever error showed it.
+        # A StoreHeldError is never permanent: another process holds the checkpoint store, and frees it when it ends.
         is_permanent = isinstance(error.__cause__, _PERMANENT_ERRORS) and not isinstance(error, StoreHeldError)
         return Exit.TRY_AGAIN if is_io_problem and not is_permanent else Exit.BAD_CONFIG
     if isinstance(error, ConfigError):

@@ -38,7 +38,7 @@ class Statement:
 
     @cached_property
     def binds(self) -> set[str]:
-        """The names that it assigns; "*" if they cannot be known."""
+        """The names that it assigns; {"*"} for `from … import *`, whose names cannot be known."""
         if isinstance(self.tree, ast.ImportFrom) and any(each.name == "*" for each in self.tree.names):
             return {"*"}
         return {each.get_name() for each in self._scope.get_symbols() if each.is_assigned() or each.is_imported()}
@@ -98,7 +98,8 @@ def run_statements_for(path: Path, *wanted: str) -> ModuleType:
     module = ModuleType("__main__", f"The notebook {path.name}.")
     sys.modules["__main__"] = module
     for statement in chosen:
-        # Let tracebacks and `inspect` find the cell's text. An entry is (size, time of change, lines, name).
+        # Let tracebacks and `inspect` find the cell's text. An entry is (size, time of change, lines, name). Without
+        # a time, linecache never compares the entry with a file, so the size does not matter.
         lines = cells[statement.cell].splitlines(keepends=True)
         linecache.cache[statement.cell] = (1, None, lines, statement.cell)
         exec(_compile_statement(statement), vars(module))  # noqa: S102 - the user has named this notebook to run
@@ -185,7 +186,7 @@ def _global_names(scope: symtable.SymbolTable) -> set[str]:
 
 
 def _changed_names(tree: ast.AST) -> Iterator[str]:
-    """Yield the names on which a statement calls a method, or sets a part. Bodies of definitions do not run yet."""
+    """Yield the `x` of each `x.f()`, `x.y = …` and `x[0] = …` in a statement, but not inside functions or classes."""
     match tree:
         case ast.FunctionDef() | ast.AsyncFunctionDef() | ast.ClassDef() | ast.Lambda():
             return

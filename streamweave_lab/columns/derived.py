@@ -34,7 +34,8 @@ ColumnFactory = Callable[[], Vector]
 class DerivedBlock(Block):
     """A table with the fields `names`, and one row for each row of the input batch `parent`.
 
-    `column_factories` makes the new columns. Any other column is the parent's.
+    `column_factories` makes the new columns. Any other column is the parent's. A Block holds the data, and a `Columns`
+    is a batch that selects some or all rows of a Block.
     """
 
     def __init__(
@@ -57,7 +58,7 @@ class DerivedBlock(Block):
     def vector(self, name: str) -> Vector:
         """Return a whole column. Raises: NeedsRows."""
         if name not in self._vector_cache:
-            if name not in (self.names or ()):
+            if name not in (self.names or ()):  # only other Blocks may have None
                 raise NeedsRows(f"the table has no column {name!r}")
             if name in self._column_factories:
                 self._vector_cache[name] = self._column_factories[name]()
@@ -88,6 +89,7 @@ def assigned(columns: Columns, expressions: Mapping[str, Expression], new_row: N
         # New dicts, because the intermediate batches must keep the old ones.
         factories = factories | {name: _expression_factory(expression, batch_so_far)}
         names = names | {name: None}
+        # `symbol` is the expression's outermost operation. The rows must have floats where the column has them.
         if expression.symbol == "fill_null" and factories[name]().kind == "float":
             convert_rows = partial(_convert_with_float_field, convert_rows, name)
         block = DerivedBlock(columns, names, factories, convert_rows if name == last_name else _refuse_rows)
@@ -107,7 +109,7 @@ def all_missing(length: int) -> Vector:
 
 
 def _expression_factory(expression: Expression, columns: Columns) -> ColumnFactory:
-    """Return the factory of an expression's column. Only fields and constants, which cannot fail, are deferred."""
+    """Return the factory of an expression's column. It is lazy only for fields and constants: they cannot fail."""
     if expression.symbol == "field":  # such as col("temp")
         return _field_factory(expression.operands[0], columns)
     if expression.symbol == "value":  # a constant

@@ -71,8 +71,9 @@ def event_seconds(columns: Columns, time: Callable[[Any], Any], ahead: float | N
 
     `time` is the source's function for one row. `ahead` is how many seconds a time may lie in the future, if limited.
     """
+    # A batch is a selection of the rows of a Block, which may have the times of all its rows already.
     if (known := columns.block.seconds) is not None:
-        return known[columns.places]
+        return known[columns.places]  # the indexes of these rows in their Block
     named = named_time_of(time)  # the expression and the zone, if `time=` was given by a field's name
     if named is None:
         raise NeedsRows("time= is a function")
@@ -95,7 +96,7 @@ def event_seconds(columns: Columns, time: Callable[[Any], Any], ahead: float | N
 
 
 def keep_event_seconds(columns: Columns, time: Callable[[Any], Any], ahead: float | None) -> Array:
-    """Return `event_seconds`. If these are all rows of their Block, it keeps them, so that they are found only once."""
+    """Return `event_seconds`, and cache the result in the batch's Block if the batch has all rows of that Block."""
     seconds = event_seconds(columns, time, ahead)
     if isinstance(places := columns.places, slice) and places == slice(0, columns.block.length):
         columns.block.seconds = seconds
@@ -103,6 +104,7 @@ def keep_event_seconds(columns: Columns, time: Callable[[Any], Any], ahead: floa
 
 
 def _checked_numbers(vector: Vector) -> Array:
+    """Return a column of numbers as seconds. They must be finite, and ints at most `EXACT`, or a float rounds them."""
     is_valid = largest(vector.values) <= EXACT if vector.kind == "int" else np.isfinite(vector.values).all()
     if not is_valid:
         raise NeedsRows("an event time is infinite or too large")
@@ -117,10 +119,11 @@ def _to_seconds(microseconds: Array) -> Array:
 
 def _parse_labels(vector: Vector, time: Callable[[Any], Any], fields: tuple[str, ...]) -> Array:
     """Return the seconds for a column of texts or dates, by calling `time` on a made-up row for each distinct one."""
-    distinct_codes, codes = distinct_of(vector.values)
-    labels = Vector("label", distinct_codes, None, vector.labels).tolist()
+    # The column holds codes, which are indexes into `vector.labels`.
+    distinct_codes, index_by_row = distinct_of(vector.values)
+    labels = Vector("label", distinct_codes, missing=None, labels=vector.labels).tolist()
     try:
-        seconds: Array = np.array([time(dict.fromkeys(fields, label)) for label in labels], float)[codes]
+        seconds: Array = np.array([time(dict.fromkeys(fields, label)) for label in labels], float)[index_by_row]
     except (ArithmeticError, TypeError, ValueError):
         raise NeedsRows(_NO_VALID_TIME) from None
     return seconds
@@ -135,7 +138,7 @@ def _utc_offsets(local: Array, zone: tzinfo) -> Array | int:
     if zone.utcoffset(None) is not None:  # a fixed offset
         return offset(0)
     # Ask the zone only for the first and the last microsecond of each distinct hour.
-    hours, codes = distinct_of(local // _MICROSECONDS_PER_HOUR)
+    hours, codes = distinct_of(local // _MICROSECONDS_PER_HOUR)  # `codes` has each row's index into `hours`
     hour_starts = hours * _MICROSECONDS_PER_HOUR
     at_start = np.array([offset(each) for each in hour_starts.tolist()])
     at_end = np.array([offset(each + _MICROSECONDS_PER_HOUR - 1) for each in hour_starts.tolist()])

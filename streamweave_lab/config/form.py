@@ -4,8 +4,8 @@ The console's tab Settings draws an input for each `Setting` of a `Form`. `form_
 and `read_entries` turns the entered texts into changes for `run.configure`. Only "live" fields, those declared with
 `sw.live`, can be edited. Names are dotted, as in "sink.path", where `sink` is a "section": a nested model.
 
-Every value of a form is a text, because a browser would round large whole numbers. A form has no secrets and no
-defaults.
+Every value of a form is a text, because a browser would round large whole numbers. A form shows neither secrets nor
+the default values of fields.
 """
 
 from __future__ import annotations
@@ -78,11 +78,11 @@ class Form:
 def form_of(config: Config) -> Form:
     """Return the form of a configuration. A section that is None is one field, which is written as JSON."""
     declared = _declared_settings(type(config))
-    values = config.public()
+    values = config.public()  # nested dicts, with `MASK` in the place of each secret
     live = live_fields_of(config)  # without those that an environment variable overrides
     overridden = {leaf.name for leaf in leaves(type(config)) if leaf.live and leaf.name not in live}
     settings = []
-    for name, source in config.provenance().items():
+    for name, source in config.provenance().items():  # each field's dotted name, and where its value came from
         unfilled = declared.get(name, Setting(name, fixed=_NOT_WRITABLE))
         if name in overridden:
             unfilled = replace(unfilled, fixed=_OVERRIDDEN)
@@ -92,7 +92,10 @@ def form_of(config: Config) -> Form:
 
 
 def guess_form(values: Mapping[str, Any], sources: Mapping[str, str], live: Iterable[str]) -> Form:
-    """Return a form for public values whose class is not known. It has no limits, choices or descriptions."""
+    """Return a form for a configuration whose class is not known. It has no limits, choices or descriptions.
+
+    `values` has its secrets masked, `sources` says where each value came from, and `live` names the editable fields.
+    """
     kinds: dict[type, Kind] = {bool: "boolean", int: "number", float: "number", str: "text"}
     changeable = set(live)
     settings = []
@@ -127,11 +130,12 @@ def read_entries(form: Form, entered: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def problems_by_field(form: Form, problems: Iterable[str]) -> dict[str, list[str]]:
-    """Sort the sentences of a refusal by the field with which they begin. All others are under ""."""
+    """Group the problems of a refused change by the field whose name they begin with. The others get the key ""."""
     by_field: dict[str, list[str]] = {}
     for problem in problems:
         names = (setting.name for setting in form.settings)
         subjects = (name for name in names if problem.startswith((f"{name}:", f"{name} = ", f"{name}.")))
+        # A problem says where the value came from, which is needless next to the input that it was typed in.
         by_field.setdefault(next(subjects, ""), []).append(problem.replace(", given at run time", ""))
     return by_field
 
@@ -141,11 +145,11 @@ def problems_by_field(form: Form, problems: Iterable[str]) -> dict[str, list[str
 
 @lru_cache(maxsize=32)
 def _declared_settings(model: type[BaseModel], prefix: str = "", live: bool = False) -> dict[str, Setting]:
-    """Return all fields and sections of a class, without values."""
+    """Return all fields and sections of a class, without values. `prefix` and `live` come from the section above."""
     settings: dict[str, Setting] = {}
     for name, info in fields_of(model).items():
         leaf = Leaf(prefix + name, info, live or is_live(info))
-        section_model = section(info)
+        section_model = section(info)  # the nested model; None for an ordinary field
         unfilled = Setting(leaf.name, optional=True) if section_model else _setting_for_type(leaf.name, info)
         if not leaf.live:
             fixed = _NOT_LIVE
@@ -192,7 +196,7 @@ def _setting_for_type(name: str, info: FieldInfo) -> Setting:
     schema = field_schema | not_null[0]
     if isinstance(schema.get("items"), dict):
         return replace(unfilled, kind=_KIND_BY_ITEM_TYPE.get(str(resolved(schema["items"]).get("type")), "json"))
-    # After a validator, pydantic writes a limit under its own short name.
+    # For a limit that is declared after a validator, pydantic writes "ge" instead of "minimum", and so on.
     raw_limits = {limit_name: schema.get(keyword, schema.get(limit_name)) for keyword, limit_name in _LIMITS.items()}
     limits = {
         limit_name: limit
@@ -222,7 +226,7 @@ def _with_value(unfilled: Setting, values: Mapping[str, Any], source: str) -> Se
     # An input box would change some values, such as a text with a line break or a list with an empty text. Use JSON.
     if kind in ("text", "texts", "numbers") and (_parse_value(kind, text) != value or _breaks_box(kind, text)):
         kind, text = "json", _as_json(value)
-    # The mask would replace the secret if a value with it were sent back.
+    # A text with a masked secret must not be edited: sending it back would overwrite the secret with the mask.
     fixed = unfilled.fixed or (_SECRET if MASK in text else "")
     valid_text = text.encode(errors="backslashreplace").decode()  # escapes lone surrogates
     return replace(unfilled, kind=kind, value=valid_text, source=source, fixed=fixed)

@@ -25,7 +25,7 @@ Migration = Callable[[dict[str, Any]], dict[str, Any]]
 """A pure function from the content of schema version n to that of n + 1."""
 
 _MAX_ERROR_LENGTH = 1_000_000
-"""Characters; in effect no limit. An error that is cut within a value would show the part that masking then misses."""
+"""In effect no limit. Only whole values are masked, so a message that is cut inside a secret would reveal its start."""
 
 
 def migrate(
@@ -83,7 +83,7 @@ def _upgrade_hint(model: type, version: int) -> str:
 
 
 def _installed_package(module: str) -> str | None:
-    """Return the installed package that `module` was imported from, if it came from an index."""
+    """Return the installed package that `module` was imported from, if it came from an index such as PyPI."""
     from importlib.metadata import distribution, packages_distributions  # takes 20 ms, and is needed only here
 
     file = Path(getattr(sys.modules.get(module), "__file__", None) or "/")
@@ -91,6 +91,7 @@ def _installed_package(module: str) -> str | None:
         package = distribution(name)
         if package.read_text("direct_url.json"):  # pip writes this for a package from a folder or a URL
             continue
+        # The module must come from the package's own folder, and not be a user's file of the same name.
         if file.is_relative_to(Path(str(package.locate_file("")))):
             return name
     return None
@@ -123,7 +124,7 @@ def _migrate_once(
 
 
 def _mask_values(text: str, content: Any) -> str:
-    """Mask every text of `content` that `text` quotes."""
+    """Return the message `text` with each string that occurs in a file's nested `content` masked, raw or escaped."""
     if isinstance(content, str) and content:
         return text.replace(content, MASK).replace(repr(content)[1:-1], MASK)
     if isinstance(content, dict):

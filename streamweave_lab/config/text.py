@@ -72,7 +72,7 @@ def decode_text(content: bytes) -> str:
         text = content[start:].decode(encoding)
     except UnicodeDecodeError as error:  # not chained, because it quotes the content, which may be a secret
         line = content.count(b"\n", 0, start + error.start) + 1
-        where = f" in line {line}" if encoding == "utf-8" else ""
+        where = f" in line {line}" if encoding == "utf-8" else ""  # elsewhere, that byte need not end a line
         family = encoding.removesuffix("-le").removesuffix("-be").upper()
         raise UnreadableError(f"it is not {family} text{where}; save it as UTF-8") from None
     return text.lstrip(_BOM).replace("\r\n", "\n").replace("\r", "\n")
@@ -86,7 +86,7 @@ def clean_environ(environ: Mapping[str, str]) -> dict[str, str]:
     clean = {name.lstrip(_BOM): value for name, value in environ.items() if name.startswith(_BOM)}
     # A name without the mark wins over the same name with it.
     clean |= {name: value for name, value in environ.items() if not name.startswith(_BOM)}
-    # A value that is only a CR stays as it is.
+    # A value that is only a CR keeps it, instead of becoming empty.
     return {name: value.removesuffix("\r") or value for name, value in clean.items()}
 
 
@@ -104,7 +104,7 @@ def _detect_encoding(content: bytes) -> tuple[str, int]:
 
 
 def _encoding_without_mark(content: bytes) -> str:
-    """Recognise UTF-16 by a zero in every second byte, which all characters of Western Europe have."""
+    """Return UTF-16 if every second byte is zero and no other is, as in Western text; otherwise UTF-8."""
     if len(content) >= 2 and len(content) % 2 == 0:
         even, odd = content[::2], content[1::2]
         if not odd.strip(b"\0") and b"\0" not in even:

@@ -77,12 +77,13 @@ def flights_graph(*, paced: bool = True) -> sw.Graph:
     `cancelled` collects flights that have no departure time. `too_late` counts flights that left so late that their
     hour was already closed. `paced=False` replays the year as fast as possible.
     """
-    speed = (lambda config: config.speed) if paced else None
+    speed = (lambda config: config.speed) if paced else None  # a function, so that it follows the live setting
     # `lag` is how long an hour's window stays open for flights that arrive out of order.
     departures = NYCFlights("departures", speed=speed, lag=30 * MINUTE)
     parse = sw.Map("parse", parse_flight)
     delayed = sw.Filter("delayed", late_enough, config=FlightsConfig)
     hourly = sw.Window("hourly", mean_delay, sw.Tumbling(seconds=HOUR), key=lambda flight: flight.carrier)
+    # `Latest` keeps the newest item of each key. `Reduce` sends an airline's new totals after each flight.
     board = sw.Latest[CarrierHour]("board", key=lambda row: row.carrier)
     so_far = sw.Reduce("so_far", count_in, initial=AirlineSoFar(), key=lambda flight: flight.carrier)
     year = sw.Latest[AirlineSoFar]("year", key=lambda airline: airline.carrier)

@@ -1,8 +1,11 @@
 """ClusterDrill: a throwaway service on a Dask cluster of its own, on which runbooks for clusters are practised.
 
 It extends `FireDrill`, which runs named programs in a temporary folder: `define` sets a program's command, `command`
-returns the shell command that starts or stops it, and `do` runs a shell command. The service's graph is divided into
-three shards, which are copies that each handle a part of the keys, and which run on the workers.
+returns the shell command that starts or stops it, `do` runs a shell command, and `write` creates a file and returns its
+path. `incident.until` waits until the service's Status meets a condition.
+
+The service's graph is divided into three shards, which are copies that each handle a part of the keys, and which run on
+the workers. A shard "commits" when it saves a checkpoint.
 
 The methods under "Faults" break the cluster. Several only create a file to which the graph in `cluster_orders` reacts.
 """
@@ -30,9 +33,10 @@ _SHARDS = 3
 """The fewest shards of which a majority is left when one is missing."""
 _LOOPBACK_OPTIONS = ("--host", "127.0.0.1", "--no-dashboard", "--dashboard-address", "127.0.0.1:0")
 _DASK_SETTINGS = (
-    "DASK_DISTRIBUTED__SCHEDULER__ALLOWED_FAILURES=1000000",
+    "DASK_DISTRIBUTED__SCHEDULER__ALLOWED_FAILURES=1000000",  # Dask must not give up a task whose workers die
     "DASK_DISTRIBUTED__SCHEDULER__WORK_STEALING=False",
     "DASK_DISTRIBUTED__SCHEDULER__WORKER_TTL=1d",  # Dask must not remove a frozen worker during a drill
+    # The rest turns down Dask's monitoring of itself.
     "DASK_DISTRIBUTED__WORKER__PROFILE__ENABLED=False",
     "DASK_DISTRIBUTED__ADMIN__TICK__INTERVAL=500ms",
     "DASK_DISTRIBUTED__ADMIN__SYSTEM_MONITOR__INTERVAL=5s",
@@ -67,6 +71,7 @@ class ClusterDrill(FireDrill):
         self.store = str(self.folder / cluster_orders.STORE)
         if postgres_programs is not None:
             folder = self.folder / "database"
+            # Run as a script, the module `postgres` starts a server in that folder.
             self.define("database", sys.executable, "-I", postgres.__file__, str(postgres_programs), str(folder))
             self._ready_lines["database"] = "ready to accept connections"
             self.store = postgres.url(folder)
@@ -142,7 +147,7 @@ class ClusterDrill(FireDrill):
     def reload(self, settings: str) -> None:
         """Write these lines to the configuration, and have the service reload it. This does not wait for the shards."""
         self.write(Path(self.config_file).name, f"schema_version = 1\n{settings}\n")
-        os.kill(self.pid(), signal.SIGHUP)
+        os.kill(self.pid(), signal.SIGHUP)  # without a name, `pid` is that of the service
 
     async def limit_file_size(self) -> str:
         """Keep the workers from writing to the store. Return the shell command that lifts the limit. Linux only."""
@@ -165,7 +170,7 @@ class ClusterDrill(FireDrill):
 
     def close(self) -> None:
         """End all programs of the drill, and delete its folder."""
-        # A killed PostgreSQL would leave its shared memory behind.
+        # End PostgreSQL first, with SIGQUIT, because a killed one would leave its shared memory behind.
         with suppress(FileNotFoundError, ProcessLookupError, subprocess.TimeoutExpired):
             os.kill(self.pid("database"), signal.SIGQUIT)
             subprocess.run(shlex.split(self.command("stop", "database")), check=False, timeout=30)  # noqa: S603 - our own script

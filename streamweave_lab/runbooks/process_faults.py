@@ -76,10 +76,14 @@ def slow_payments() -> Graph:
 
 
 class _LargeState(Map[int, int]):
-    """Has a state that is larger than the limit on files, so checkpoints fail long before the log and the rows do."""
+    """Passes orders on, and has a state just above the limit on file sizes.
+
+    Under that limit, checkpoints cannot be written, while the smaller log and output files still can.
+    """
 
     def snapshot(self) -> bytes:
-        # This is called for each checkpoint, so it is the place to turn the limit on or off.
+        # This is called for each checkpoint, so it is the place to turn the limit on or off. The file `old-export.csv`
+        # plays the clutter that has filled the disk.
         _, highest = resource.getrlimit(resource.RLIMIT_FSIZE)
         resource.setrlimit(resource.RLIMIT_FSIZE, (_FREE_BYTES if _exists("old-export.csv") else highest, highest))
         return os.urandom(_FREE_BYTES + 1)

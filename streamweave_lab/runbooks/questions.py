@@ -30,6 +30,7 @@ _SUSPECT_SECONDS = 60
 async def obstacle(incident: Incident) -> Obstacle | None:
     """Return what keeps requests from reaching the run, such as "token" or "proxy"; None if they reach it."""
     try:
+        # A file that the Incident does not name is "". Then the environment's token and the usual certificates apply.
         bearer = client.bearer(None, incident.token_file or None)
         await read_status(incident.url, bearer, client.trusted(incident.ca_file or True), _TIMEOUT_SECONDS)
     except RemoteError as error:
@@ -39,6 +40,7 @@ async def obstacle(incident: Incident) -> Obstacle | None:
 
 async def planned_reload(incident: Incident) -> Plan:
     """Return what a reload would change, and why it would be refused. Raises: RemoteError."""
+    # `answering` returns the service's Status.
     if (await incident.answering()).config is None:
         return Plan(refused=("the run has no configuration",))
     async with _attached(incident) as run:
@@ -61,6 +63,7 @@ async def change_before(incident: Incident, began_at: float | None) -> Version |
     this returns None.
     """
     last = next((version for version in await versions(incident) if version.was_in_force), None)
+    # Only an applied change can be rolled back. The run's first configuration has the outcome "started".
     if last is None or last.outcome != "applied" or began_at is None:
         return None
     if last.restores:  # it is a rollback itself, and a second one would go back one version more
@@ -77,6 +80,7 @@ async def folded_nodes(incident: Incident) -> int:
             answer = await http.get(url)
     except httpx.HTTPError as error:
         raise UnreachableError(f"{url} does not answer; {remedy}") from error
+    # Find the line `name{labels} value` of that metric.
     if not (match := re.search(rf"(?m)^{FOLDED.metric}{{.*}} (\S+)", answer.text)):
         raise UnreachableError(f"{url} gave HTTP status {answer.status_code} without {FOLDED.metric}; {remedy}")
     return int(float(match[1]))

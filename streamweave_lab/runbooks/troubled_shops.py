@@ -26,6 +26,7 @@ from streamweave_lab.runbooks.orders import TOTAL, Orders, OrdersConfig, numbere
 class ShopConfig(OrdersConfig):
     """The settings that the drills change."""
 
+    # `live` declares a setting that can change while the graph runs.
     audit_every: int = live(1, ge=1)  # audit only every n-th order
     highest_price: int = live(100, ge=0)
 
@@ -51,7 +52,7 @@ def audited() -> Graph:
 
 
 def _check_price(order: int, config: ShopConfig) -> int:
-    if (price := order % 10 * 10) > config.highest_price:
+    if (price := order % 10 * 10) > config.highest_price:  # a made-up price: 0, 10, … 90
         raise ValueError(f"the price {price} is above {config.highest_price}")
     return order
 
@@ -64,7 +65,7 @@ def priced() -> Graph:
 
 
 class Payments(Source[float]):
-    """A source of payment times, which another program appends to the file `payments`. It ends with the orders."""
+    """A source of payment times, which another program appends to the file `payments`. It ends when the drill does."""
 
     time = float  # the function that gives an item's event time: here the item is that time
     lag = 0.5  # seconds by which items may be out of order
@@ -73,6 +74,7 @@ class Payments(Source[float]):
         """Return the new complete lines."""
         if Path(TOTAL).exists():  # the drill creates this file to end its service
             return END
+        # `position` counts the lines that were sent. The last part of the split is empty, or an unfinished line.
         lines = Path("payments").read_text().split("\n")[self.position : -1][:limit]
         self.position += len(lines)
         if not lines:
@@ -87,13 +89,13 @@ class Payments(Source[float]):
 def paid() -> Graph:
     """Return a shop that counts the orders and payments of each second, and so waits for both sources."""
     orders = Orders("orders")
-    orders.time = lambda _: SYSTEM_CLOCK.wall()
+    orders.time = lambda _: SYSTEM_CLOCK.wall()  # the event time of an order is when it is sent
     seconds = Window("seconds", count(), Tumbling(seconds=1))
     return Graph("shop", numbered_rows(orders), orders >> seconds, Payments("payments") >> seconds >> Count("closed"))
 
 
 def expecting_payments() -> Graph:
-    """Return a shop whose payments may be quiet for 3 s. No window waits for them."""
+    """Return a shop that expects a payment at least every 3 s. No window waits for the payments."""
     payments = Payments("payments") >> Count("paid")
     return Graph("shop", numbered_rows(Orders("orders")), payments, quiet={"payments": 3})
 

@@ -29,6 +29,7 @@ def limited(lags: Iterable[SplitLag]) -> tuple[SplitLag, ...]:
 
     Sorting by name instead of size keeps the same splits in the metrics from one scrape to the next.
     """
+    # The input may have been limited before. Its entry `OTHERS` goes last.
     ordered = sorted(lags, key=lambda each: (each.name == OTHERS, each.name))
     if not (overflow := ordered[MAX_SPLIT_LAGS:]):
         return tuple(ordered)
@@ -40,7 +41,7 @@ def longest_wait(lags: Iterable[SplitLag]) -> float | None:
     """Return for how long the oldest item of these splits has waited; None if that is not known."""
     splits = list(lags)
     longest = max((split.seconds for split in splits if split.seconds is not None), default=None)
-    # The 0 of an empty split says nothing about one that has items of unknown age.
+    # An empty split reports 0 seconds. That must not become the answer while another has items of unknown age.
     if not longest and any(split.items and split.seconds is None for split in splits):
         return None
     return longest
@@ -52,6 +53,7 @@ def is_behind(source: NodeStatus) -> bool:
         return False
     if source.backlog_seconds is not None:
         return source.backlog_seconds >= NOTABLE_SECONDS
+    # The growth is None until the backlog has been watched for some seconds, so a source is not behind at its start.
     return (source.backlog or 0) >= _NOTABLE_ITEMS and source.backlog_growth is not None
 
 

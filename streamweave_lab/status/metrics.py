@@ -27,6 +27,7 @@ Row = tuple[tuple[str, ...], float | None]
 Rows = Iterable[Row]
 
 RELOADS = ("applied", "rejected", "rolled_back")
+"""The results that a change of configuration can have."""
 WHOLE_RUN = "(run)"
 """The label `node_id` of an event that is about no node."""
 _BY_SUPERVISION = ("refused", "failure", "stopped")
@@ -75,9 +76,9 @@ def newest_event_times(status: Status) -> Rows:
     senders: dict[str, list[str]] = {}
     for edge in status.edges:
         receiver, _ = _target(edge)
-        sender = edge.source.rpartition(".")[0]
+        sender = edge.source.rpartition(".")[0]  # the ends of an edge are named "node.port"
         senders.setdefault(receiver, []).append(sender)
-    for node in status.nodes:  # senders first
+    for node in status.nodes:  # a Status lists each node after those that send to it
         candidates = [newest_by_node[sender] for sender in senders.get(node.name, ()) if sender in newest_by_node]
         if node.newest is not None:
             candidates.append(node.newest)
@@ -124,7 +125,7 @@ def of_splits(field: str) -> Callable[[Status], Rows]:
 def reachable(status: Status) -> Iterator[Row]:
     """Return 1 or 0 for each node that knows whether it can reach its server.
 
-    The address is no label: metrics need no token, and the path of a URL may be a secret.
+    The address is not a label: anybody can read metrics without a token, and the path of a URL may be a secret.
     """
     for node in status.nodes:
         if node.server is not None and node.server.is_reachable is not None:
@@ -132,12 +133,12 @@ def reachable(status: Status) -> Iterator[Row]:
 
 
 def guarantees(status: Status) -> Iterator[Row]:
-    """Return the weakest guarantee on the paths to each sink, and the nodes that are its cause, as labels."""
+    """Return as labels each sink's delivery guarantee, such as "at least once", and the nodes that weaken it."""
     for node in status.nodes:
         if node.role == "sink" and (delivery := node.delivery) is not None:
             if delivery.nodes:
                 cause = ", ".join(delivery.nodes)
-            elif delivery.why:  # the guarantee is weakened, but by no node
+            elif delivery.why:  # no node weakens it, but the run has no store for checkpoints
                 cause = "(no store)"
             else:
                 cause = "(none)"
@@ -160,7 +161,7 @@ def start_time(status: Status) -> Rows:
 
 
 def loop_lag(status: Status) -> Rows:
-    """Return how late the last heartbeat was, or how long the next one is overdue."""
+    """Return how late the event loop ran its last regular timer, or how long the next one is overdue."""
     return [((), max(status.loop.lag_seconds, status.loop.stalled_seconds))]
 
 
@@ -208,7 +209,7 @@ def lost(status: Status) -> Iterator[Row]:
     Zeros are exported too, because Prometheus sees no increase in a series that begins with the first loss.
     """
     for node in status.nodes:
-        if "late" in node.items_out:
+        if "late" in node.items_out:  # only a node with that output port can drop items as late
             yield (status.graph, node.name, "late"), node.dropped_by.get("late", 0)
         yield (status.graph, node.name, "supervision"), sum(node.dropped_by.get(cause, 0) for cause in _BY_SUPERVISION)
 
@@ -216,8 +217,8 @@ def lost(status: Status) -> Iterator[Row]:
 def hanging(status: Status) -> Iterator[Row]:
     """Return for how long a call has hung, or 0, for each node that awaits its function or has workers."""
     for node in status.nodes:
-        if node.slots is not None:
-            seconds = node.oldest_seconds or 0.0
+        if node.slots is not None:  # how many calls it can have at once; None for other nodes
+            seconds = node.oldest_seconds or 0.0  # the age of its oldest unfinished call
             is_hanging = seconds >= (node.hangs_after or inf)
             yield (status.graph, node.name), seconds if is_hanging else 0.0
 
@@ -229,7 +230,7 @@ def standstill(status: Status) -> Iterator[Row]:
 
 
 def last_events(status: Status) -> Rows:
-    """Return when each event in the Status happened. Only its name and level are labels: metrics need no token."""
+    """Return when each event in the Status happened. Its text is left out, because anybody can read metrics."""
     return (((status.graph, each.node or WHOLE_RUN, each.event, each.level), each.at) for each in status.events)
 
 
@@ -250,7 +251,7 @@ def previous_run(status: Status) -> Iterator[Row]:
 def bad_ends(status: Status) -> Iterator[Row]:
     """Return how many runs in a row failed or were killed just before this one."""
     if (previous := status.previous_run) is not None:
-        in_a_row = previous.bad_before + 1 if previous.is_bad else 0
+        in_a_row = previous.bad_before + 1 if previous.is_bad else 0  # the previous run, and those before it
         yield (status.graph,), in_a_row
 
 
@@ -302,7 +303,7 @@ Fold = Literal["sum", "min", "max"]
 PREFIX = "streamweave"
 INFO_LABELS = ("config_version", "schema_version", "sha256")
 STATE = "streamweave_run_state"
-"""A state set has its states in a label with its own name."""
+"""The label that holds the state of a run. OpenMetrics demands that a "stateset" names it like the metric itself."""
 
 
 @dataclass(frozen=True)

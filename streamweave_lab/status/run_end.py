@@ -14,7 +14,10 @@ from streamweave_lab.showing import byte_size, duration, instant, printable
 _NOTABLE_MEMORY_GROWTH = 1.5
 """Memory is said to have grown from this factor on."""
 _MAX_UNRECORDED_SECONDS = 5.0
-"""An idle run writes a heartbeat within this many seconds of having work again, which bounds its unrecorded work."""
+"""The most work that a run can have done after its last heartbeat.
+
+An idle run may stay silent for longer, but writes a heartbeat within this time once it has work again.
+"""
 
 
 @dataclass(frozen=True)
@@ -58,9 +61,9 @@ class RunEnd:
     blocked_in: str | None = None
     """The line at which the loop stood, such as "shop.py, line 12, in price"."""
     bad_before: int = 0
-    """How many runs just before it failed or were killed, in quick succession. 0 once it has run for ten minutes."""
+    """How many runs in a row failed or were killed shortly before this run. 0 once this one has lasted ten minutes."""
     first_bad: str = ""
-    """How the first of those ended."""
+    """How the first of those ended, in words that follow "the run"."""
     saved_at: float | None = None
     """When it wrote its newest checkpoint; None if it wrote none."""
 
@@ -118,6 +121,7 @@ class RunEnd:
     def _unsaved_work_clause(self) -> str:
         if self.saved_at is None or self.heard_at is None or self.heard_at - self.saved_at < 1:
             return ""
+        # From its newest checkpoint to its last heartbeat, plus the time that it may have worked after that.
         unsaved_time = duration(self.heard_at + min(self.silent_seconds, _MAX_UNRECORDED_SECONDS) - self.saved_at)
         return f"up to {unsaved_time} of its work are in no checkpoint"
 

@@ -20,9 +20,9 @@ class Input(NamedTuple):
     """How far one source has read."""
 
     read: int
-    """Items, including those before a resume."""
+    """How many items it has read, including those before the run was resumed from a checkpoint."""
     counted: int
-    """Those of them that are in the counters of the edges, which begin at 0 after a resume."""
+    """The part of `read` since the resume. Only these items are in the counters of the edges."""
     expected: int | None
     """How many items it has in all; None if it cannot tell."""
     is_estimate: bool
@@ -45,22 +45,30 @@ class Work(NamedTuple):
     """How far the graph has come with one source."""
 
     done: float
+    """How many of the source's items the whole graph has finished with."""
     queue: str
-    """The busy node before which most of its items wait; empty if there is none."""
+    """The name of the fully loaded node before which most of the source's items wait; empty if there is none."""
 
 
 def input_of(position: int | None, sent: int, errors: int, total: int | None, expected: int | None) -> Input:
-    """Return how far a source has read, also one that does not count its `position`."""
+    """Return how far a source has read.
+
+    `position` is the source's own count of its items, if it has one. `sent` and `errors` count the good and the refused
+    items of this run. `total` is the exact number of all items, and `expected` may be an estimate of it.
+    """
     read = max(position or 0, sent)
     expected = total if expected is None else expected
-    is_estimate = expected not in (total, read)
+    is_estimate = expected not in (total, read)  # at its end, a source expects just what it has read
     if expected is not None:
         expected = max(expected, read)
     return Input(read=read, counted=min(read, sent + errors), expected=expected, is_estimate=is_estimate)
 
 
 def work_done(inputs: Mapping[str, Input], stages: Iterable[Stage], seconds: float) -> dict[str, Work]:
-    """Return the work by source, on its slowest branch. `stages` are in topological order, and have run `seconds`."""
+    """Return for each source how far the slowest branch of the graph has come with its items.
+
+    `stages` are in topological order. `seconds` is how long they have been running.
+    """
     # By node, and then by source: how many of the source's items have passed the node.
     passed = {name: {name: float(each.counted)} for name, each in inputs.items()}
     # By source: the lowest such number of any node; and its longest queue, with the node that it waits for.
@@ -105,7 +113,7 @@ def inputs_in(status: Status) -> dict[str, Input]:
 
 def stages_in(status: Status) -> Iterator[Stage]:
     """Yield the steps and sinks of a Status."""
-    # Unlike an edge, a port also counts the items that wait for room.
+    # Take the count of the sender's port: unlike the edge's, it includes items that still wait for room in the edge.
     sent_by_port = {f"{node.name}.{port}": items for node in status.nodes for port, items in node.items_out.items()}
     edges_by_receiver: dict[str, list[tuple[str, int, int]]] = {}
     for edge in status.edges:
@@ -118,6 +126,7 @@ def stages_in(status: Status) -> Iterator[Stage]:
     for node in status.nodes:
         if (incoming := edges_by_receiver.get(node.name)) is None:  # a source
             continue
+        # `run_seconds` is the time in which the node itself worked, including its awaited calls.
         occupied = max(node.run_seconds, node.busy_seconds + node.blocked_seconds)
         upstream_seconds = max(longest_work.get(sender, 0.0) for sender, _, _ in incoming)
         longest_work[node.name] = max(upstream_seconds, node.run_seconds)

@@ -41,6 +41,8 @@ class _FaultGate(TurnGate):
 class Fault:
     """One fault. It sets fields of a node's runner, such as its `gate`, and restores them at the end.
 
+    `seconds` is the length of a pause or a block, and `items` is how many items fail; each kind uses at most one.
+
     Raises: DrillRefusedError if the node cannot have this fault.
     """
 
@@ -56,7 +58,7 @@ class Fault:
 
     @property
     def runner(self) -> NodeRunner:
-        """The node's runner. Only a blocked loop may have none."""
+        """The node's runner. Only the fault BlockedLoop may have no node, and then must not read this."""
         assert self._runner is not None  # noqa: S101 - `drills.begin` has checked it
         return self._runner
 
@@ -96,7 +98,8 @@ class Delay(Fault):
     def install(self) -> None:
         """Take over the node's turns."""
         self._gate = _FaultGate(self.runner, self._step)
-        self.runner.joins_batches = False  # with larger batches it would hardly be slower
+        # A slow node usually gets its waiting batches merged into one. It would then pause too rarely to be slow.
+        self.runner.joins_batches = False
 
     def end(self) -> None:
         """End the pause, too."""
@@ -111,6 +114,7 @@ class Delay(Fault):
         return self.seconds
 
     def _step(self) -> int:
+        """Let the node take a turn. If it took items, withhold its next turns until a timer ends the pause."""
         taken = self.runner.step()
         if taken:
             self.core.withheld |= self.runner.bit
@@ -141,7 +145,8 @@ class SlowSink(Delay):
 
     def _step(self) -> int:
         taken = super()._step()
-        self.runner.run_seconds += self.pause_after(taken)  # so that the run treats it like a sink that is really slow
+        # Count the pause as working time, so that the run treats the sink like one that is really slow.
+        self.runner.run_seconds += self.pause_after(taken)
         return taken
 
 
@@ -168,6 +173,7 @@ class FailingItem(Fault):
         super().end()
 
     def _fail(self, port: str, batch: Batch) -> None:
+        """Reject the first items of a batch as if the node had raised an error, and process the rest as usual."""
         failing_count = min(self.items, len(batch))  # `items` counts down the failures that are still to come
         failing, remaining = (batch, None) if failing_count == len(batch) else batch.split(failing_count)
         self.items -= failing_count

@@ -5,7 +5,8 @@ Each kind of vertex is implemented twice. `draw_node` makes a real node for the 
 with plain lists. A property test compares the two. The arithmetic on the values is arbitrary: it only makes a lost,
 doubled or misrouted item change the result, and must be the same in `_NODE_FACTORIES` and `_EXPECTED_OUTPUT`.
 
-The nodes also note which configurations each item meets, so that a test can check that it meets only one.
+The nodes also note which configurations each item meets, so that a test can check that it meets only one. The
+engine calls a node's `configure` at the start, and at each change of the configuration.
 """
 
 from __future__ import annotations
@@ -73,9 +74,11 @@ class Vertex:
     times: tuple[float, ...] | None = None
     """The event times of the grains, in seconds."""
     lag: float = 0.0
+    """By how many seconds the watermark stays behind the newest event time."""
     waits: frozenset[int] = frozenset()
     """The positions at which the source has nothing for 10 ms."""
     idle_after: float | None = None
+    """After how many seconds without items the source counts as idle; None for never."""
     streamed: bool = False
     """Whether the source is an AsyncSource."""
 
@@ -191,7 +194,7 @@ class Tag(Node):
 
 
 def digest(pane: Pane[int, Grain]) -> Grain:
-    """Return a number made from everything in a pane except the order of its grains."""
+    """Return a checksum of a pane, the grains of one key in one window. It does not depend on their order."""
     return Grain(None, sum(grain.value for grain in pane.items) * 31 + int(pane.start * 4) * 7 + pane.key)
 
 
@@ -270,7 +273,7 @@ _NODE_FACTORIES: dict[str, Callable[[Vertex, Notes], Node]] = {
 
 
 class Refused(NamedTuple):
-    """A Failure, without what depends on how it came about."""
+    """The part of a Failure that can be predicted: the node that raised an error, and the item."""
 
     node: str
     item: Any
@@ -280,7 +283,7 @@ class Entry(NamedTuple):
     """An item, its event time, and the last watermark before it (`ahead`).
 
     The item is late if that watermark, the event time that its stream has reached, is past the end of its window.
-    The watermark is known only on a direct path from a source. On all other paths no item may be late.
+    The watermark is known only on a direct path from a source. On all other paths it is -inf: no item may be late.
     """
 
     item: Any
@@ -296,7 +299,10 @@ ByPort = dict[str, list[Entry]]
 
 
 def evaluate(vertices: Sequence[Vertex], positions: dict[str, int]) -> dict[str, Counter[Any]]:
-    """Return the items that every sink must have, in any order, if each source in `positions` sends only so many."""
+    """Return the items that each sink must have, in any order.
+
+    `vertices` are in topological order. A source that is named in `positions` sends only that many of its items.
+    """
     streams: dict[tuple[str, str], list[Entry]] = {}
     items_by_sink: dict[str, Counter[Any]] = {}
     for vertex in vertices:
@@ -324,7 +330,7 @@ def comparable(item: Any) -> Any:
 def _source_entries(vertex: Vertex) -> list[Entry]:
     if vertex.times is None:
         return [Entry(grain, None) for grain in vertex.grains]
-    newest = accumulate(vertex.times, max, initial=-inf)
+    newest = accumulate(vertex.times, max, initial=-inf)  # the newest time before each grain, and one spare
     ahead = (before - vertex.lag for before in newest)
     return [Entry(*entry) for entry in zip(vertex.grains, vertex.times, ahead, strict=False)]
 

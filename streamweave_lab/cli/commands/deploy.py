@@ -4,7 +4,8 @@ Each command loads the user's graph and describes it as a `Deployment`: its name
 limits. The code in `ops/deploy/` makes the files from that. The command writes them, prints their paths on stdout, and
 prints notes and the next steps on stderr. It applies nothing.
 
-A command takes the options that it needs itself by name, and passes the others on in `**options`.
+`target` is the argument GRAPH, such as "shop.py:graph". A command names only some of its options as parameters. The
+rest arrive in `**options`: `_load_deployment` uses up the common ones; the others go to `Kubernetes` or `Systemd`.
 """
 
 from __future__ import annotations
@@ -170,13 +171,14 @@ def kubernetes(target: str, folder: Path, image: str, pre_stop: int, **options: 
     """
     from streamweave_lab.ops.deploy.kubernetes.manifests import Kubernetes, manifests
 
-    cluster = take_cluster(options)
+    cluster = take_cluster(options)  # removes the cluster's options from `options`; None without --cluster
     deployment, options = _load_deployment(target, options, pre_stop=pre_stop)
     setup = Kubernetes(deployment, image, cluster=cluster, **options)
     _write(folder, manifests(setup))
     namespace = f" -n {setup.namespace}" if setup.namespace else ""
+    # The notes warn of settings that may be wrong for this graph. A Job runs until its input ends.
     _advise(*(f"note: {note}" for note in (*setup.notes(), *deployment.notes(to_end=setup.job))))
-    if can_change(image):
+    if can_change(image):  # its tag may name another image later, as "latest" does
         _advise(f"note: {image} can change; use a tag that never does, to be able to go back")
     create_secret = f"  kubectl create secret generic {deployment.name}"
     _advise("first, once:", f"{create_secret}-token{namespace} --from-file=token=FILE")
@@ -239,6 +241,7 @@ def systemd(target: str, folder: Path, executable: Path | None, systemd_version:
     config_folder = f"/etc/streamweave/{deployment.name}"
     _advise(
         *(f"note: {note}" for note in (*unit.notes(), *deployment.notes())),
+        # One note for each sink that writes outside the only folder in which the unit may write.
         *(f"note: {note}" for note in deployment.files_outside(f"/var/lib/streamweave/{deployment.name}")),
     )
     if options["working_directory"] is None and (import_note := _note_if_not_installed(target)):
@@ -298,11 +301,14 @@ def _load_deployment(target: str, options: Mapping[str, Any], *, pre_stop: int) 
     `pre_stop` is the number of seconds that Kubernetes waits before it sends SIGTERM.
     """
     remaining = dict(options)
-    del remaining["on_term"]  # `chosen_on_term` below also tells whether it was left out
+    del remaining["on_term"]  # `chosen_on_term` reads it below, and gives None if the user left it out
     shutdown = ShutdownTimes(
-        remaining.pop("drain_timeout"), remaining.pop("checkpoint_timeout"), pre_stop, remaining.pop("margin")
+        drain=remaining.pop("drain_timeout"),
+        checkpoint=remaining.pop("checkpoint_timeout"),
+        pre_stop=pre_stop,
+        margin=remaining.pop("margin"),
     )
-    path = remaining.pop("settings")
+    path = remaining.pop("settings")  # the option --config
     class_name = remaining.pop("config_class")
     loaded = load(target, class_name)
     config_type = loaded.config_class(class_name)
@@ -318,7 +324,7 @@ def _load_deployment(target: str, options: Mapping[str, Any], *, pre_stop: int) 
         class_name=class_name,
         port=remaining.pop("port"),
         on_term=chosen_on_term(),
-        logins=remaining.pop("logins"),
+        logins=remaining.pop("logins"),  # the option --secret
     )
     return deployment, remaining
 
@@ -341,7 +347,7 @@ def _local_systemd_version() -> int | None:
 
 
 def _note_if_not_installed(target: str) -> str | None:
-    """Return a note if the graph's module is only found because it is in this folder, where no unit starts."""
+    """Return a note if the graph's module lies in the current folder. The unit starts elsewhere, and would miss it."""
     module = sys.modules.get(target.partition(":")[0])
     here = Path.cwd()
     if module is None or not module.__file__ or "site-packages" in module.__file__:

@@ -192,13 +192,15 @@ def _wait_for(run: RemoteRun, future: Future[Any]) -> Any:
 
 
 def _waiting_reason(status: Status, waited_seconds: float) -> tuple[str | None, object]:
-    """Return why a request is still waiting, if that is known, and a key that changes when it is worth repeating."""
+    """Return why a request still waits, if that is known, and a key. The reason is printed when the key changes."""
     if status.stale_seconds is not None:  # the run does not answer
         sentence: str | None = status.reasons[0]
     elif status.loop.stalled_seconds:  # its event loop is blocked
+        # The last of the reasons why the run is not ready.
         sentence = explain_status(status).of("ready")[-1].sentence
     elif waiting := waiting_in(status):  # the request waits behind items
-        # The sentence has an estimate that keeps changing, so it cannot be the key.
+        # The sentence has an estimate that keeps changing, so it cannot be the key. Repeat it when the node with those
+        # items changes, when the forecast of dropped items changes, and at regular intervals.
         return waiting.sentence, (waiting.ahead.node, waiting.will_drop, waited_seconds // REPEAT_SECONDS)
     elif status.drain is not None:
         sentence = status.drain.phase if sys.stderr.isatty() else None
@@ -231,6 +233,7 @@ def _drain_result(report: Drained) -> tuple[str, Exit]:
         if report.problem:
             return f"{sentence}, but the last checkpoint was not saved: {report.problem}", Exit.FAILED
         return sentence, Exit.DRAINED if report.complete else Exit.DROPPED
+    # `held_by` names the nodes that still had work when the time was up.
     holders = f"; held by {', '.join(report.held_by)}" if report.held_by else ""
     return (
         f"not drained within {report.seconds:.1f} s, so stopped{_losses_clause(report.losses)}{holders}",
@@ -240,7 +243,7 @@ def _drain_result(report: Drained) -> tuple[str, Exit]:
 
 def _lost_only_pipes(report: Drained) -> bool:
     """Return whether a drain finished in time, and is incomplete only because it left input unread in a pipe."""
-    causes = {loss.cause for loss in report.losses}
+    causes = {loss.cause for loss in report.losses}  # "end": items were still in flight when the run ended
     return "pipe" in causes and "end" not in causes and not report.held_by
 
 
@@ -269,7 +272,7 @@ def _suspend_result(report: Checkpointed) -> tuple[str, Exit]:
 
 def _losses_clause(losses: tuple[Loss, ...]) -> str:
     """Return the end of a sentence that says which items were dropped, or that none were."""
-    if advice_of(losses):
+    if advice_of(losses):  # some loss has a remedy, so list the losses together with their remedies
         return f"; {with_advice(losses)}"
     return f"; dropped: {', '.join(map(str, losses))}" if losses else "; nothing was dropped"
 

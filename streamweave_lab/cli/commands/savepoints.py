@@ -38,7 +38,7 @@ def save(path: str, name: str, graph: str | None) -> None:
 
     with _opened(path, graph) as (store, graph):
         # If the graph last ran on several workers, its state is divided into shards, which are saved together.
-        shard_log = current_shard_log(store, graph)
+        shard_log = current_shard_log(store, graph)  # None if it has no shards
         saved = save_newest(store, graph, name) if shard_log is None else save_stored(shard_log, name)
     say(f"{graph}: savepoint {name!r} holds the state of {when(saved.taken_at)} ({size(saved.bytes)})")
 
@@ -78,4 +78,4 @@ def delete(path: str, name: str, graph: str | None) -> None:
 def _opened(path: str, graph: str | None) -> Iterator[tuple[Store, str]]:
     """Open the store, and yield it with the name of the graph: the given one, or the only one in the store."""
     with closing(existing_store(path)) as store:
-        yield store, graph or only_graph(store, path, whole=True)
+        yield store, graph or only_graph(store, path, whole=True)  # `whole`: the shards of a graph count as one

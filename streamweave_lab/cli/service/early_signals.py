@@ -1,8 +1,8 @@
 """Handle signals that arrive while the command is still starting: importing, loading the graph, restoring its state.
 
-The kernel drops signals for which process 1, such as the first process of a container, has no handler. So the package
-calls `handle_early_signals` before it imports anything else, if it is the command that imports it. Once the run exists,
-`signals.py` installs its own handlers and calls `EARLY.hand_over()`.
+The kernel drops signals for which process 1, such as the first process of a container, has no handler. So when the
+package is started as the command `streamweave-lab`, it calls `handle_early_signals` before it imports anything else.
+Once the run exists, `signals.py` installs its own handlers and calls `EARLY.hand_over()`.
 
 Python runs a signal handler only on the main thread, and only between two bytecodes. So there is also a watcher thread,
 which learns of each signal through a socket, even while the main thread is stuck in code outside Python.
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     import socket
 
 DUPLICATE_SIGNAL_SECONDS = 0.5
-"""A second signal within this time counts as the same one, because `timeout` and others send two."""
+"""A second signal within this time counts as the same one, because some programs, such as `timeout`, send two."""
 UNWIND_SECONDS = 2.0
 """How long the main thread may clean up after a signal before the process is killed."""
 
@@ -129,7 +129,8 @@ class EarlySignals:
         import socket  # only now, so that the handlers are installed as early as possible
 
         reading, self._wakeup = socket.socketpair()  # on Windows, Python 3.11 cannot make a pipe non-blocking
-        # If a standard stream was closed, this socket may have got its descriptor. Let no output be written into it.
+        # If the process started with stdout or stderr closed, `reading` may have got that descriptor. Printed text
+        # must not go into the socket.
         reading.shutdown(socket.SHUT_WR)
         self._wakeup.setblocking(False)
         signal.set_wakeup_fd(self._wakeup.fileno(), warn_on_full_buffer=False)
@@ -144,10 +145,10 @@ class EarlySignals:
                 continue
             if number not in self._installed or number == SIGHUP or self._defers_all:
                 continue
-            threading.Event().wait(UNWIND_SECONDS)
+            threading.Event().wait(UNWIND_SECONDS)  # sleeps, to give the main thread time to end the process
             if self._is_handed_over or signal.getsignal(number) != self._on_signal:
                 continue  # the run or user code has taken the signal over meanwhile
-            if self._first_signal_at is None:
+            if self._first_signal_at is None:  # the handler never ran, so nothing has been reported
                 self._report_early_end(number)
             self._end_now(number)
 
@@ -183,6 +184,7 @@ def handle_early_signals() -> None:
     """Install the handlers that the command line of this process needs. Further calls do nothing."""
     match sys.argv[1:]:
         case ["run", *options]:
+            # A service that is told to end has succeeded. With --to-end it has not, because its input is unread.
             EARLY.install(exit_code=TRY_AGAIN if "--to-end" in options else 0)
         case ["quickstart", *options] if "--headless" in options:
             EARLY.install(exit_code=0, defer_all=True)

@@ -39,6 +39,7 @@ Action = Callable[[signal.Signals, float], None]
 
 
 ENDING = [signal.SIGINT, signal.SIGTERM]
+"""The signals that end the run."""
 _EXPLAIN_DELAY_SECONDS = 1.5
 """If a signal has had no effect after this time, the user gets the reason."""
 
@@ -115,7 +116,8 @@ class _EndOnSignal:
         if number is signal.SIGTERM and self._received == 0:
             self._duplicate_until = arrived_at + DUPLICATE_SIGNAL_SECONDS
         self._received += 1
-        with acting(f"signal {number.name}"), contextlib.suppress(IllegalMoveError):  # the run has ended meanwhile
+        # `acting` names the signal in the run's events. An IllegalMoveError means that the run has ended meanwhile.
+        with acting(f"signal {number.name}"), contextlib.suppress(IllegalMoveError):
             if self._received == 1 and self._run.status().state == "suspending":
                 self._say(f"already suspending, at most {self._drain_timeout:g} s more; signal again to stop now")
                 asyncio.get_running_loop().call_later(self._drain_timeout, self._stop)
@@ -137,10 +139,10 @@ class _EndOnSignal:
         return can_suspend and self._on_term == "suspend" and number is signal.SIGTERM
 
     def _suspend(self) -> None:
-        """Suspend, also during the start, where a drain would close the windows that the run has just restored."""
+        """Suspend the run. One that is still starting is not drained either: that would close its restored windows."""
         is_starting = self._run.status().state == "starting"
-        if is_starting and isinstance(self._run, LocalRun):
-            self._run.ask("stop")  # it has read nothing yet
+        if is_starting and isinstance(self._run, LocalRun):  # a run in this process, not on workers
+            self._run.ask("stop")  # it has read nothing yet, so there is nothing new to save
             return
         if is_starting:  # the suspend waits for the workers, which may never come
             asyncio.get_running_loop().call_later(self._drain_timeout, self._stop)
@@ -171,7 +173,7 @@ def _reload(run: BaseRun, say: Say, verify: float) -> None:
     if run.config is None or not files_of(run.config):  # not an error: logrotate sends SIGHUP to every service
         say("there is no configuration file to reload; the files of sinks were reopened")
         if notifier is not None:
-            notifier.reload_ended("")
+            notifier.reload_ended(refused="")
         return
 
     def ended(sentence: str, refused: str = "") -> None:
@@ -184,7 +186,7 @@ def _reload(run: BaseRun, say: Say, verify: float) -> None:
             return
         error = request.exception()
         if error is not None:
-            ended(str(error), str(error))
+            ended(str(error), refused=str(error))
         elif refused := "; ".join(request.result().refused):
             ended(f"reload refused: {refused}", refused)
         else:
@@ -195,5 +197,5 @@ def _reload(run: BaseRun, say: Say, verify: float) -> None:
     try:
         with acting("signal SIGHUP"):
             run.ask("reload", verify=verify).add_done_callback(answered)
-    except IllegalMoveError as error:
-        ended(str(error), str(error))
+    except IllegalMoveError as error:  # the run's state allows no reload
+        ended(str(error), refused=str(error))

@@ -34,10 +34,11 @@ of its value, and whether None means that the key is absent. It is a plain tuple
 
 
 class Adapters:
-    """Builds `adapt` for the class `types`. `has_bytes` and `has_decimals` say whether JSON has to fill such fields.
+    """Builds `adapt` for the user's class `types`.
 
-    For JSON, `spelling` returns the original text of a number, so that a Decimal gets all digits. None means that the
-    rows come from Parquet or Arrow.
+    If the rows come from Parquet or Arrow, `spelling` is None. For JSON it is a function that returns the original text
+    of a number, so that a Decimal gets all digits. Then `has_bytes` and `has_decimals` tell whether the class has
+    fields of these types that need adapting.
     """
 
     def __init__(self, types: Any, spelling: Adapt | None) -> None:
@@ -46,13 +47,17 @@ class Adapters:
         """Decodes the JSON text of a bytes field. None inside a pydantic model, which does that itself."""
         if is_model(types):
             self._adapt_bytes = None
-        elif is_typeddict(types):
+        elif is_typeddict(types):  # its items are plain dicts, whose bytes a sink writes as text
             self._adapt_bytes = _text_to_bytes
         else:
             self._adapt_bytes = _base64_to_bytes
         self._adapter_by_class: dict[Any, Adapt] = {}
         self.own_names: set[str] = set()
-        """The fields that have a default, and another name in files. A sink writes them under their own names."""
+        """The attribute names of the optional fields that have an alias in files.
+
+        Our sinks write a field under its attribute name. The library would ignore that key and silently use the
+        default, so a row that has one of these keys needs `adapt`.
+        """
         self.has_bytes = False
         self.has_decimals = False
         self.adapt = self._for_annotation(types)
@@ -128,15 +133,16 @@ class Adapters:
             return row
 
         self._adapter_by_class[kind] = adapt  # before its fields, which may be of this class again
-        columns = {field.column for field in fields.values()}
-        outer_adapt_bytes = self._adapt_bytes
+        columns = {field.column for field in fields.values()}  # the keys that the library expects
+        outer_adapt_bytes = self._adapt_bytes  # restored below: a model turns it off only for its own fields
         if is_model(kind):
             self._adapt_bytes = None
         for name, field in fields.items():
             # A sink writes null for a key that a TypedDict lacks, and for a field that is UNSET.
             may_lack = UnsetType in members_of(field.kind) or (is_typeddict(kind) and self._spelling is None)
             omits_none = may_lack and not field.required and not takes_none(field.kind)
-            other_key = field.column if name in columns else name  # never the column of another field
+            # Accept the attribute's name as a key too, unless it is the key of some field already.
+            other_key = field.column if name in columns else name
             steps.append((other_key, field.column, self._for_annotation(field.kind), omits_none))
             if name not in columns and not field.required:
                 self.own_names.add(name)
@@ -171,6 +177,7 @@ def _fields_by_attribute(kind: type) -> dict[str, Field]:
         fields = fields_of(kind)
     except (TypeError, NameError):
         return {}
+    # In a pydantic model, `Field.name` is the keyword of the constructor, which may be an alias.
     return dict(zip(getattr(kind, "model_fields", [field.name for field in fields]), fields, strict=True))
 
 

@@ -49,7 +49,8 @@ def detect_encoding(sample: bytes) -> str:
         if sample.startswith(mark):
             return encoding
     head = sample[:4096]
-    zeros = tuple(head[start::4].count(0) * 8 > len(head) for start in range(4))  # more than half of each quarter
+    # For each of the four places in a group of four bytes: whether more than half of the bytes there are zero.
+    zeros = tuple(head[start::4].count(0) * 8 > len(head) for start in range(4))
     for pattern, encoding in _ENCODING_BY_ZEROS.items():
         if zeros == pattern and "\n" in sample.decode(encoding, "replace"):
             return encoding
@@ -82,6 +83,8 @@ class GuessingParser(TextParser[T]):
     The source calls `begin` with a sample and `parse_bytes` with each block of whole lines; a subclass defines `parse`
     for the decoded text. With `guess` (the user gave no encoding), the first line that is not ASCII decides. Lines that
     are valid UTF-8 are always read as that, so one damaged line cannot spoil the rest of a file.
+
+    `encoding` is inherited, and is first set by the source. `line` is always the number of the first line given.
     """
 
     sample_size = 16 * 1024
@@ -92,7 +95,7 @@ class GuessingParser(TextParser[T]):
         """Whether the encoding is still to be decided."""
 
     def begin(self, sample: str, *, complete: bool) -> None:
-        """Keep the encoding that the source found, unless the sample is ASCII."""
+        """Leave the encoding open if the sample is ASCII. Otherwise the one that the source has detected stays."""
         self._only_ascii_so_far = self._may_guess and sample.isascii()
 
     def parse_bytes(self, data: bytes, line: int) -> list[T | BadText]:
@@ -108,10 +111,11 @@ class GuessingParser(TextParser[T]):
             first = next(raw for raw in data.splitlines(keepends=True) if not raw.isascii())
             if not _is_utf8_prefix(first) and _is_western(first):
                 self.encoding = "cp1252"
+        # Once invalid bytes are dropped, only valid UTF-8 characters can make the text more than ASCII.
         return self.encoding == "cp1252" and not data.decode("utf-8", "ignore").isascii()
 
     def _in_utf8(self, data: bytes) -> bytes | None:
-        """Return a block in UTF-8; None unless all its lines are in the file's encoding."""
+        """Recode a block to UTF-8, for subclasses that parse bytes; None unless all lines have the file's encoding."""
         if self.encoding == "utf-8" and data.isascii():
             return data
         try:

@@ -24,15 +24,16 @@ _MIN_ISO_OBJECTS = 20
 class JSONDates:
     """Rewrites the dates of one file.
 
-    If `types` is a class, its fields of type date or datetime are rewritten. Otherwise it is the field that the
-    source's `time=` names, which comes as `time_function`.
+    If `types` is a class, its fields of type date or datetime are rewritten. Without a class, only the field of the
+    event time is rewritten: the one that the source's `time=` names. `time_function` is that argument.
     """
 
     def __init__(self, types: Any = None, time_function: object = None, date_format: str | None = None) -> None:
+        # Find the names of the fields from which `time_function` reads a date or time.
         use_by_field = NO_USES.with_time(time_function).by_name
         time_fields = [name for name, use in use_by_field.items() if Use.TIME in use]
         self._kind_by_field: dict[str, type] = {}
-        self._is_typed = isinstance(types, type) and types is not list
+        self._is_typed = isinstance(types, type) and types is not list  # `list` has no fields
         if self._is_typed:
             for field in fields_of(types):
                 members = members_of(field.kind)  # the types that the annotation allows
@@ -53,8 +54,11 @@ class JSONDates:
         return bool(self._kind_by_field)
 
     def learn(self, objects: Iterable[dict[str, Any]], findings: Findings, path: str) -> None:
-        """Find in the first objects of a file whether they have such dates, and whether the day comes first."""
-        texts: set[str] = set()
+        """Find in the first objects of a file whether they have dates that are not ISO, and whether the day is first.
+
+        `findings` has what all files of the source have shown so far. The date orders of the file `path` are added.
+        """
+        texts: set[str] = set()  # the values of date fields that are not ISO
         for number, each in enumerate(objects, 1):
             cells = [each.get(name) for name in self._kind_by_field]
             texts.update(cell.strip() for cell in cells if type(cell) is str and not cell_values.is_iso(cell))
@@ -64,7 +68,7 @@ class JSONDates:
             self.is_needed |= any(map(cell_values.is_date, texts))
         # This file's own dates decide the order of day and month. If they prove none, the source's other files do.
         other_files = TableFindings(findings, path)
-        proven: set[bool] = set()
+        proven: set[bool] = set()  # True stands for day first, and False for month first
         for separator, in_this_file in cell_values.date_orders(texts).items():
             in_all_files = other_files.date_orders(separator, in_this_file)
             proven |= in_this_file or in_all_files
@@ -81,7 +85,7 @@ class JSONDates:
                         raise ValueError(f"field {name!r}: {text[:80]!r} {error}") from None
                     # Without a class, the text itself shows whether it has a time of day.
                     wants_date = kind is date if self._is_typed else ":" not in text
-                    is_day = wants_date and moment.timetz() == time()
+                    is_day = wants_date and moment.timetz() == time()  # midnight, without a zone
                     value[name] = (moment.date() if is_day else moment).isoformat()
         return value
 

@@ -2,8 +2,8 @@
 
 One file may have only "1.250", which is ambiguous, while another has "3,5" and so proves a decimal comma. The same goes
 for the order of day and month, the header, and the guessed types of columns. These facts are kept in the dict
-`Findings.known`, which checkpoints save. The warnings about tables are also worded here; the last argument of
-`Findings.warn` is a key, for which the warning is given only once.
+`Findings.known`, which checkpoints save. The warnings about tables are also worded here. `Findings.warn` gives a
+warning only once for each value of `about`.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ _COMMON_KIND = {frozenset({"int", "float"}): "float", frozenset({"date", "dateti
 class TableFindings:
     """Reads and extends a source's findings for the file `path`. A parameter `own` has what this file shows.
 
-    `style` is the file's delimiter. Decimal marks and date orders are shared only among files with the same, because
-    another delimiter means that another program has written the file.
+    `style` is the file's delimiter. Decimal marks and date orders are shared only among files with the same
+    delimiter, because another one means that another program has written the file.
     """
 
     def __init__(self, findings: Findings, path: str, style: str = "") -> None:
@@ -56,10 +56,11 @@ class TableFindings:
         """Warn if the columns have changed, or if those that `columns=` names by position have changed places."""
         self._findings.note_columns(self._path, header.names)
         if header.present and len(header.names) > 1:  # a single name may be the title of a report without rows
-            in_this_file = list(map(str, rows[header.start - 1]))
+            in_this_file = list(map(str, rows[header.start - 1]))  # the header row; `start` is the first row of data
             in_first_file = self._findings.known.setdefault("header", in_this_file)
             first_path, first_names = self._findings.known["columns"]  # `note_columns` has set this
             is_reordered = in_this_file != in_first_file and sorted(in_this_file) == sorted(in_first_file)
+            # `header.names` are the names in use. If they are not the file's own, `columns=` has replaced them.
             are_names_replaced = header.names == first_names and header.names != in_this_file
             if is_reordered and are_names_replaced:
                 text = (
@@ -98,7 +99,7 @@ class TableFindings:
                 f"{self._path}, {place} is read as data, but may have totals; "
                 f"give totals_row=True to leave it out, or totals_row=False if it is data"
             )
-            self._findings.warn("source.row_unclear", text, "totals")
+            self._findings.warn("source.row_unclear", text, about="totals")
         return verdict == "totals"
 
     def _warn_of_left_out_row(self, what: str, place: str) -> None:
@@ -106,16 +107,17 @@ class TableFindings:
             f"{self._path}, {place} is left out, because it has {what}, and so is such a row in any other file; "
             f"give {what}_row=True to confirm that, or {what}_row=False if it is data"
         )
-        self._findings.warn("source.row_left_out", text, what)
+        self._findings.warn("source.row_left_out", text, about=what)
 
     def decimal_marks(self, own: Collection[str]) -> set[str]:
         """Add this file's decimal marks, and return all that the files of this style prove."""
+        # This call adds nothing. It reads whether `assume_point` was called for this style.
         if "," in own and self._add_facts("assumed points", self.style):
             text = (
                 f"{self._path} has a decimal comma, but numbers such as 1.250 have been read with a decimal point "
                 f"before; if they were thousands, run again with decimal=','"
             )
-            self._findings.warn("source.decimal_changed", text, self.style)
+            self._findings.warn("source.decimal_changed", text, about=self.style)
         return self._add_facts("decimal marks", self.style, own)
 
     @property
@@ -125,7 +127,7 @@ class TableFindings:
 
     def assume_point(self) -> None:
         """Note that a number such as 1.250 is read with a decimal point, although nothing proves it."""
-        self._add_facts("assumed points", self.style, ".")
+        self._add_facts("assumed points", self.style, own=["."])
 
     def date_orders(self, separator: str, own: Collection[bool]) -> set[bool]:
         """Add this file's date orders for a separator such as "/", and return all proven ones. True is day first."""
@@ -150,14 +152,14 @@ class TableFindings:
                     f"the column {name!r} was guessed to be {before}, but is read as {kinds[name]} from now on because "
                     f"of its values in {self._path}; give missing= or a class as types= to decide it"
                 )
-                self._findings.warn("source.type_changed", text, name)
+                self._findings.warn("source.type_changed", text, about=name)
             if kinds[name] and (name in known or len(known) < _MAX_COLUMNS):
                 known[name] = kinds[name]
         self._findings.known["kinds"] = known
         return kinds
 
     def note_defaults(self, types: type, names: Collection[str]) -> None:
-        """Warn if a field of the class gets its default, and its column seems to be renamed."""
+        """Warn if a field of the class `types` gets its default, although one of the columns `names` may be meant."""
         if has_defaults(types):
             with suppress(TypeError):  # the class has a field that only a table can fill
-                TypedRows(types, {}).note_defaults(self._findings, self._path, names)
+                TypedRows(types, added={}).note_defaults(self._findings, self._path, names)

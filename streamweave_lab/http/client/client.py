@@ -147,7 +147,7 @@ class HttpClient:
                 if self._bearer.has_no_token
                 else f"the run at {self.url} refuses the token: it is not the token of its server"
             )
-        if refused.kind == "host":
+        if refused.kind == "host":  # the Host header has none of the names that the server allows
             return UnreachableError(f"the run at {self.url} does not accept this host name: {refused}")
         if refused.kind == "connections" or answer.status_code == HTTPStatus.TOO_MANY_REQUESTS:
             seconds = retry_after(answer.headers) or _DEFAULT_RETRY_SECONDS
@@ -171,6 +171,7 @@ class HttpClient:
 
 
 def _error_document(answer: httpx.Response) -> dict[str, Any]:
+    """Return the JSON object in an answer; {} if it has none."""
     try:
         document = json.loads(answer.content)
     except ValueError:
@@ -242,11 +243,11 @@ class Bearer(httpx.Auth):
 def bearer(
     token: str | None, token_file: str | os.PathLike[str] | None, environ: Mapping[str, str] = os.environ
 ) -> Bearer:
-    """Return the first token of: `token`, `token_file`, STREAMWEAVE_TOKEN_FILE and STREAMWEAVE_TOKEN.
+    """Return a Bearer for the first that is set of `token`, `token_file`, STREAMWEAVE_TOKEN_FILE and STREAMWEAVE_TOKEN.
 
     Raises: NotAllowedError if a file cannot be read, or if the text cannot be a token.
     """
-    environ = clean_environ(environ)
+    environ = clean_environ(environ)  # without the byte-order mark and CRs of a Windows file of variables
     if token is not None:
         return Bearer(_validated_token(token, "the given token"))
     file = token_file or environ.get(_TOKEN_FILE_VARIABLE)

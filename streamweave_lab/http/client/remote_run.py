@@ -6,6 +6,8 @@ from one background event loop, and it divides the work between these helpers:
 - `StatusPoller` keeps a copy of the Status, the document that describes the run, so that reading never waits;
 - `VerbCaller` sends verbs (the commands, such as drain or pause) and returns their reports;
 - `RemoteInsight` sends questions about nodes, and `RemoteRows` fetches their tables.
+
+Several private methods are not called in this file. The notebook's console and the base `AnyRun` call them on any run.
 """
 
 from __future__ import annotations
@@ -146,7 +148,7 @@ class RemoteRun(AnyRun):
     """
 
     _has_warned = False
-    """Tables read this of every run: whether it has already warned of lost items. A remote run does not warn."""
+    """Whether the run has itself warned of lost items, so that its tables need not. A remote run never does."""
 
     def __init__(self, http: HttpClient, first: Status, loop: asyncio.AbstractEventLoop) -> None:
         self.name = first.graph
@@ -165,14 +167,16 @@ class RemoteRun(AnyRun):
         return f"<Run of {self.name!r} at {self.url}: {size_text(status.nodes, status.edges)}>"
 
     def __getitem__(self, name: str) -> Any:
-        """Return the node `name` for its table, `plot()` and `to_pandas()`. They show what `redact` allows.
+        """Return the node `name` for its table, `plot()` and `to_pandas()`.
+
+        They show only what the graph's `redact` allows.
 
         Raises: KeyError for an unknown name; NotHereError, which is a KeyError, for a node without a table;
         RemoteError if the process has an older release.
         """
         if name not in self._rows_by_node:
             self._rows_by_node[name] = RemoteRows(name, self._http, self._poller, self.loop)
-        self._rows_by_node[name].check()
+        self._rows_by_node[name].check()  # raises the errors above
         return RemoteNode(self, self._rows_by_node[name])
 
     def _node_to_complete(self, name: str) -> object:
@@ -274,6 +278,7 @@ class RemoteRun(AnyRun):
         check_verb(verb)
         if args:  # a request needs names, so go through the verb's method, which calls this again with keywords
             return asyncio.run_coroutine_threadsafe(getattr(self, verb)(*args, **kwargs), self.loop)
+        # The keywords of `configure` are the names of settings, so its request wraps them.
         return self._send_verb(verb, {"changes": kwargs} if verb == "configure" else kwargs)
 
     async def drain(self, timeout: Duration = 30.0) -> Drained:
@@ -393,7 +398,10 @@ class RemoteRun(AnyRun):
 
 
 async def _find_next_run(http: HttpClient, ended: weakref.ref[RemoteRun], last: Status) -> RemoteRun | None:
-    """Return the next run of the graph at the address of an ended one, if one comes soon. Call this on its loop."""
+    """Return the next run of the same graph at the address of the run `ended`, whose final Status was `last`.
+
+    Return None if none comes in time, or if `ended` is detached. Call this on the loop that sends all requests.
+    """
     http = http.clone()  # the ended run closes its own client
     deadline = SYSTEM_CLOCK.now() + _NEXT_RUN_WAIT_SECONDS
     next_run = None
@@ -416,7 +424,10 @@ def _is_detached(run: RemoteRun | None) -> bool:
 
 
 def _request_body(arguments: dict[str, Any]) -> dict[str, Any]:
-    """Return the body of a request: the arguments that are set, and the reason of a `with acting(…)` around it."""
+    """Return the body of a request: the arguments that are not None, with secrets in plain text, and a "why".
+
+    The "why" is the reason that the caller has given in an enclosing `with acting(…)`, if any.
+    """
     reason = {"why": actor().why} if actor().why else {}
     return reason | {name: decoding.unmasked(value) for name, value in arguments.items() if value is not None}
 
@@ -436,11 +447,11 @@ def _failure(status: Status) -> RunFailedError | None:
         if stopped or status.checkpoint is None or not status.checkpoint.problem:
             return None
         problem = f"everything was finished, but its last checkpoint was not written: {status.checkpoint.problem}"
-        return RunFailedError(status.graph, "", None, StateError(problem), error_shown=problem)
+        return RunFailedError(status.graph, node="", item=None, error=StateError(problem), error_shown=problem)
     failure_event = failure_of(status)
     node_of_event = None if failure_event is None else failure_event.node
     node = next((node.name for node in status.nodes if node.state == "failed"), node_of_event)
-    return RunFailedError(status.graph, node or "unknown", None, RemoteError(error_of(status)))
+    return RunFailedError(status.graph, node=node or "unknown", item=None, error=RemoteError(error_of(status)))
 
 
 __all__ = ["RemoteRun", "attach"]

@@ -67,6 +67,7 @@ class Limits:
 class _Bucket(NamedTuple):
     uses_left: float
     counted_at: float
+    """When `uses_left` was calculated. It has been refilling since."""
 
 
 class RateLimiter:
@@ -184,7 +185,7 @@ class Guard:
 
 
 def _normalized(scope: Scope) -> Scope:
-    """Return the request in the form that the endpoints know, although HTTP allows others.
+    """Return the request with a plain path, and a probe as a GET without a final slash, as the routes expect.
 
     A proxy may send the whole URL instead of the path (RFC 9112, 3.2.2). Load balancers may probe with OPTIONS, as
     HAProxy does by default, or with a slash after the path.
@@ -209,7 +210,7 @@ def has_token(token: Token, request: Request) -> bool:
 
 
 def demand_token(token: Token, wrong_tokens: RateLimiter, request: Request) -> None:
-    """Refuse a request without the token. Raises: Problem 401, or 429 after too many wrong tokens."""
+    """Refuse a request without the token. Raises: Problem 401, or 429 if its address exceeds `wrong_tokens`."""
     if has_token(token, request):
         return
     challenge = 'Bearer realm="streamweave"'

@@ -60,9 +60,11 @@ class Endpoints:
             from streamweave_lab.http.server.server import LOOPBACK, bracketed
             from streamweave_lab.http.server.tokens import find_token
 
+        # `exposed`: other machines may reach the application. Without a token, this makes up one that nobody knows.
         self._token = find_token(token, token_file, os.environ, exposed=True)
         if self._token.is_generated:
             raise ConfigError("Endpoints", ("there is no token; give token_file=, or set STREAMWEAVE_TOKEN_FILE",))
+        # The names that a Host header may have. It has IPv6 addresses in brackets.
         self._hosts = frozenset({*map(bracketed, hosts), *LOOPBACK} if hosts else {ANY_HOST})
         self._limits = limits or Limits()
         self._verify = verify
@@ -95,14 +97,15 @@ class Endpoints:
         if self._app is not None:
             raise ValueError("these Endpoints already serve a run; mount one Endpoints for each run")
         internals = internals_of(run)  # the package's private interface of a run
-        report_folded(internals, run.status(), port_limit())  # an event, if the graph is too large for metrics per node
+        # Report an event if the graph is so large that the metrics combine ("fold") some of its nodes into one.
+        report_folded(internals, run.status(), port_limit())
         internals._keep_recent()  # record the last minutes, which `_fetch_past` returns for GET /past
-        api = Api(run, self._token, self._limits, self._verify, internals._fetch_past)
+        api = Api(run, self._token, self._limits, self._verify, internals._fetch_past)  # the state of the routes
         api.loop = asyncio.get_running_loop()
         api.stream_seconds = STREAM_SECONDS
         self._token.emit_event = internals._tell  # a renewed or broken token file becomes an event of the run
         self._app = application(api, self._hosts, exposed=True)
-        checks = [self._token.check_file] if self._token.is_from_file else []
+        checks = [self._token.check_file] if self._token.is_from_file else []  # picks up a renewed token
         checking = asyncio.create_task(check_regularly(checks))
         try:
             yield run
@@ -140,7 +143,7 @@ async def _end_run(run: Any, end: str, timeout: float) -> None:
     else:
         report = await run.drain(timeout)
         is_clean = report.complete
-    await run.done()
+    await run.done()  # raises RunFailedError if the run has failed
     if not is_clean:
         raise StreamweaveError(f"run {run.name!r} did not end cleanly: {report}")
 

@@ -56,7 +56,7 @@ async def page(api: Api, request: Request) -> Response:
 
 
 async def check(api: Api, request: Request) -> Response:
-    """GET /table/check: whether the node has a table. "problem" says why the query does not fit its rows, or is ""."""
+    """GET /table/check: 404 if the node has no table. Otherwise "problem" says why the query does not fit, or is ""."""
     query = _convert(_query_of(request), _CheckQuery)
 
     def read(node: Any, origin: Origin) -> Any:
@@ -95,7 +95,7 @@ async def chart(api: Api, request: Request) -> Response:
     query = _query_of(request)
     node_name = request.query_params.get("node", "")
     key = (node_name, json.dumps([query.get("reader"), query.get("chart")]))  # "reader" identifies the client's chart
-    cached = api.table_threads.take_chart(key)
+    cached = api.table_threads.take_chart(key)  # remembers what that client has got; None at its first request
 
     def fetch_node() -> Any:
         return api.run[node_name]  # type: ignore[index]  # `_find_table_node` has checked it
@@ -145,7 +145,7 @@ def _read_hiding_errors(run: Any, name: str, read: Callable[[Any, Origin], T], c
 
 
 def _find_table_node(run: Any, name: str) -> Any:
-    """Return the node. Raises: Problem 404 unless it has a table, which the run marks by setting `_table_origin`."""
+    """Return the node. Raises: Problem 404 unless it has a table. The run gives each such node a `_table_origin`."""
     graph = getattr(run, "graph", None)
     if graph is None or name not in graph.nodes:
         raise Problem(404, "no-table", f"this process has no node {name[:80]!r}; GET /status lists the nodes")
@@ -153,7 +153,7 @@ def _find_table_node(run: Any, name: str) -> Any:
         node = run[name]
     except NotHereError:  # the node is on workers, and this process has no copy of it
         node = None
-    except Exception as error:  # such as the store of a cluster
+    except Exception as error:  # for example, a cluster's store, which has the node's state, is away
         raise Problem(409, "state", f"the state of node {name!r} cannot be read: {type(error).__name__}") from None
     if getattr(node, "_table_origin", None) is None:
         raise Problem(404, "no-table", f"node {name!r} has no table; POST /tap shows its items")

@@ -4,6 +4,9 @@ The input is the history of a service: its runs, each with Status samples over t
 counter also holds troubles of long ago, so the rules find the period in which it grew (a `_Rise`), and report the share
 of the items that were affected then. A Finding whose `until` is None is still going on. One with `is_hint` is shown,
 but does not count as trouble.
+
+`observed.live_run` is the run that is running now, if any. `observed.patience` is how many seconds a symptom must last
+to count.
 """
 
 from __future__ import annotations
@@ -26,11 +29,11 @@ _MINOR_SHARE = 0.01
 _MINOR_UNMATCHED_SHARE = 0.25
 """Many healthy joins have some items without a partner."""
 _GAPS_UNTIL_OVER = 5
-"""A gap is the usual number of items from one affected item to the next. A trouble is over after so many clean gaps."""
+"""If one item in n was affected, the trouble is over after this many times n unaffected items in a row."""
 _MAX_ITEMS_UNTIL_OVER = 5 / _MINOR_SHARE
-"""So many clean items are always enough, however rare the affected ones were."""
+"""This many unaffected items in a row are always enough, however rare the affected ones were."""
 _GAPS_UNTIL_CLOSED = 30
-"""A filter that used to pass one item in n counts as closed when it has rejected so many times n in a row."""
+"""A filter that used to pass one item in n counts as closed when it has rejected this many times n in a row."""
 
 
 class _Counter(NamedTuple):
@@ -47,7 +50,7 @@ class _Counter(NamedTuple):
 
 def _unmatched(node: NodeStatus) -> int:
     """Return how many items of a join found no partner."""
-    if node.unmatched is not None:
+    if node.unmatched is not None:  # a Lookup counts them; other joins send them to ports of their own
         return node.unmatched
     return node.items_out.get("left_only", 0) + node.items_out.get("right_only", 0)
 
@@ -58,6 +61,7 @@ def _otherwise_dropped(node: NodeStatus) -> int:
 
 
 _OTHER_LOSSES = ("failure", "stopped", "pipe")
+"""Items that a node had when it failed, that came after it was stopped for a failure, or that stayed in a pipe."""
 _COUNTERS = (
     _Counter(Cause.LATE_ITEMS, lambda node: node.late + (node.partly_late or 0), "came late", ("late", "partly_late")),
     _Counter(
@@ -77,6 +81,7 @@ class _Reading(NamedTuple):
     at: float
     """Wall time in seconds."""
     counted: int
+    """The value of the counter."""
     total: int
     """All items that the node has received so far; of a source, that it has sent."""
 
@@ -100,6 +105,7 @@ class _Rise(NamedTuple):
     since: float
     """The time of the reading with the first increase."""
     has_stopped: bool
+    """Whether the counter has stayed the same for long enough to call the trouble over."""
 
 
 def counted_findings(observed: Observations) -> Iterator[Finding]:
@@ -114,7 +120,7 @@ def counted_findings(observed: Observations) -> Iterator[Finding]:
 
 
 def closed_filters(observed: Observations) -> Iterator[Finding]:
-    """Yield a hint for each filter that used to let items pass, and then let none pass. That may be meant."""
+    """Yield a hint for each filter that used to let items pass, and then let none pass. That may be intended."""
     if (run := observed.live_run) is None:
         return
     for name in (node.name for node in run.last.nodes if node.kind == "Filter"):
@@ -176,6 +182,7 @@ def _details(status: Status, node: NodeStatus, cause: Cause) -> list[str]:
 def _restart_finding(observed: Observations, run: PastRun, node: NodeStatus, rise: _Rise) -> Finding:
     events = [each for each in run.last.events if (each.event, each.node) == ("node.restarting", node.name)]
     evidence = (f"restarts of {node.name} by its supervision: {node.restarts:,}", *map(event_as_evidence, events[:1]))
+    # `resting_seconds` is the time until a failed node is restarted.
     awaits_restart = node.resting_seconds is not None and run is observed.live_run
     until = None if awaits_restart else _ended_at(observed, run, rise)
     return Finding(Cause.NODE_RESTARTS, evidence, node.name, since=rise.since, until=until)
@@ -198,7 +205,8 @@ def _find_rise(observed: Observations, run: PastRun, name: str, count: Callable[
         return None
     is_single_item = sum(after.counted - before.counted for before, after in increases) == 1
     if len(increases) > 1 and increases[0].before.total == 0 and increases[0].after is oldest:
-        increases = increases[1:]  # that first increase may span weeks, and its share would hide what happens now
+        # Drop the increase that was inserted above. It may span weeks, and its share would hide what happens now.
+        increases = increases[1:]
     before, first = increases[0]
     last = increases[-1].after
 

@@ -1,4 +1,6 @@
-"""Give the notebook "Start here" a link to the runbook, the notebook with the procedure, for the cause that it found.
+"""Link from the notebook "Start here", which diagnoses a service, to the runbook for the cause that it has found.
+
+A runbook is a notebook with the procedure for one kind of failure.
 
 The linked notebook should already have the service's address and store in its cell of parameters. If the copy beside
 "Start here" has other values, a fresh copy of all runbooks is made, so that nobody's notes are overwritten.
@@ -37,8 +39,8 @@ class Link:
 def next_runbook(found: Diagnosis, **parameters: str) -> Link | None:
     """Return the link to the runbook for a diagnosis; None if it has none. Empty parameters are left out.
 
-    That is the notebook in the kernel's folder if it has these parameters. Otherwise the runbooks are copied into a new
-    folder there, and no notebook is changed. Raises: OSError.
+    The link leads to the notebook in the kernel's folder if that has these `parameters`. Otherwise the runbooks are
+    copied into a new folder there, with the parameters filled in, and no notebook is changed. Raises: OSError.
     """
     if not found.runbook:
         print("No runbook is needed." if found.cause != "unknown" else "Fill in more parameters, and look again.")

@@ -18,7 +18,7 @@ from streamweave_lab.runbooks.diagnosis.observations import Observations
 from streamweave_lab.status.document import Status
 
 _UNDOABLE = RESULT_CAUSES - {Cause.INPUT_GAP, Cause.OUTPUT_CHANGED}
-"""The causes that a rewind can undo. The two exceptions happen outside the run, so no checkpoint brings items back."""
+"""The causes of wrong results that a rewind can undo. The two exceptions happen outside the run, beyond checkpoints."""
 
 
 class _Rewind(NamedTuple):
@@ -46,12 +46,13 @@ def with_rewinds(observed: Observations, findings: Iterable[Finding]) -> Iterato
             f"a later run went back to checkpoint {undoing.checkpoint}, which is from before this; results stay wrong "
             f"only in copies, and in sinks that cannot take rows back"
         )
+        # Keep only the first sentence of the evidence, which says what happened.
         yield replace(finding, evidence=(finding.evidence[0], sentence), is_hint=True)
 
 
 def _undoes(rewind: _Rewind, finding: Finding) -> bool:
     """Return whether all of a finding's harm lies in the work that a rewind discarded and did again."""
-    if finding.cause not in _UNDOABLE or finding.since is None or finding.until is None:
+    if finding.cause not in _UNDOABLE or finding.since is None or finding.until is None:  # no `until`: it still goes on
         return False
     return rewind.is_exact and rewind.checkpoint_seen_at < finding.since and finding.until <= rewind.resumed_at
 
@@ -69,7 +70,10 @@ def _find_rewinds(observed: Observations) -> Iterator[_Rewind]:
 
 
 def _first_seen_at(checkpoint: int, moments: list[Status]) -> float:
-    """Return the time of the first sample in the latest unbroken series that has this checkpoint or a newer one."""
+    """Return since when the samples have shown this checkpoint or a newer one without a break.
+
+    The search goes backwards from the last sample, and stops at the first that shows an older checkpoint.
+    """
     series = takewhile(lambda sample: _newest_checkpoint_id(sample) >= checkpoint, reversed(moments))
     return min(sample.taken_at for sample in series)
 

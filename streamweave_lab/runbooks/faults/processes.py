@@ -6,7 +6,8 @@ function by its name, and prints its docstring as the story for the person who p
 
 `drill.write` creates a file in the service's folder, where service.sh is its start script, and where some files turn a
 fault on. `drill.command` only returns a shell command, and `drill.do` runs one. `drill.keep_up` restarts a program
-whenever it ends.
+whenever it ends. `drill.alert` waits until a Prometheus alert fires; with `outlasts_drill`, the drill does not later
+wait for that alert to end. `drill.incident` is the connection to the service that the person on call uses.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ async def a_drain_timed_out() -> FireDrill:
     """The service is stopped while the node `pay` waits for another system, which comes back too late."""
     drill = FireDrill()
     await drill.start(f"{_GRAPHS}:slow_payments", "--drain-timeout", "1")
-    drill.write("outage", "")
+    drill.write("outage", "")  # `pay` waits while this file exists
     await drill.incident.until(
         "a drain would take too long", lambda status: status.to_drain and status.to_drain.seconds > 3
     )
@@ -115,9 +116,9 @@ async def a_poison_item() -> FireDrill:
     drill = FireDrill()
     await drill.start(f"{_GRAPHS}:strict_parser")
     corrected = f"{_GRAPHS}:corrected_parser"
-    drill.define_service(corrected, name="corrected")
+    drill.define_service(corrected, name="corrected")  # writes the start script corrected.sh
     drill.keep_up("service")
-    drill.write("poison", "")
+    drill.write("poison", "")  # the next order gets the #
     await drill.alert("StreamweaveRestarting", outlasts_drill=True)
     return drill.with_parameters(
         rehearse_command=drill.in_folder(f"streamweave-lab checkpoints rehearse checkpoints {corrected}"),
@@ -133,13 +134,14 @@ async def commands_cannot_reach_the_run() -> FireDrill:
     await drill.start()
     drill.incident.token_file = drill.write("my-token", (drill.folder / "token").read_text())
     drill.write("token", secrets.token_urlsafe())
-    # Wait for a scrape from well after the change of the token, with no alert at that time.
+    # Wait until Prometheus has a scrape from 3 s after the change of the token, and no alert exists.
     later = (drill.folder / "token").stat().st_mtime + 3
     await drill.series(f"streamweave_ready == 1 and timestamp(streamweave_ready) > {later} unless on () ALERTS")
     print("Prometheus still reaches the service, and no alert fires.")
     return drill.with_parameters(token_command=drill.in_folder("cp token my-token"))
 
 
+# A port is an input or output of a node. Beyond the limit, the metrics combine ("fold") nodes into one.
 async def metrics_are_folded() -> FireDrill:
     """The service is restarted with a limit of 2 ports in its environment.
 
@@ -152,6 +154,7 @@ async def metrics_are_folded() -> FireDrill:
     await drill.do(drill.command("restart"))
     await drill.alert("StreamweaveMetricsFolded")
     return drill.with_parameters(
+        # The runbook replaces {ports} by the new limit.
         set_command=drill.in_folder("echo export STREAMWEAVE_METRICS_PORTS={ports} > service.env"),
         restart_command=drill.command("restart"),
     )

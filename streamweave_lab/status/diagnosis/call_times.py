@@ -26,10 +26,10 @@ class CallTimes:
         """Pairs of items and seconds, the oldest first. Replaced as a whole, because other threads read it."""
 
     def note(self, items: int, seconds: float) -> None:
-        """Add a call. Of many with the same size only the last are kept, because only different sizes tell anything."""
+        """Add a call. Calls of one size must not push out all others, because only different sizes tell anything."""
         calls = self._calls
         if len(calls) >= _MIN_CALLS and calls[-1][0] == calls[-2][0] == items:  # the third in a row of this size
-            self._calls = (*calls[:-2], calls[-1], (items, seconds))
+            self._calls = (*calls[:-2], calls[-1], (items, seconds))  # drop the oldest of the three
         else:
             self._calls = (*calls[1 - _MAX_CALLS :], (items, seconds))  # the last `_MAX_CALLS` calls
 
@@ -45,8 +45,8 @@ class CallTimes:
         size_range: int = max(sizes) - min(sizes)
         if size_range == 0:
             return inf
-        # Be pessimistic about both terms: the fixed cost is the whole longest call, and all the difference between the
-        # calls is caused by their sizes.
+        # The result is fixed cost / batch + cost per item. Be pessimistic about both: take the whole longest call as
+        # the fixed cost, and blame all the difference between the calls on their sizes.
         longest: float = max(durations)
         shortest: float = (1 - _NOISE) * min(durations)
         return longest / batch + (longest - shortest) / size_range

@@ -27,6 +27,7 @@ _LIBRARY_PACKAGES = frozenset({"streamweave_lab", "duckdb", "pandas", "polars", 
 """A warning skips the stack frames of these packages, so that it points at the user's own line."""
 
 _FAILURE = ("", "failed")
+"""Stands for the failure of the run among the (place, cause) pairs of losses."""
 
 
 class Trouble:
@@ -46,7 +47,7 @@ class Trouble:
             run.on_end(self._read_outcome)
 
     def sentences(self) -> dict[str, str]:
-        """Return the sentences "failure" and "losses"; each only if there is something to say. From any thread."""
+        """Return a sentence under the key "failure" and one under "losses", where they apply. Thread-safe."""
         failure, losses = self._read_outcome()
         texts = {}
         if failure:
@@ -84,11 +85,13 @@ class Trouble:
             losses = self._read_losses(run)
             if run.failure is not None:
                 failure = failure_text(run.status())
-                if not advice_of(losses):  # only items in flight were dropped, as in every failure
+                # Losses without advice are items that were in flight. Every failure drops those, so do not list them.
+                if not advice_of(losses):
                     losses = ()
             self._outcome = failure, losses
         _, losses = self._outcome
-        if run._has_warned and advice_of(losses):  # `run_to_end()` or `run.done()` has warned of these already
+        # The run's own `run_to_end()` or `done()` may have warned of losses that have advice. Do not repeat that.
+        if run._has_warned and advice_of(losses):
             self._warned_of |= {(loss.place, loss.cause) for loss in losses}
         return self._outcome
 
@@ -97,7 +100,7 @@ _TROUBLES: WeakKeyDictionary[Any, Trouble] = WeakKeyDictionary()
 
 
 def trouble_of(run: Any, read_losses: ReadLosses = lambda run: run.status().losses) -> Trouble:
-    """Return the Trouble of a run, the same one each time. `read_losses` must not hold the run."""
+    """Return the Trouble of a run, the same one each time. `read_losses` must not keep the run alive."""
     if run not in _TROUBLES:
         _TROUBLES[run] = Trouble(run, read_losses)
     return _TROUBLES[run]

@@ -30,7 +30,7 @@ from streamweave_lab.status.progress import percent_done, progress_of, progress_
 from streamweave_lab.status.shards.problems import shard_troubles
 
 UNLIMITED = 10_000
-"""The height of a frame that is not for a screen."""
+"""Stands for "no limit" as a number of lines or entries, for output that need not fit on a screen."""
 LABEL_WIDTH = 11
 """The width of the labels in the header."""
 MAX_ENTRIES = 3
@@ -41,7 +41,10 @@ CAUSE_STYLE = "bold yellow"
 
 
 def header(status: Status, width: int, max_lines: int = 1) -> list[Text]:
-    """Return the lines of the header, with a blank one at the end. A long entry takes up to `max_lines` lines."""
+    """Return the lines of the header, with a blank one at the end.
+
+    A long entry takes up to `max_lines` lines. If that is `UNLIMITED`, all servers and guarantees are listed too.
+    """
     lines = [
         _headline(status),
         *_readiness_lines(status),
@@ -70,7 +73,7 @@ def _headline(status: Status) -> Text:
         line.append(f" · configuration {status.config.version}")
     if status.loop.lag_seconds > _NOTABLE_LOOP_LAG_SECONDS:
         line.append(f" · event loop {duration(status.loop.lag_seconds)} late", "yellow")
-    if status.stale_seconds is not None:
+    if status.stale_seconds is not None:  # the run does not answer, so this Status is old
         line.append(f" · no answer for {duration(status.stale_seconds)}", "bold red")
     return line
 
@@ -97,7 +100,7 @@ def _diagnosis_lines(status: Status) -> list[Text]:
     if status.bottleneck:
         lines.append(_labelled("bottleneck", printable_line(status.bottleneck), CAUSE_STYLE))
     lines += [_labelled("lag", printable_line(text), CAUSE_STYLE) for text in lag_findings(status)[:MAX_ENTRIES]]
-    if status.standstill:
+    if status.standstill:  # the event time of a source does not advance
         lines.append(_labelled("standstill", printable_line(status.standstill.sentence), CAUSE_STYLE))
     standstill_names_split = status.standstill and status.standstill.split
     if status.frontier_split and not standstill_names_split:  # the split that holds the frontier back
@@ -158,7 +161,7 @@ def _shard_lines(status: Status) -> list[Text]:
     """Count shards and workers, and say what is wrong with them."""
     if not status.shards:
         return []
-    troubles = [_labelled("", text, "red") for _, text, _ in shard_troubles(status)]
+    troubles = [_labelled("", text, "red") for _kind, text, _facts in shard_troubles(status)]
     return [_labelled("shards", shards_text(status)), *troubles]
 
 

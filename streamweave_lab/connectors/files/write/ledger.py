@@ -1,8 +1,9 @@
 """Ledger: hidden notes on where a file sink has put its rows, so that a rollback to a savepoint can remove them.
 
-A *writer* is the name of a sink in one run, or on one shard of it. Each note is the file `<writer>.<number>.note` in
-the hidden folder `.<file name>.commits/ledger-1`. The sink gives it its meaning: for JSON lines the number is that of a
-line and the note says where the line is; for the other formats an empty note stands for the output file of that number.
+A savepoint is a named, older state of the graph. A *writer* names a sink in one run, or in one parallel copy (shard) of
+the graph. Each note is the file `<writer>.<number>.note` in the hidden folder `.<file name>.commits/ledger-1`. What a
+note means depends on the sink. For JSON lines, the number is that of a line, and the note says where the line is. For
+the other formats, an empty note stands for the output file of that number.
 
 A note is on the disk before the rows that it describes. So a crash may leave a note without rows, but no rows without
 their note. Nothing is locked: a worker that was thought dead and wakes up can only write the same note again.
@@ -20,11 +21,14 @@ from streamweave_lab.connectors.files.write.growing_file import replace_durably
 from streamweave_lab.state.system_files import patiently, sync_folder
 
 _MAX_NOTES = 1_000
-"""How many notes stay while the graph has no savepoint."""
+"""How many of the newest notes stay when old ones are deleted."""
 
 
 class Ledger:
-    """The notes of all writers of the output at `path`. Old ones are deleted, unless `keeps_all` returns True."""
+    """The notes of all writers of the output at `path`.
+
+    Old notes are deleted, unless `keeps_all` returns True, as it does while the graph has a savepoint.
+    """
 
     def __init__(self, path: Path, keeps_all: Callable[[], bool] = lambda: False) -> None:
         self._folder = path.with_name(f".{path.name}.commits") / "ledger-1"

@@ -22,14 +22,17 @@ Values = Callable[..., list[Any]]
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _TICK_BY_UNIT = {"s": timedelta(seconds=1), "ms": timedelta(milliseconds=1), "us": timedelta(microseconds=1)}
 _MAX_TICKS = {unit: timedelta(days=4_000_000) // tick for unit, tick in _TICK_BY_UNIT.items()}
-"""More than any datetime needs. Far beyond this, NumPy gives a number or None in the place of a timedelta."""
+"""The largest raw timestamp, by unit, that NumPy may convert. It is more than any datetime needs.
+
+Far beyond it, NumPy would silently give a number or None in the place of a timedelta.
+"""
 _MAX_WITHOUT_NUMPY = 32
 """Up to this many timestamps are converted more quickly without NumPy."""
 
 
 def values_for(field: Any) -> Values:
     """Return the function that gives the values of a column."""
-    if frequency := period_frequency(field):
+    if frequency := period_frequency(field):  # a column of pandas Periods, such as months
         return partial(period_texts, frequency)
     if pa.types.is_timestamp(field.type):
         return _timestamps
@@ -60,7 +63,7 @@ def int96_values(values: Values, in_microseconds: Any, in_nanoseconds: Any) -> l
 
 
 def int96_has_nanoseconds(in_microseconds: Any, in_nanoseconds: Any) -> bool:
-    """Return whether the first of the two readings of INT96 times has lost something."""
+    """Return whether any INT96 time has nanoseconds, which the reading in microseconds has lost."""
     return not all(
         micro.cast(nano.type, safe=False).equals(nano) for micro, nano in _int96_pairs(in_microseconds, in_nanoseconds)
     )
@@ -86,14 +89,14 @@ def _timestamps(column: Any) -> list[Any]:
     """Convert a column of timestamps as pyarrow does, but several times as fast."""
     kind = column.type
     if kind.unit == "ns":
-        with suppress(pa.ArrowInvalid):  # only times that do have nanoseconds need pandas
+        with suppress(pa.ArrowInvalid):  # the cast fails if a time has nanoseconds; only then is pandas needed
             return _timestamps(column.cast(pa.timestamp("us", kind.tz)))
         return _by_pyarrow(column)
     if kind.tz in (None, "UTC"):
         zone = None if kind.tz is None else pa.lib.string_to_tzinfo(kind.tz)  # `as_py` would import pandas
         epoch = _EPOCH.replace(tzinfo=zone)
         return [None if each is None else epoch + each for each in _since_epoch(column)]
-    zone = pa.scalar(0, kind).as_py().tzinfo
+    zone = pa.scalar(0, kind).as_py().tzinfo  # the zone as pyarrow would give it
     return [None if each is None else (_EPOCH + each).astimezone(zone) for each in _since_epoch(column)]
 
 
@@ -104,6 +107,7 @@ def _since_epoch(column: Any) -> list[timedelta | None]:
         with suppress(ImportError):
             import numpy as np
 
+            # Buffer 0 of an Arrow array marks the nulls, and buffer 1 has the values, of 8 bytes each.
             ticks = np.frombuffer(column.buffers()[1], np.int64, count=len(column), offset=8 * column.offset)
             if -_MAX_TICKS[unit] < ticks.min() and ticks.max() < _MAX_TICKS[unit]:
                 spans: list[timedelta | None] = ticks.view(f"timedelta64[{unit}]").tolist()
@@ -112,6 +116,7 @@ def _since_epoch(column: Any) -> list[timedelta | None]:
 
 
 def _with_times_of_day(column: Any) -> list[Any]:
+    """Convert a column that has times of day, after raising an error for any that pyarrow would change."""
     for leaf in leaves(column):
         if pa.types.is_time(leaf.type):
             leaf.validate(full=True)  # pyarrow would turn 24:00 into 00:00
@@ -123,7 +128,7 @@ def leaves(column: Any) -> Iterator[Any]:
     """Yield the flat arrays inside a column of lists, maps or structs; or the column itself if it is flat."""
     kind = column.type
     if pa.types.is_map(kind):
-        column = column.view(pa.list_(kind.field(0)))
+        column = column.view(pa.list_(kind.field(0)))  # a map is a list of (key, value) structs
     if pa.types.is_struct(kind):
         for each in column.flatten():
             yield from leaves(each)

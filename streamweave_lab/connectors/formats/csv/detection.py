@@ -24,6 +24,7 @@ _NEXT_FIELD = re.compile(r"[;\t]|,[^\d ]")
 _MAX_LINES = 100
 """How many lines each dialect is tried on."""
 _TITLE_LINES = 10
+"""Within how many lines the empty line between a title and its table must come."""
 _LONG_SAMPLE_CHARACTERS = 16 * 1024
 """Lines with more characters than this may be only the beginning of a file, even if they are few."""
 
@@ -48,7 +49,7 @@ def detect_dialect(
 ) -> Dialect:
     """Return the dialect of some lines. `given` has the fields of Dialect that the user chose.
 
-    `titles` says that the table may begin later than the lines; `width` is the number of columns, if it is known;
+    `titles` says that title lines may precede the table; `width` is the number of columns, if it is known;
     `names` are those that the header is expected to have. Raises: ValueError if two delimiters fit equally well.
     """
     lines = lines[:_MAX_LINES]
@@ -58,10 +59,12 @@ def detect_dialect(
     delimiters = [
         delimiter for delimiter in _DELIMITERS if delimiter in text and delimiter not in (default.quote, default.escape)
     ]
+    # Whether the whole first line is one expected column name.
     is_one_name = simplified(lines[0]) in wanted and not any(delimiter in lines[0] for delimiter in delimiters)
     if "delimiter" in given or width == 1:
         return _best_quoting(lines, default, given).dialect
     trials = [_best_quoting(lines, default._replace(delimiter=delimiter), given) for delimiter in delimiters]
+    # A delimiter must split the first row, or else a table that follows the titles.
     trials = [
         each for each in trials if each.score and (len(each.rows[0]) > 1 or (titles and _has_table_below_titles(each)))
     ]
@@ -81,7 +84,10 @@ def detect_dialect(
 
 
 def _table_below_prose(lines: list[str], default: Dialect, given: Mapping[str, Any]) -> _Trial | None:
-    """Return an even table that an empty line sets apart from prose, whose commas would outvote its delimiter."""
+    """Return the trial of a table with ";" or tabs that follows prose and an empty line; None if there is none.
+
+    The commas of the prose would otherwise win over the table's delimiter. All rows must have the same width.
+    """
     empty_line = next((index for index, line in enumerate(lines[:_TITLE_LINES]) if not line.strip()), 0)
     title = "".join(lines[:empty_line])
     table = lines[empty_line + 1 :]
@@ -92,6 +98,7 @@ def _table_below_prose(lines: list[str], default: Dialect, given: Mapping[str, A
             continue
         trial = _best_quoting(table, default._replace(delimiter=delimiter), given)
         is_even = trial.score == 1 and len(trial.rows) > 1
+        # If commas split the table evenly too, they win, unless they are decimal commas.
         if is_even and (_has_decimal_commas(trial) or _try_dialect(table, default).score < 1):
             return trial
     return None
@@ -101,7 +108,8 @@ def _best_delimiter(trials: list[_Trial], wanted: set[str]) -> _Trial:
     """Return the trial that covers the most lines. Raises: ValueError if a tie cannot be broken."""
     best = max(each.cover for each in trials)
     tied = [each for each in trials if each.cover == best]
-    # A title with a comma must not let the decimal commas below it win over the real delimiter.
+    # Decimal commas, helped by a comma in a title, can cover more lines than the real delimiter. So another delimiter
+    # wins with a lower cover, if it leaves commas only inside numbers.
     nearly_best = [each for each in trials if each.dialect.delimiter != "," and each.cover >= 0.7 * best]
     if with_decimals := list(filter(_has_decimal_commas, nearly_best)):
         # The comma stays in the race only if it also divides the header into names.
@@ -112,7 +120,7 @@ def _best_delimiter(trials: list[_Trial], wanted: set[str]) -> _Trial:
         lambda each: _has_header(each, wanted),
         # The wrong delimiter cuts quoted fields in two.
         lambda each: not any(cell.count('"') % 2 for row in each.rows for cell in row),
-        # A bar often separates the entries of a list inside one field.
+        # A bar often separates a list inside one field, so it must give as many numbers and dates as any other.
         lambda each: each.dialect.delimiter != "|" or _count_values(each) == max(map(_count_values, trials)),
     ]
     for is_favoured in tie_breakers:
@@ -125,9 +133,9 @@ def _best_delimiter(trials: list[_Trial], wanted: set[str]) -> _Trial:
 
 
 def suits(lines: list[str], dialect: Dialect) -> bool:
-    """Return whether the escape that another file has shown can be assumed for these lines too.
+    """Return whether the escape character of `dialect`, which was detected in another file, suits these lines too.
 
-    It can if it stands only before itself or a delimiter, and no quote is escaped by doubling it.
+    It does if it stands only before itself or a delimiter, and no quote is escaped by doubling it.
     """
     escape = dialect.escape
     text = "\n".join(lines[:_MAX_LINES])
@@ -136,7 +144,7 @@ def suits(lines: list[str], dialect: Dialect) -> bool:
 
 
 def is_spaced(lines: list[str], delimiter: str) -> bool:
-    """Return whether a space follows every delimiter that no quote follows, as in "a, b, c"."""
+    """Return whether a space follows every delimiter, as in "a, b, c". A delimiter just before a quote is ignored."""
     outside_quotes = "\n".join(lines[:_MAX_LINES]).split('"')[::2]
     text = '"'.join(outside_quotes)
     return 0 < text.count(delimiter + " ") == text.count(delimiter) - text.count(delimiter + '"')
@@ -155,7 +163,7 @@ def _has_header(trial: _Trial, wanted: set[str]) -> bool:
 
 def _count_values(trial: _Trial) -> int:
     """Return how many numbers and dates the last row has."""
-    # Anything may follow the minutes of a date, also the real delimiter and the next field.
+    # `kind_of` accepts any text after the minutes of a date, so exclude cells that have swallowed the next field.
     return sum(kind_of(cell) in ("number", "date") and not _NEXT_FIELD.search(cell) for cell in trial.rows[-1])
 
 
@@ -166,15 +174,20 @@ def _divides_names(trial: _Trial) -> bool:
 
 
 def _has_decimal_commas(trial: _Trial) -> bool:
-    """Return whether the rows have a header of words, and commas only in numbers."""
+    """Return whether the rows below the header have commas, and all of them are inside numbers, as in "1,5"."""
     head, *rows = [row for row in trial.rows if len(row) == trial.width]
     cells = [cell for row in rows for cell in row if "," in cell]
+    # Below titles, the first row of full width counts as a header only if it has no comma.
     has_header = len(trial.rows[0]) == trial.width or not any("," in cell for cell in head)
     return has_header and bool(cells) and all(map(is_number, cells))
 
 
 def _best_quoting(lines: list[str], dialect: Dialect, given: Mapping[str, Any]) -> _Trial:
-    """Try the unusual ways of quoting. One is taken if it reads more rows, or as many and frees cells of quotes."""
+    """Return the trial of `dialect`, or of a variant with unusual quoting if that fits better.
+
+    A variant fits better if it has a higher score, or the same score and leaves no quotes around cells. Single quotes
+    are taken at once if they enclose every cell of the first row.
+    """
     best = _try_dialect(lines, dialect)
     text = "\n".join(lines)
     # Each entry has an option of Dialect, its unusual value, and a text that the lines must have for it to matter.
@@ -184,8 +197,8 @@ def _best_quoting(lines: list[str], dialect: Dialect, given: Mapping[str, Any]) 
         ("quote", "'", "'"),  # 'a','b'
     ]
     for option, value, sign in changes:
-        is_taken = value in (dialect.delimiter, dialect.quote, dialect.escape)
-        if option in given or sign not in text or is_taken or not best.rows:
+        has_other_role = value in (dialect.delimiter, dialect.quote, dialect.escape)
+        if option in given or sign not in text or has_other_role or not best.rows:
             continue
         changed = best.dialect._replace(**{option: value})
         if option == "quote" and all(_is_wrapped(cell, "'") for cell in best.rows[0]):
@@ -208,8 +221,9 @@ def _is_wrapped(cell: str, quote: str) -> bool:
 
 
 def _try_dialect(lines: list[str], dialect: Dialect) -> _Trial:
+    """Split the lines with a dialect, skip empty rows, and measure how evenly the others split."""
     splitter = CSVRecords(dialect)
-    records = [record for record in splitter.feed(lines, 1) if record.problem or any(record.fields)]
+    records = [record for record in splitter.feed(lines, first=1) if record.problem or any(record.fields)]
     open_records = splitter.so_far()  # none, or the one whose quote is still open after the last line
     rows = [record.fields for record in records]
     widths = Counter(len(row) for row in rows if len(row) > 1)
@@ -220,7 +234,7 @@ def _try_dialect(lines: list[str], dialect: Dialect) -> _Trial:
         if may_be_cut_off:  # the quote may close later in the file, so assume that the record fits
             rows.append([""] * width)
             fitting += open_records
-        else:
+        else:  # the quote never closes, so count a row that does not fit
             rows.append([])
     score = count / max(1, len(rows))
     cover = _lines_in(fitting) / max(1, _lines_in(records + open_records))

@@ -8,6 +8,10 @@ Outside a cluster, `PostgresUndoable` calls `transaction`, `prepare` and `insert
 graph in a cluster, calls the base's `write` after each checkpoint. That stores the rows and their count in one
 transaction, so a crash leaves both or neither. A `Journal` also records the rows of each *writer* (the sink in one run
 or shard), so that a rollback to a savepoint can delete them.
+
+From the base come `sink` (the user's settings), `where` (the table, for messages), and `types`: the SQL type of each
+column, or "" if it is not known yet. `types` is None until the columns are known. The *bookkeeping* tables are the
+sink's own: `COMMITS` counts the rows of each writer, and `REPLACED` notes that mode="replace" has emptied a table.
 """
 # ruff: noqa: S608 - every name in a statement is a constant or quoted, and every value escaped
 
@@ -61,7 +65,7 @@ class PostgresDestination(TableDestination[Statements]):
     """
 
     target: Target
-    """The table, as the open transaction has found it."""
+    """The table, as the open transaction has found it. Its `oid` is None if it does not exist."""
 
     def __init__(self, sink: TableSink, session: Session, *, may_go_back: bool = False) -> None:
         name_without_schema = sink.table.split(".", 1)[-1]
@@ -69,7 +73,7 @@ class PostgresDestination(TableDestination[Statements]):
         self._may_journal: bool | None = None
         """Whether the role has the rights for a journal, which shards can do without; None until that is checked."""
         self._journaled_writes = 0
-        self._session = copy(session)
+        self._session = copy(session)  # a copy has a connection of its own
         self._last_checked: tuple[Target, tuple[str, ...]] | None = None
         """The table and the columns that were last found to fit; None before the first `prepare`."""
         self._commits_table = ""
@@ -91,12 +95,12 @@ class PostgresDestination(TableDestination[Statements]):
         return list(row) if len(row) == 2 else row
 
     def rows(self, items: list[Any]) -> list[Row] | None:
-        """Return the rows of a batch of plain dicts, unless the types of new columns are still to be learned."""
+        """Return the rows of a batch of plain dicts; None if each item must go through `row`, as to learn types."""
         rows = None if self._is_learning(self.types or {}) else super().rows(items)
         return list(map(list, rows)) if rows and len(rows[0]) == 2 else rows
 
     def item(self, row: Row) -> Any:
-        """Return the values by column."""
+        """Return a row as a dict by column, to report it if the database refuses it."""
         return json.loads(row[1]) if _is_old_format(row) else super().item([*map(cells.shown, row)])
 
     def check(self) -> None:
@@ -143,7 +147,7 @@ class PostgresDestination(TableDestination[Statements]):
     def prepare(self, db: Statements, types: Mapping[str, str]) -> Callable[[int, list[Row]], int]:
         """Create the table unless it exists, and return a function that writes rows and counts those that it stored.
 
-        `types` has the SQL type of each column, or "" if that is not known.
+        That function takes the number of the first row, and the rows. `types` has the SQL type of each column, or "".
         """
         names = tuple(types)
         untyped = [name for name, sql_type in types.items() if not sql_type]
@@ -179,14 +183,15 @@ class PostgresDestination(TableDestination[Statements]):
             rights = _RIGHTS_TO_CHANGE
         else:  # all columns belong to the key, so a repeated row changes nothing
             rights = "SELECT, INSERT"
+        # `columns_suffice`: the rights may be granted on columns instead of on the whole table.
         needs.add_table(rights, columns_suffice=True)
         if is_new and sink.mode == "new":
-            needs.add_table("SELECT", columns_suffice=True)
+            needs.add_table("SELECT", columns_suffice=True)  # to see whether the table is empty
         if is_new and sink.mode == "replace":
             needs.add_table("DELETE")
             needs.add_bookkeeping(REPLACED, _RIGHTS_TO_CHANGE, must_exist=False)
         if self.types is not None:
-            needs.add_sequences(list(self.types))
+            needs.add_sequences(list(self.types))  # other columns may take their defaults from sequences
         elif is_new and sink.mode == "replace":  # the items may lack any column, and by then the rows are gone
             needs.add_sequences(sink.key)
         return needs
@@ -222,11 +227,13 @@ class PostgresDestination(TableDestination[Statements]):
         return self.target.oid is not None and bool(db.execute(query).fetchone()[0])
 
     def _delete_rows(self, db: Statements) -> bool:
+        """Delete all rows of the table, if it exists. Return whether there were any."""
         return self.target.oid is not None and db.raw.execute(f"DELETE FROM {self.target.sql}".encode()).rowcount > 0
 
     # --- Rows ---
 
     def _cell(self, value: Any) -> Any:
+        """Return the cell for a value that is not None, a number or a text."""
         self._needs_column_types = True
         return cells.to_cell(value)
 
@@ -235,6 +242,7 @@ class PostgresDestination(TableDestination[Statements]):
         return self._last_checked is None and not all(types.values())
 
     def _types_after(self, types: dict[str, str], values: Sequence[Any]) -> dict[str, str]:
+        """Return `types`, with the unknown ones learned from the `values` of one more row."""
         if not self._is_learning(types):
             return types
         return {name: kind or cells.type_of(value) for (name, kind), value in zip(types.items(), values, strict=True)}
@@ -247,7 +255,7 @@ class PostgresDestination(TableDestination[Statements]):
         key = self.sink.key
         zone = db.raw.info.timezone  # `raw` is psycopg's connection
         rows = fitted(rows, types)  # such as 3.0 to 3 for a column of integers
-        kinds = list(map(cells.kind_of, types))
+        kinds = list(map(cells.kind_of, types))  # these decide how a cell is written as text
         self._warn_of_losses(rows, names, types, zone)
         chunks = (rows[start : start + _ROWS_AT_ONCE] for start in range(0, len(rows), _ROWS_AT_ONCE))
         texts = (cells.copy_text(chunk, kinds, zone) for chunk in chunks)
@@ -280,15 +288,18 @@ class PostgresDestination(TableDestination[Statements]):
                 self.warn(f"the column {name!r} of {self.where} {loss}", "sink.values_changed")
 
     def _is_refusal(self, error: Exception) -> bool:
+        """Return whether a single row is to blame for an error, so that the other rows can still be written."""
         if not isinstance(error, psycopg.Error):
             return isinstance(error, ValueError | OverflowError)
-        # Row security has the SQLSTATE of a missing right, and its message may be translated.
+        # A row that violates row-level security is recognised by the server's function that raised the error. Its
+        # SQLSTATE is that of any missing right, and its message may be translated.
         return (error.sqlstate or "").startswith(_REFUSALS) or error.diag.source_function == "ExecWithCheckOptions"
 
     # --- Writing on a shard, and rolling back ---
 
     @contextmanager
     def _transaction(self) -> Iterator[Statements]:
+        """Return the transaction for the base's `write` and for a rollback."""
         with self.transaction() as db:
             # If this worker hangs, the server frees its locks after this time. That would not end a COPY, so use none.
             db.execute("SET LOCAL idle_in_transaction_session_timeout = '5s'")
@@ -301,10 +312,10 @@ class PostgresDestination(TableDestination[Statements]):
         if not self._has_journal(db):
             return self.insert(db, insert, pending, since)
         journal = Journal(self.target, pending.writer)
-        journal.enter(db, max(since, pending.first))
+        journal.enter(db, max(since, pending.first))  # registers the writer, with the number of its first row
         self._journaled_writes += 1
         if self._journaled_writes % _WRITES_BETWEEN_CLEANUPS == 0:
-            journal.forget_old_writes(db, self.sink._has_savepoints)
+            journal.forget_old_writes(db, self.sink._has_savepoints)  # a savepoint may still need them
 
         def insert_and_note(first: int, rows: list[Row]) -> None:
             stored = insert(first, rows)
@@ -324,23 +335,26 @@ class PostgresDestination(TableDestination[Statements]):
         return self._may_journal
 
     def _lock_journal(self, db: Statements) -> list[str]:
+        """Wait for other shards that are rolling this table back. Return the writers that the journal knows."""
         db.execute("SELECT pg_advisory_xact_lock(hashtext(?))", (f"streamweave_lab back {self.target.sql}",))
         return Journal(self.target, writer="").writers(db) if self._has_journal(db) else []
 
     def _remove_rows(self, db: Statements, writer: str, since: int) -> TakenBack:
+        """Delete a writer's rows from the number `since` on. Return how many, and the reasons why others stay."""
         if not self._has_journal(db):
             return TakenBack(0, [f"the role lacks the rights to delete from {self.where} and to keep a journal"])
         journal = Journal(self.target, writer)
         knows_all_rows = journal.stop_writer(db, since)
         kept = [] if knows_all_rows else [f"the journal of {self.where} does not know them all"]
-        later = journal.go_back(db, self.target, since, keep=False)
+        later = journal.go_back(db, self.target, since, keep=False)  # deletes the rows, and returns their counts
         if left := later.sent - later.deleted:
             kept.append(f"other programs, a view or a trigger have changed or taken {left} of them in {self.where}")
         return TakenBack(later.deleted, kept)
 
     def _commits_of(self, db: Statements, writer: str) -> str:
         """Return the name in SQL of the table that counts the rows of `writer`, and create it if need be."""
-        # An earlier release kept it in the first schema of the search path. A writer that has begun there stays there.
+        # It belongs in the schema of the user's table (`beside`). An earlier release kept it in the first schema of the
+        # search path, where the bare name finds it. A writer that has begun there stays there.
         if not self._commits_table:
             (oid,) = db.execute("SELECT to_regclass(?)::oid::bigint", (COMMITS,)).fetchone()
             query = f"SELECT FROM {COMMITS} WHERE writer = ?"
@@ -351,6 +365,10 @@ class PostgresDestination(TableDestination[Statements]):
         return self._commits_table
 
     def _bookkeeping(self, db: Statements, table: str, *, make: bool = False, rights: str = "SELECT, UPDATE") -> str:
+        """Return the name in SQL of a bookkeeping table, or "" if it is missing or the role lacks the `rights`.
+
+        With `make`, create it first if the role may.
+        """
         if make and may_in_schema(db, self.target, "CREATE"):
             self.target.create_bookkeeping(db, {table: BOOKKEEPING[table]})
         oid = self.target.oid_beside(db, table)

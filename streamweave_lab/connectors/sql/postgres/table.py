@@ -79,24 +79,28 @@ class PostgresTable(DestinationSink):
         super().__init__(name)
         with needing("PostgresTable", "postgres"):
             from streamweave_lab.state.stores.postgres.session import Session
-        self._session = Session(url, patient=False)
+        self._session = Session(url, patient=False)  # a call fails soon if the server is away or locked
         self.table = table
-        self.columns = None if columns is None else with_types(columns)
+        self.columns = None if columns is None else with_types(columns)  # SQL types by name; "" for none
         self.key = key_columns(key)
         self.mode = mode or ("append" if self.key else "new")
         check_table(self, self.columns, self.key, self.mode)
 
     def destination(self) -> Destination:
-        """Return the table, without connecting."""
+        """Return the object that writes to the table. It does not connect yet."""
         return self._make_destination()
 
     def _make_destination(self) -> PostgresDestination:
         from streamweave_lab.connectors.sql.postgres.destination import PostgresDestination  # needs the extra
 
+        # `may_go_back`: the run's checkpoints outlast it, so its rows may be rolled back one day.
         return PostgresDestination(self, self._session, may_go_back=may_go_back(self))
 
     def _check_before_replacing(self) -> None:
-        """Raise StateError before a running graph is ended for this one, if `mode` would refuse that graph's rows."""
+        """Raise StateError if `mode` is "new" and the table has rows.
+
+        This is called before a running graph is ended to make way for the graph of this sink.
+        """
         if self.mode == "new":
             with closing(self._make_destination()) as destination, destination.transaction() as db:
                 destination.check_mode(db)
@@ -110,7 +114,7 @@ class PostgresTable(DestinationSink):
         return self.mode == "append" and not self.key
 
     def _undoable(self, destination: PostgresDestination) -> Undoable:
-        """Return the writer that is used outside a cluster."""
+        """Return the object that writes outside a cluster. `new_writer` names it, so that it can find its own rows."""
         from streamweave_lab.connectors.sql.postgres.undoable import PostgresUndoable  # needs the extra
 
         can_resume = self._link is None or self._link.has_store  # `_link` describes the sink's run, if it has one

@@ -6,6 +6,10 @@ their count in one transaction, so a crash leaves both or neither. Outside a clu
 connection, and passes it to `prepare` and `insert`.
 
 A `Journal` records the row ids of each *writer* (the sink in one run or shard), so that a rollback can delete them.
+The *bookkeeping* tables are the sink's own, such as `COMMITS`, which counts the rows of each writer.
+
+From the base come `sink` (the user's settings), `where` (the table, for messages), and `types`: the SQL type of each
+column, or None until the columns are known.
 """
 
 from __future__ import annotations
@@ -74,6 +78,7 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
         """Create the table unless it exists. Return a function that inserts rows. Raises: StateError for a misfit."""
         with self._reporting_misfit():
             create_table(db, self.sink.table, types, self.sink.key)
+            # The text of the INSERT statement before and after its list of rows.
             before_rows, after_rows = insert_statement(db, self.sink.table, types, self.sink.key)
         allowed_rows = db.getlimit(sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER) // len(types)
         max_rows = max(1, min(_ROWS_IN_A_STATEMENT, allowed_rows))
@@ -105,7 +110,7 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
         if not takes_triggers(db, self.sink.table):  # the journal needs a trigger
             return self.insert(db, insert, pending, since)
         journal = Journal(db, self.sink.table)
-        journal.keeps_all = self.sink._has_savepoints
+        journal.keeps_all = self.sink._has_savepoints  # a savepoint of the graph may need old entries
         with journal.recording(pending.writer, max(since, pending.first), pending.end):
             return self.insert(db, insert, pending, since)
 
@@ -114,10 +119,12 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
         return Journal(db, self.sink.table).writers()
 
     def _remove_rows(self, db: sqlite3.Connection, writer: str, since: int) -> TakenBack:
-        rows, are_all = Journal(db, self.sink.table).take_back(writer, since)
-        return TakenBack(rows, [] if are_all else [f"the journal of {self.where} does not know them all"])
+        """Delete a writer's rows from the number `since` on. Return how many, and the reasons why others stay."""
+        removed, knows_all_rows = Journal(db, self.sink.table).take_back(writer, since)
+        return TakenBack(removed, [] if knows_all_rows else [f"the journal of {self.where} does not know them all"])
 
     def _cell(self, value: Any) -> Any:
+        """Return what SQLite stores for a value that is not None, a number or a text."""
         if type(value) is bytes:
             return value
         value = to_jsonable(value)
@@ -127,7 +134,7 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
         return isinstance(error, _ROW_ERRORS)
 
     def _undo_part(self, db: sqlite3.Connection) -> None:
-        """Undo the SQL savepoint that the base has made for some rows, unless SQLite has ended the transaction."""
+        """Undo a failed insert, which the base runs in the SQL savepoint `part`, unless the transaction has ended."""
         if db.in_transaction:
             db.execute("ROLLBACK TO part")
             db.execute("RELEASE part")
@@ -153,6 +160,7 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
         return has_rows(db, self.sink.table)
 
     def _delete_rows(self, db: sqlite3.Connection) -> bool:
+        """Delete all rows of the table. Return whether there were any."""
         if had_rows := self._has_rows(db):
             Journal(db, self.sink.table).delete_all_rows()
         return had_rows
@@ -161,7 +169,7 @@ class SQLiteDestination(TableDestination[sqlite3.Connection]):
 def _insert(
     db: sqlite3.Connection, statement_for: Callable[[int], str], max_rows: int, _first_number: int, rows: list[Row]
 ) -> None:
-    """Write many rows with each statement, because each hands the GIL to a busy event loop for milliseconds."""
+    """Insert rows with few statements. Each releases the GIL, and a busy event loop then keeps it for milliseconds."""
     if len(rows) == 1:
         db.execute(statement_for(1), rows[0])
         return

@@ -28,7 +28,7 @@ _last_to_begin: WeakValueDictionary[tuple[int, int, int], Transactions] = WeakVa
 
 
 class Transactions:
-    """An open database, with the journal of one of its tables. Nothing waits for a lock: it raises SQLite's error.
+    """An open database, with the journal of one of its tables. If the database is locked, a call raises at once.
 
     `sink` names the sink in errors.
     """
@@ -43,7 +43,7 @@ class Transactions:
         self.inode = stat.st_ino
         self.journal = Journal(self.db, table)
         self.every_batch = every_batch
-        """May be set to True at any time, to let others write to the file between two snapshots."""
+        """Whether each batch is committed at once. Set it at any time, to let others write between two snapshots."""
         self.commit_pending = False
         """Whether the open transaction belongs to a snapshot, and must be committed before more rows are written."""
         self._waits_for_disk = not every_batch
@@ -87,7 +87,7 @@ class Transactions:
             holder.make_durable()
             holder.end_batch()
         if self.every_batch and self._waits_for_disk:
-            self.db.execute("PRAGMA synchronous = NORMAL")
+            self.db.execute("PRAGMA synchronous = NORMAL")  # commits no longer wait for the disk
             self._waits_for_disk = False
         self.db.execute("BEGIN IMMEDIATE")
         _last_to_begin[thread_and_file] = self
@@ -103,7 +103,7 @@ class Transactions:
         self._has_begun = False
 
     def roll_back(self) -> None:
-        """Undo a transaction that has no rows."""
+        """Undo the open transaction. Call this only if it has no rows: they would be lost."""
         self.db.rollback()
         self._has_begun = False
 
@@ -113,14 +113,14 @@ class Transactions:
             self.commit()
 
     def snapshot(self) -> None:
-        """Number the rows written so far as those of a snapshot. `make_durable` then writes them to the disk."""
-        if self.commit_pending:  # no rows have come since the last one
+        """Assign the rows written so far to a checkpoint. `make_durable` then writes them to the disk."""
+        if self.commit_pending:  # no rows have come since the last snapshot, or `begin` would have committed it
             return
         self.end_batch()
         if self._has_begun:
             self._check_not_rolled_back()
-            self.journal.before_commit()
-        self.journal.snapshot()
+            self.journal.before_commit()  # records the open transaction's rows under the present snapshot number
+        self.journal.snapshot()  # later rows get the next number
         self._wal_sync_pending = not (self._waits_for_disk or self._is_closed)
         self.commit_pending = self._has_begun
 

@@ -6,7 +6,7 @@ which describes the file at one moment:
     "file"                  its inode number
     "bytes"                 its size
     "tail"                  a digest of its last `TAIL` bytes
-    "head", "head_bytes"    optional: a digest and the length of the bytes written next, to identify an empty file
+    "head", "head_bytes"    optional, for an empty file: a digest and the length of the first bytes that it gets
 
 In a compressed file, offsets count uncompressed bytes. `place` is always the path at which a file is now.
 """
@@ -53,10 +53,10 @@ def find_file(path: Path, mark: dict[str, Any], folders: set[Path], since: float
     """
     renamed = _with_inode(path, mark["file"], folders)
     elsewhere: Iterable[Path] = ()
-    if mark["bytes"] or "head" in mark:
+    if mark["bytes"] or "head" in mark:  # its content identifies it, so a wider search is safe
         elsewhere = _in_nearby_folders(path, mark["file"])
     else:
-        # Only its inode is known, which another file can get once this one is deleted. So ask for a similar name too.
+        # Only its inode is known, which another file can get once this one is deleted. So require a similar name too.
         renamed = (place for place in renamed if place.name.startswith(path.stem))
     candidates = chain([path], renamed, _copies(path, folders, since), elsewhere)
     return next((place for place in candidates if _has_mark(place, mark)), None)
@@ -77,7 +77,7 @@ def count_lines(place: Path, start: int, end: int | None = None) -> LineCount:
 
 
 def mark_in(place: Path, size: int) -> dict[str, Any]:
-    """Return the mark that a file had when it had `size` bytes."""
+    """Return the mark that the file at `place` had when it had only `size` bytes."""
     with open_file(place, "rb") as file:
         start = file.seek(max(0, size - TAIL))
         return {"file": place.stat().st_ino, "bytes": size, "tail": digest(file.read(size - start))}
@@ -114,7 +114,7 @@ def _has_mark(place: Path, mark: dict[str, Any]) -> bool:
         if not size and head is None:  # it had no line yet that could identify it
             return place.suffix not in _COMPRESSED and place.stat().st_ino == mark["file"]
         with open_file(place, "rb") as file:
-            if not size:
+            if not size:  # it was empty then, so compare the bytes that came first
                 return bool(digest(file.read(mark["head_bytes"])) == head)
             start = file.seek(max(0, size - TAIL))
             return bool(digest(file.read(size - start)) == mark["tail"])

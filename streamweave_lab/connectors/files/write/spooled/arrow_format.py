@@ -27,7 +27,7 @@ from streamweave_lab.connectors.formats.arrow.types import completed, given_sche
 _BATCH_ROWS = 2_000
 """How many rows are Python objects at a time."""
 _GROUP_BYTES = 16 * BLOCK
-"""The size of a row group in memory."""
+"""The size in memory at which rows are written together, as one row group. `BLOCK` is 1 MiB."""
 _LENGTH_BYTES = 4
 """How many bytes before a row give its length."""
 
@@ -41,7 +41,7 @@ class ArrowFormat:
         self._to_cells: Convert | None = None
         """Turns an item into its list of cells; made when it is first needed."""
         self.schema: Any = None
-        """None until the columns are known."""
+        """The pair (serialised Arrow schema, text of the given one); None until the columns are known."""
         if given is not None:
             columns = given_schema(given)
             record_converter(columns)  # refuses types that cannot be written
@@ -54,6 +54,7 @@ class ArrowFormat:
             self._to_cells = self._to_cells or record_converter(_columns(self.schema))
             with suppress(UnknownTypeError):  # the item has the first value for a type that is still `null`
                 return _packed(self._to_cells(item))
+        # Some types are still unknown, so learn them from this item.
         row_fields(item)  # refuses an item without fields
         known = _columns(self.schema)
         known_type = pa.struct(known) if self.schema else pa.null()
@@ -67,10 +68,10 @@ class ArrowFormat:
     def continues(self, schema: Any) -> bool:
         """Return whether a run may resume with a checkpoint's `schema`: the user gave none, or one that agrees."""
         _, given_then = schema
-        # Earlier releases saved `null` for some columns that are maps now.
-        pattern = re.escape(given_then).replace("null", "(?:null|map<.+>)")
-        if self._given_text in ("", str(pa.struct(_columns(schema)))):
+        if self._given_text in ("", str(pa.struct(_columns(schema)))):  # none is given, or just the saved columns
             return True
+        # Otherwise it must be what the user gave then. Earlier releases saved `null` for some columns that are maps.
+        pattern = re.escape(given_then).replace("null", "(?:null|map<.+>)")
         return bool(re.fullmatch(pattern, self._given_text))
 
     def write(self, spool: IO[bytes], file: IO[bytes], schema: Any) -> None:

@@ -1,8 +1,9 @@
 """SpoolJournal: how a CSV, Parquet or Arrow sink writes outside a cluster.
 
 Each row is appended at once to a *spool*, a hidden staging file. When that is full, or the run ends, it is converted
-into the real file. This is slow, so `next_chore` hands it to the sink's driver, which runs it in a thread and meanwhile
-holds back further rows. The driver calls `check`, then `begin` for a new run or `go_back` for a resumed one.
+into the real file. The conversion is slow, so it is a *chore*: the sink's driver, which calls all public methods here,
+gets it from `next_chore`, runs it in a thread, and meanwhile holds back further rows. The driver first calls `check`,
+then `begin` for a new run or `go_back` for a resumed one.
 
 A checkpoint saves a *mark*: the `writer` (the name of this sink in this run), the columns, and the `Part`, which says
 which file is being filled and how far. A crash may leave rows and whole files from after the mark. `Recovery` removes
@@ -29,7 +30,11 @@ from streamweave_lab.state.file_errors import explain_errors
 
 
 class SpoolJournal(Undoable):
-    """Appends rows to a spool at once. Making a file of a full spool is a chore."""
+    """Appends rows to a spool at once. Making a file of a full spool is a chore.
+
+    `spools` knows the paths, the format and the size limits of the sink's files, and converts a spool into a file.
+    Files are numbered from 1. The number 0 stands for the single file of a sink without limits, whose name has none.
+    """
 
     def __init__(self, sink: FileSink, spools: Spools) -> None:
         self._sink = sink
@@ -50,7 +55,7 @@ class SpoolJournal(Undoable):
         self._has_ended = False
 
     def check(self, mark: Mark | None) -> None:
-        """Raise an exception if the files cannot be written, are in use, or do not fit `mode` or `mark`."""
+        """Raise an exception if the files cannot be written, are in use, or do not fit the sink's `mode` or `mark`."""
         if mark is None:
             SpoolDestination(self._sink, self._spools).check()  # a new run needs the same checks as in a cluster
         else:
@@ -59,7 +64,7 @@ class SpoolJournal(Undoable):
                 Recovery(self._sink, self._spools, mark).check()
 
     def begin(self) -> None:
-        """Do with the files of earlier runs what `mode` says."""
+        """Begin a new run. The sink's `mode` says whether the files of earlier runs are kept or replaced."""
         self._acquire_lock()
         with explain_errors(self._spools.path, "written"):
             self._part = self._spools.first_part()
@@ -80,14 +85,18 @@ class SpoolJournal(Undoable):
 
     def take_back(self, given_up: GivenUp) -> TakenBack:
         """Roll back to a savepoint: remove the later rows of this sink, and of shards on which it no longer runs."""
+        # `given_up` describes the savepoint. The lambda is called for this sink, and for its copy on each such shard.
         return self._sink._take_back_with(lambda sink: take_back_files(sink, given_up))
 
     def check_taking_back(self, mark: Mark) -> None:
-        """Raise StateError if the sink has other columns now."""
+        """Adopt the columns of a savepoint's `mark`. Raises: StateError if the sink was given others."""
         self._spools.restore_schema(mark["schema"])
 
     def append(self, pending: Pending, is_wanted: Callable[[], bool]) -> Written:
-        """Write the rows that fit into the present file. The chore that finishes it writes the others."""
+        """Write the rows that fit into the present file. The chore that finishes that file writes the others.
+
+        No row is refused, so the result is empty. Only other kinds of Undoable need `is_wanted`.
+        """
         if (schema := self._spools.format.schema) is not self._schema:
             self._spools.save_schema(self._writer, schema)
             self._schema = schema
@@ -96,7 +105,7 @@ class SpoolJournal(Undoable):
         return Written()
 
     def look(self) -> None:
-        """Have the present file finished if it is old enough."""
+        """Count the present file as full if it is old enough. The driver calls this at the time `due`."""
         if self.due is not None and self._sink.clock.now() >= self.due:
             self._is_full = True
             self.due = None
@@ -115,7 +124,7 @@ class SpoolJournal(Undoable):
             file.make_durable()
 
     def finish(self) -> None:
-        """Have the last file finished. The file without a number, which has 0, is written even if it has no rows."""
+        """Count the last file as full, at the end of the input. File 0 is written even if it has no rows."""
         if not self._has_ended:
             self._has_ended = True
             self._is_full = self._part.rows > 0 or self._part.number == 0
@@ -126,8 +135,8 @@ class SpoolJournal(Undoable):
         self._has_begun = False  # so that a second call writes nothing
         try:
             if has_begun:
-                self._finish_files()
-                if self._part.rows:
+                self._finish_files()  # the full ones
+                if self._part.rows:  # the last one, which is partly filled
                     self.finish()
                     self._finish_files()
         finally:
@@ -136,7 +145,7 @@ class SpoolJournal(Undoable):
     def _acquire_lock(self) -> None:
         if self._lock_file is None:
             with explain_errors(self._spools.path, "written"):
-                self._spools.counts.folder.mkdir(exist_ok=True)
+                self._spools.counts.folder.mkdir(exist_ok=True)  # the sink's hidden folder
             self._lock_file = GrowingFile(self._spools.lock, self._sink.name)
 
     def _release(self) -> None:
@@ -191,7 +200,7 @@ class SpoolJournal(Undoable):
         self._spools.finish(self._writer, number, self._schema or self._spools.format.schema)
         self._is_full = False
         self.due = None
-        # After the end, the mark must still name the file without a number, because a resumed run continues that.
+        # Go on to the next file, except after the end with file 0: a resumed run continues that, so the mark names it.
         if number != 0 or not self._has_ended:
             self._part = Part(number + 1)
 
