@@ -40,7 +40,7 @@ def exit_code(status: Status, *, to_end: bool = False) -> Exit:
     checkpoint_failed = status.checkpoint is not None and status.checkpoint.problem
     if how == "not_suspended" or checkpoint_failed:  # "not_suspended": a suspend could not save the state
         return Exit.FAILED
-    if how == "timed_out" and status.cluster is not None:
+    if how == "timed_out" and status.cluster is not None:  # "timed_out": the drain ran out of time
         # The run was on worker processes, and one that no longer answers cannot report what it has dropped.
         return Exit.DROPPED
     if to_end and how != "finished":  # "finished": all sources have reached their end

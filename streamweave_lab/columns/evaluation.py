@@ -70,6 +70,7 @@ def rows_where(expression: Expression, columns: Columns) -> Array:
 
 
 def _apply_operator(expression: Expression, first: Vector, *others: Vector) -> Vector:
+    """Return the result of the top operator of `expression`, given the values of its operands."""
     symbol = expression.symbol
     if symbol in COMPARISONS:
         return Vector("bool", _compare(expression, first, others[0]), _missing_in_any(first, others[0]))
@@ -113,7 +114,7 @@ def _truth(expression: Expression, vector: Vector) -> Array:
 
 
 def _bits_or_logic(expression: Expression, left: Vector, right: Vector) -> Vector:
-    """Return `&` or `|`: logical for conditions and bools, and bitwise for whole numbers."""
+    """Return `&` or `|`: logical for conditions (such as `a > 1`) and bools, and bitwise for whole numbers."""
     if is_condition(expression) or left.kind == right.kind == "bool":
         return _logic(expression, left, right)
     missing = _missing_in_any(left, right)
@@ -132,11 +133,12 @@ def _logic(expression: Expression, left: Vector, right: Vector) -> Vector:
         deciding = _truth(operand, vector) == deciding_truth
         is_decided |= deciding if vector.missing is None else deciding & ~vector.missing
     missing = _missing_in_any(left, right)
+    # A decided row has the deciding truth value, and any other row the opposite.
     return Vector("bool", is_decided == deciding_truth, None if missing is None else missing & ~is_decided)
 
 
 def _fill_null(vector: Vector, filling: Vector) -> Vector:
-    """Return `fill_null`. A whole number among floats becomes one of them."""
+    """Replace the missing values of `vector` by those of `filling`. Whole numbers that fill floats become floats."""
     if vector.missing is None or not vector.missing.any():
         return vector
     if vector.missing.all():
@@ -144,7 +146,7 @@ def _fill_null(vector: Vector, filling: Vector) -> Vector:
     missing = None if filling.missing is None else vector.missing & filling.missing
     if vector.labels is not None and filling.labels is not None:
         if len({type(label) for label in (*vector.labels[:1], *filling.labels[:1])}) > 1:
-            raise TypeError
+            raise TypeError  # one vector cannot mix types, such as texts and dates
         # Append the labels of the filling to those of the vector, and translate its codes.
         codes = {label: code for code, label in enumerate(dict.fromkeys([*vector.labels, *filling.labels]))}
         recoded = np.array([codes[label] for label in filling.labels])[filling.values]
@@ -158,7 +160,7 @@ def _fill_null(vector: Vector, filling: Vector) -> Vector:
 
 
 def _round(vector: Vector, digits: int) -> Vector:
-    """Return what Python's `rounded` gives for each value."""
+    """Return each value as `rounded` gives it, which is the function that rounds on rows."""
     if vector.kind == "int" and digits >= 0:
         return vector
     if vector.kind == "int":
@@ -193,7 +195,7 @@ def _cast_each_distinct(cast: Callable[[Any], Any], vector: Vector) -> Vector:
     answers = [None if value is None else cast(value) for value in distinct]
     if not {type(None), bool, int, float, str, date}.issuperset(map(type, answers)):
         raise TypeError
-    return vector_of("the result", pa.array(answers)).at(codes)
+    return vector_of("the result", pa.array(answers)).at(codes)  # `at` picks each row's answer
 
 
 def _missing_in_any(*vectors: Vector) -> Array | None:
@@ -205,6 +207,7 @@ def _distinct(vector: Vector) -> tuple[list[Any], Array]:
     """Return a list of distinct values that ends in None, and each row's index in it. Missing rows point at the end."""
     if vector.labels is None and vector.kind not in _NUMBER_KINDS:
         raise TypeError
+    # A slice of a batch keeps all labels. If they outnumber its rows, it is cheaper to find those that occur.
     if vector.labels is not None and len(vector.labels) <= len(vector.values):
         distinct, codes = [*vector.labels, None], vector.values
     else:
@@ -213,8 +216,8 @@ def _distinct(vector: Vector) -> tuple[list[Any], Array]:
     if vector.missing is not None:
         codes = np.where(vector.missing, len(distinct) - 1, codes)
     # Replace the values that no row has by None, so that they cause no warning or error.
-    is_used = np.bincount(codes, minlength=len(distinct)).tolist()
-    return [value if used else None for value, used in zip(distinct, is_used, strict=True)], codes
+    row_counts = np.bincount(codes, minlength=len(distinct)).tolist()
+    return [value if count else None for value, count in zip(distinct, row_counts, strict=True)], codes
 
 
 def _test_each_distinct(test: Callable[[Any], Any], vector: Vector) -> Array:
@@ -261,7 +264,8 @@ def _compare(expression: Expression, left: Vector, right: Vector) -> Array:
 
 
 def _arithmetic(symbol: str, *vectors: Vector) -> Vector:
-    # NumPy's powers may differ from Python's in the last digit. "tuple" and "part" are no arithmetic.
+    """Return the result of an arithmetic operator with one or two operands."""
+    # NumPy's powers may differ from Python's in the last digit. "tuple" and "part" (a nested field) need rows.
     if symbol in ("**", "tuple", "part") or any(each.kind not in _NUMBER_KINDS for each in vectors):
         raise TypeError
     missing = _missing_in_any(*vectors)

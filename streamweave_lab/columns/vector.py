@@ -31,6 +31,7 @@ _MICROSECONDS_IN = {"s": 1_000_000, "ms": 1_000, "us": 1}
 _VALID_MICROSECONDS = range(
     (datetime(2, 1, 1) - _EPOCH) // _MICROSECOND, (datetime(9999, 1, 1) - _EPOCH) // _MICROSECOND
 )
+"""The times that Python's datetime can hold, with a year to spare at each end."""
 
 
 class _Labels(NamedTuple):
@@ -58,7 +59,7 @@ class Vector(NamedTuple):
     missing: Array | None = None
     """True for the rows without a value; None if all have one."""
     labels: list[Any] | None = None
-    """It may have values that no row has. Later blocks may share the list, and append to it."""
+    """None unless the kind is "label". It may have values that no row has: later batches may share and extend it."""
     is_cut: bool = False
     """Whether times have nanoseconds, which `values` lacks."""
 
@@ -91,7 +92,10 @@ def taken(values: Array, rows: slice | Array) -> Array:
 
 
 def vector_of(name: str, column: Any, known: KnownLabels | None = None) -> Vector:
-    """Return an Arrow array as a Vector, in which NaN is missing. Raises: NeedsRows for a type that has no Vector."""
+    """Return an Arrow array as a Vector, in which NaN is missing. Raises: NeedsRows for a type that has no Vector.
+
+    `name` is the column's name in messages, and its key in the cache `known`.
+    """
     if isinstance(column, pa.ChunkedArray):
         column = column.combine_chunks()
     arrow_type, types = column.type, pa.types
@@ -105,7 +109,7 @@ def vector_of(name: str, column: Any, known: KnownLabels | None = None) -> Vecto
             raise NeedsRows(f"{name!r} has numbers of more than 63 bits") from None
     if types.is_boolean(arrow_type):
         return Vector("bool", numbers_of(column.cast(pa.uint8()), np.uint8) != 0, missing)
-    if types.is_null(arrow_type):
+    if types.is_null(arrow_type):  # all values are missing, so any kind will do
         return Vector("float", np.zeros(len(column)), np.ones(len(column), bool))
     if types.is_timestamp(arrow_type):
         return _time_vector(name, column, missing)
@@ -124,7 +128,7 @@ def distinct_of(values: Array) -> tuple[Array, Array]:
         if int(values.max()) - least < len(values):  # counting is then ten times as fast as sorting
             above_least = values - least
             is_present = np.bincount(above_least) > 0
-            rank = is_present.cumsum() - 1
+            rank = is_present.cumsum() - 1  # for each present value, its index among the distinct ones
             return np.flatnonzero(is_present) + least, rank[above_least]
     distinct, codes = np.unique(values, return_inverse=True)
     return distinct, codes
@@ -181,7 +185,7 @@ def _label_vector(name: str, column: Any, missing: Array | None, known: KnownLab
 
 
 def _existing_codes(coded: Any, cached: _Labels | None) -> tuple[Any, list[Any]]:
-    """Return a dictionary array and its labels. It is encoded anew if its dictionary has a value twice."""
+    """Return a column that Arrow has encoded already, and its labels. Encode it anew if it has a label twice."""
     if cached is not None and cached.dictionary.equals(coded.dictionary):
         return coded, cached.values
     labels = coded.dictionary.to_pylist()
@@ -210,6 +214,7 @@ def _cast(column: Any, kind: Any) -> Any:
 
 def _nulls(column: Any) -> Array:
     """Return which values are null. Unpacking the bits is several times as fast as asking Arrow."""
+    # Buffer 0 has one bit for each valid value. A column with nulls lacks it only if all its values are null.
     if (valid := column.buffers()[0]) is None:
         return np.ones(len(column), bool)
     byte, bit = divmod(column.offset, 8)
@@ -219,7 +224,7 @@ def _nulls(column: Any) -> Array:
 
 
 def numbers_of(column: Any, dtype: DTypeLike) -> Array:
-    """Return the buffer of an array without a copy. Arrow's own `to_numpy` imports pandas, and refuses nulls."""
+    """Return the values of an Arrow array without a copy. Its own `to_numpy` imports pandas, and refuses nulls."""
     if not len(column):
         return np.empty(0, dtype)
     return np.frombuffer(column.buffers()[1], dtype, len(column), column.offset * np.dtype(dtype).itemsize)

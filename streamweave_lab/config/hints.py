@@ -24,7 +24,7 @@ _POSITION = re.compile(r"line (\d+),? column (\d+)")
 _TRAILING_COMMA = "remove the comma after the last value"
 
 _LONGEST_EXAMPLE = 100
-"""Characters."""
+"""A list with more characters than this is not repeated in a hint."""
 
 # Pydantic's types of error for a value that should be a list, a table (a dict or model), or a number or bool.
 _LIST_ERRORS = frozenset({"list_type", "tuple_type", "set_type", "frozen_set_type"})
@@ -54,7 +54,7 @@ def syntax_hint(text: str, problem: str, *, is_json: bool) -> str:
 
 
 def _curly_quote_hint(text: str) -> str:
-    """Find curly quotes. If one of them should end a text, the parser reports a problem only at the end of the file."""
+    """Find curly quotes anywhere. A string that ends in one stays open, and the parser then names no line."""
     for number, line in enumerate(text.split("\n"), 1):
         if any(quote in line.partition("#")[0] for quote in _CURLY_QUOTES):
             return f"; line {number} has curly quotes: write straight ones, \" or '"
@@ -111,7 +111,7 @@ def value_hint(error_type: str, value: Any, annotation: Any, where: str) -> str:
         example = '{"key": "value"}' if error_type in _TABLE_ERRORS else _list_example(value, annotation)
     elif error_type in _SCALAR_ERRORS and (scalar := _cleaned_scalar(value, error_type)):
         example = scalar
-    elif error_type in _SCALAR_ERRORS and not value.strip() and "STREAMWEAVE_" in where:
+    elif error_type in _SCALAR_ERRORS and not value.strip() and "STREAMWEAVE_" in where:  # an empty variable
         return "; unset it to use the default"
     elif value.strip().lower() in _NULL_WORDS and type(None) in get_args(annotation):
         example = "null"
@@ -122,7 +122,10 @@ def value_hint(error_type: str, value: Any, annotation: Any, where: str) -> str:
 
 
 def _cleaned_scalar(value: str, error_type: str) -> str:
-    """Return the number or truth value in a text with quotes (Docker keeps them), a comment or a decimal comma."""
+    """Return the number or truth value that a text means; "" if there is none.
+
+    The text may have quotes (Docker keeps them), a comment or a decimal comma.
+    """
     text = value.partition("#")[0].strip().strip("\"'" + _CURLY_QUOTES).strip()
     if error_type == "bool_parsing":
         return _BOOLEAN_BY_WORD.get(text.lower(), "")
@@ -137,7 +140,10 @@ def _list_example(value: str, annotation: Any) -> str:
 
 
 def _split_into_items(value: str, annotation: Any) -> list[Any]:
-    """Split a text at its commas, or else at its spaces, and leave out brackets and quotes."""
+    """Split a text at its commas, or else at its spaces, and leave out brackets and quotes.
+
+    The items become numbers if the field's type, `annotation`, is a collection of numbers.
+    """
     inner = value.strip().strip("[](){}")
     parts = inner.split(",") if "," in inner else inner.split()
     texts = [part.strip().strip("\"'" + _CURLY_QUOTES) for part in parts]

@@ -4,7 +4,7 @@ It is a pydantic model that also remembers, in `_origin`, the file and environme
 each value, and the changes made at run time. So `reread` can load it again, and these changes still win. Nothing is
 changed in place: `reread` and `changed` return a new Config.
 
-The functions after the class let the engine and the commands read that record. They are not methods, because each
+The functions after the class let the engine and the commands read `_origin`. They are not methods, because each
 method takes a name away from users' fields.
 """
 
@@ -96,7 +96,7 @@ class Config(BaseModel):
 
     def __init_subclass__(cls, **more: Any) -> None:
         super().__init_subclass__(**more)
-        refuse_shadows(cls, Config)
+        refuse_shadows(cls, Config)  # no field may have the name of a method or attribute of Config
 
     @classmethod
     def load(cls, path: str | os.PathLike[str] | None = None, *, environ: Mapping[str, str] = os.environ) -> Self:
@@ -134,16 +134,23 @@ class Config(BaseModel):
 
         Raises: ConfigError naming everything that is wrong with the changes.
         """
-        flat_changes = flatten(type(self), changes)
+        flat_changes = flatten(type(self), changes)  # by dotted name
+        # A later layer overrides an earlier one. `places` are the sources of the values, and `where` is for errors.
         layers = Layers(type(self))
-        layers.add(Layer(values_of(self), self.provenance()), "given earlier")
-        layers.add(Layer(flat_changes, dict.fromkeys(flat_changes, "runtime")), "given at run time")
-        built: Self = layers.build("change at run time")
+        layers.add(Layer(values_of(self), places=self.provenance()), where="given earlier")
+        layers.add(Layer(flat_changes, places=dict.fromkeys(flat_changes, "runtime")), where="given at run time")
+        built: Self = layers.build(title="change at run time")
         origin = self._origin or Origin()
         runtime_changes = {**origin.runtime, **flat_changes}
+        # Warnings about changes that an environment variable overrides.
         override_notes = without_effect(type(self), flat_changes, _environ(origin))
         built._origin = Origin(
-            origin.path, origin.environ, runtime_changes, layers.merged.places, origin.files, override_notes
+            path=origin.path,
+            environ=origin.environ,
+            runtime=runtime_changes,
+            places=layers.merged.places,
+            files=origin.files,
+            hidden=override_notes,
         )
         return built
 
@@ -235,7 +242,7 @@ def _place_of(name: str, places: Mapping[str, str]) -> str:
 
 
 def refuse_infinite(model: BaseModel) -> None:
-    """Check the numbers within the sections of `model`, which may be plain models that allow nan and infinity.
+    """Check the numbers in the nested models ("sections") of `model`. A plain pydantic model accepts nan and infinity.
 
     Raises: ValidationError naming each number that is not finite.
     """

@@ -134,7 +134,7 @@ class _Readings:
             return self._count
 
     def after(self, number: int) -> tuple[int, list[bytes]]:
-        """Return the number that precedes the next events after reading `number`, and those events.
+        """Return the next events after the reading `number`, as (the number before the first of them, the events).
 
         The returned number is greater than `number` if readings in between are no longer kept.
         """
@@ -157,6 +157,7 @@ class _Readings:
         self._newest_due += due_count / self.rate
 
     def _event(self, number: int, second: float) -> bytes:
+        """Return the reading `number` as a server-sent event. `second` counts from the beginning of the feed."""
         machine = _MACHINES[(number - 1) % len(_MACHINES)]
         kw = round(self._random.gauss(_power(machine, second), 0.3), 2)
         reading = {"number": number, "at": round(self._began_on_wall + second, 3), "machine": machine, "kw": kw}
@@ -181,6 +182,7 @@ class _Server(ThreadingTCPServer):
         self.readings = readings
         self.has_ended = Event()
         self._connections: set[socket.socket] = set()
+        # `serve_forever` checks every 0.1 s whether to shut down.
         Thread(target=self.serve_forever, args=(0.1,), name="live feed", daemon=True).start()
 
     def process_request(self, request: Any, client_address: Any) -> None:
@@ -196,7 +198,7 @@ class _Server(ThreadingTCPServer):
         self.shutdown()
         self.server_close()
         self.has_ended.set()
-        for connection in self._connections.copy():  # a thread may be writing to a listener that does not read
+        for connection in self._connections.copy():  # a thread may be writing to a client that does not read
             with suppress(OSError):
                 connection.shutdown(socket.SHUT_RDWR)
 
@@ -205,7 +207,7 @@ class _Listener(BaseHTTPRequestHandler):
     server: _Server
 
     def handle(self) -> None:
-        with suppress(OSError):  # the listener has left
+        with suppress(OSError):  # the client has left
             super().handle()
 
     def do_GET(self) -> None:
@@ -241,7 +243,7 @@ class _Listener(BaseHTTPRequestHandler):
                 return
             quiet_seconds += _POLL_SECONDS
             number_before_events, events = self.server.readings.after(last_sent)
-            if number_before_events != last_sent:
+            if number_before_events != last_sent:  # readings are missing in between
                 return
 
     def log_message(self, *_: Any) -> None:

@@ -1,4 +1,4 @@
-"""The graph of the fire drills on a cluster: throwaway services on which runbooks are practised.
+"""The graph that fire drills run on a cluster. A fire drill is a throwaway service on which a runbook is practised.
 
 It is the shop of `orders.py` with one more node, "invoice", which misbehaves when the drill creates one of the files
 below in the working directory. It does so only for one customer's orders. So only one shard is hit: the copy of the
@@ -40,7 +40,7 @@ def _crash_or_freeze() -> None:
         os.kill(os.getpid(), signal.SIGKILL)
     if Path(FREEZE).exists():
         with closing(sqlite3.connect(STORE, timeout=60)) as db:
-            db.execute("BEGIN IMMEDIATE")
+            db.execute("BEGIN IMMEDIATE")  # takes the write lock
             Path(FREEZE).unlink()
             signal.raise_signal(signal.SIGSTOP)  # with os.kill, this thread could release the lock before it stops
 
@@ -60,6 +60,6 @@ async def _invoice(row: dict[str, int]) -> None:
 
 def graph() -> Graph:
     """Return the graph of `orders`, with the node "invoice" in which the faults happen."""
-    rows = orders.numbered_rows(orders.Orders("orders"))
-    count: Any = Graph("shop", rows).nodes["count"]  # the node before the sink, to branch off from
+    rows = orders.numbered_rows(orders.Orders("orders"))  # the chain orders >> count >> rows
+    count: Any = Graph("shop", rows).nodes["count"]  # this graph only serves to find the node to branch off from
     return Graph("shop", rows, count >> ForEach("invoice", _invoice))

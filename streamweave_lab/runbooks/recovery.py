@@ -26,7 +26,7 @@ def propose_steps(incident: Incident, why: str, **commands: str) -> Change:
     If one is empty, none is proposed, because half a repair can do harm. The reader is told which to fill in.
     """
     if missing := [name for name, command in commands.items() if not command.strip()]:
-        incident.has_open_changes = True
+        incident.has_open_changes = True  # so that later cells do not wait long for the effect of the repair
         return incident.propose(f"{why}\nDo that by hand, or fill in {', '.join(missing)} and run all cells again.")
     return incident.propose(why, *commands.values())
 
@@ -68,11 +68,12 @@ async def works_unseen(incident: Incident, log_command: str, seconds: float) -> 
 
 def _has_events_but_no_end(log: str) -> bool:
     """Return whether the last process in a log has logged events, but not its end."""
-    return last_ending(log, has_ended=True).kind == "killed"  # the verdict on a log that just breaks off
+    # If the process is taken to be gone, a log that just breaks off gets the verdict "killed".
+    return last_ending(log, has_ended=True).kind == "killed"
 
 
 def has_fresh_checkpoint(status: Status) -> bool:
-    """Return whether the last checkpoint was written, and is at most three intervals old, as the alert demands."""
+    """Return whether the last checkpoint was written, and is at most three intervals old, the limit of its alert."""
     checkpoint = status.checkpoint
     if checkpoint is None or checkpoint.problem or checkpoint.last_at is None:
         return False
@@ -106,6 +107,7 @@ async def intact(incident: Incident, store: str) -> Literal["all", "some", "none
         reports = json.loads(output.text)
     except ValueError:  # the command has printed an error message instead of JSON
         return "none" if " is damaged" in output.text else "unknown"
+    # There is one report for each checkpoint, so a graph may be in both sets.
     damaged_graphs = {each["graph"] for each in reports if each["problems"]}
     usable_graphs = {each["graph"] for each in reports if not each["problems"]}
     if damaged_graphs:

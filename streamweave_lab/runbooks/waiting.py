@@ -1,4 +1,4 @@
-"""Poll until a condition holds. The runbook notebooks and their drills wait so for other processes."""
+"""Poll until a condition holds. The runbook notebooks and their drills use this to wait for other processes."""
 
 from __future__ import annotations
 

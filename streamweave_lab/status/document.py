@@ -12,6 +12,7 @@ A run executes a graph of nodes (sources, steps and sinks), whose ports are join
   epoch is the time between two barriers.
 - A drain finishes all items and ends the run. A suspend saves a checkpoint and ends the run.
 - A shard is one of several parallel copies of the graph. A slot is room for one concurrent call in a node.
+- "Of a source: …" means that only such nodes have the field. For the others it is None or empty.
 - `redact` is the graph's setting for how much of an item may be shown.
 """
 
@@ -672,6 +673,7 @@ def shards_text(status: Status, *, states: bool = True) -> str:
 
 def why_not_ready(status: Status) -> list[str]:
     """Return the reasons why a run is not ready, without the one that only repeats its state."""
+    # A reason may lack its cause, and then stays.
     pairs = zip_longest(status.reasons, status.causes[: len(status.reasons)])
     return [reason for reason, cause in pairs if cause != "state"]
 
@@ -714,6 +716,7 @@ def _checkpoint_problems(status: Status) -> str:
 
 
 def _node_cells(node: NodeStatus) -> list[str]:
+    """Return the cells of a node's line. Idle, busy and blocked alternate quickly, so all are shown as running."""
     facts = [_port_counts("in", node.items_in), _port_counts("out", node.items_out), *_unusual_counts(node)]
     state = "running" if node.state in _RUNNING else node.state
     return [node.name, node.kind, state, " · ".join(fact for fact in facts if fact)]

@@ -19,7 +19,7 @@ class KeyValue:
 
     value: str
     window: str = ""
-    """From when to when its window is; "" if it is in none."""
+    """The start and end of its time window, as text; "" if it is in none."""
     items: int | None = None
     """How many items went into it, if the node knows that."""
     basis: str = ""
@@ -101,7 +101,7 @@ class NodeContents:
 
 
 def bytes_text(size: int) -> str:
-    """Return an estimate with two digits, such as "1.2 MB"."""
+    """Return a size in bytes with two significant digits, such as "1.2 MB"."""
     rounded = float(f"{size:.2g}")
     for unit, factor in (("GB", 1e9), ("MB", 1e6), ("kB", 1e3)):
         if rounded >= factor:

@@ -41,7 +41,8 @@ _HANG_SECONDS = 0.05
 _ATTEMPTS = 5
 """How often a write is tried if its error is temporary."""
 _LOOPS_LOSE_HANDLERS = (3, 12) <= sys.version_info < (3, 14)
-"""Whether an exception from a tracer may bypass `with` and `finally` where a loop jumps back within one line."""
+"""In these versions of Python, an exception from a tracer may bypass `with` and `finally` where a loop jumps back
+within one line. So no write is interrupted there."""
 
 _Commit = list[Any] | None
 """The items that come before one checkpoint; None for the last checkpoint, at the end of the input."""
@@ -80,7 +81,7 @@ class _CrashError(BaseException):
 
 
 class _Line(NamedTuple):
-    """A line of the destination's code, and for which time it is run, from 1."""
+    """A line of the destination's code. `visit` is 1 when it runs for the first time, 2 for the second, and so on."""
 
     file: str
     number: int
@@ -99,7 +100,12 @@ class _Sink(DestinationSink):
 
 
 class _Process(Drive):
-    """One life of a sink, driven by hand as `self.node`. It writes after each commit, as on a worker."""
+    """One life of a sink. It writes after each commit, as on a worker.
+
+    `Drive` runs a node without an engine: `node` is the opened sink, `batch` gives it items, and `failures` collects
+    those that it refuses. The sink's methods `finished`, `committed`, `woken` and `closed` are the engine's notices to
+    it: the input has ended, a checkpoint is safe, a timer is due, the run is over.
+    """
 
     def __init__(self, destination: Destination | DestinationSink, state: Any) -> None:
         sink = destination if isinstance(destination, DestinationSink) else _Sink(destination)
@@ -228,6 +234,7 @@ class _Check:
         """The stored rows and the number of refused items in a trial without faults."""
 
     def run_all(self) -> None:
+        """Run the trial without faults, with all items in one commit, and then compare each scenario with it."""
         self._expected = self._outcome(_Trial.commit_until, [self._items, [], None])
         rows, refused = self._expected
         if not 0 < rows.total() <= len(self._items) - refused:
@@ -259,13 +266,13 @@ class _Check:
 
     def _try_second_run(self) -> None:
         """Check that a new writer's rows are not taken for those of an earlier one. It may refuse to start."""
-        first, second = self._commits[1], self._commits[_BATCHES]
+        first, second = self._commits[1], self._commits[_BATCHES]  # the first and the last batch of items
         alone, _ = self._outcome(_Trial.commit_until, [second, [], None])
         folder = Path(mkdtemp(prefix="trial_", dir=self._folder))
         self._outcome(_Trial.commit_until, [first, [], None], folder)
         both = outcome_of(partial(self._outcome, _Trial.commit_until, [second, [], None], folder))
         if both.exception() is not None:  # `outcome_of` returns a Future with the result or the error
-            return
+            return  # the second run was refused, which is allowed
         stored, _ = both.result()
         if missing := alone - stored:
             raise AssertionError(
@@ -274,6 +281,7 @@ class _Check:
             )
 
     def _try_commit(self, number: int) -> None:
+        """Try the crashes around commit `number` (from 0), and a stale writer that hangs before its write."""
         commit = f"commit {number + 1}"
         for rewrites in (True, False):
             self._try(f"after a crash before {commit} was saved", partial(_crash_unsaved, number, rewrites))
@@ -386,7 +394,7 @@ def _hang_as_stale_writer(number: int, line: _Line | None, trial: _Trial) -> Non
     stale.node.closed()
     for future in successor:
         future.result()
-    trial.resume()  # this one repeats the last commit, and so finds a count that has gone back
+    trial.resume()  # repeats the last write, which doubles rows if the stale writer has lowered the count
 
 
 __all__ = ["check_destination"]

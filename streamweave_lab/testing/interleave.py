@@ -42,15 +42,15 @@ class TickingClock(VirtualClock):
 
 
 class Interleaver(Scheduler):
-    """Gives one turn at a time. `dice` chooses the node and the size of its batch.
+    """Gives one turn at a time. `dice` chooses the node and the size of its batch. `runs` has the Core of each run.
 
     After an error in a turn or in `after_turn`, it gives no more turns, and `error` holds it.
     """
 
     def __init__(self, loop: VirtualLoop, dice: Random) -> None:
         super().__init__(loop, loop.clock)
-        # `occupied` holds the scheduler's flags. HURRIED forbids turns that the loop has not scheduled. Here it is
-        # always set, so that no turn causes another one directly.
+        # `occupied` holds the scheduler's flags. RUNNING means that a turn is under way. HURRIED forbids turns that the
+        # loop has not scheduled. Here it is always set, so that no turn causes another one directly.
         self.occupied = HURRIED
         self._dice = dice
         self.after_turn: Callable[[], object] = lambda: None
@@ -63,7 +63,7 @@ class Interleaver(Scheduler):
         self.error: BaseException | None = None
 
     async def turn(self, number: int) -> None:
-        """Wait until this many turns were given, or until there are no more."""
+        """Wait until `number` turns were given in all, or until there are no more."""
         if number > self.turns and self.runs:
             reached = self.loop.create_future()
             self._waiting.append((number, reached))
@@ -106,8 +106,8 @@ class Interleaver(Scheduler):
             chosen.limit = self._dice.randint(1, self._largest_batch)
             core.runnable = chosen.bit  # hides the other nodes; `mark_runnable` brings them back
         deadline = now + _TICK / 2  # the next reading of the clock is past it, so there is only one turn
-        self._take_turns(core, now, deadline)
-        if not core.halted:
+        self._take_turns(core, now, deadline)  # inherited: gives turns until the deadline
+        if not core.halted:  # halted: it has failed or was stopped
             mark_runnable(core)
 
 
@@ -118,10 +118,11 @@ def mark_runnable(core: Core) -> None:
     """
     core.runnable = 0
     for runner in core.runners:
-        cached = runner.activity  # what the engine has cached
-        actual = runner.assess()
+        cached = runner.activity  # IDLE, BUSY or BLOCKED, as the engine last noted it
+        actual = runner.assess()  # the same, worked out now
         if cached is not actual:
             raise AssertionError(f"{runner.node.name} is {actual.name}, but the engine believes it is {cached.name}")
+        # A node gets no turn while it waits for its restart, or while the engine holds it back, as during the start.
         allowed = not runner.bit & (core.restarting | core.withheld)
         if actual.name != "BUSY" or not allowed:
             continue
@@ -158,7 +159,7 @@ def run_interleaved(
         if witness is not None:
             interleaver.after_turn = witness(run)
         script_task = asyncio.ensure_future(script(run, interleaver) if script else run.execution.over())
-        run_ended = asyncio.ensure_future(run.execution.over())
+        run_ended = asyncio.ensure_future(run.execution.over())  # `over` waits for the end, however it comes
         while not run_ended.done() and not interleaver.error:
             if script_task.done() and script_task.exception():
                 break

@@ -78,7 +78,7 @@ def check_source(
         return _check_splits(make_source, config, most, longest_poll, resumable=resumable)
     reference = _Reading(source, config, most, longest_poll)
     with closing(reference):
-        reference.read(max(1, most // 20))
+        reference.read(limit=max(1, most // 20))
         reference.check_end()
     if not resumable:
         _check_no_seek(make_source(), config)
@@ -104,7 +104,8 @@ def _check_splits(
     """Check a SplitSource. `watched` makes it send (split, item), and limits the chunks that its reader gives."""
 
     def reading(limit: int, most: int, saved: _Saved | None = None) -> _Reading:
-        # A resumed source gets its configuration only after its state, from `_resume`.
+        # Here `limit` is the size of the reader's chunks. A resumed source gets its configuration only after its state,
+        # from `_resume`.
         each = _Reading(watched(make_source(), limit), None if saved else config, most, longest_poll, saves=True)
         with closing(each):
             if saved is not None:
@@ -133,10 +134,12 @@ def _check_position(
             _require(sought.node.position == at, f"after seek({at}) its position is {sought.node.position}")
             sought.read(limit=50)
             reference.check_same(sought, at, f"after seek({at})")
+    # Read up to `at`, and resume a new source from each checkpoint of that reading.
     with closing(_Reading(make_source(), config, at, reference.longest_poll, saves=True)) as before:
         before.read(limit=3)
     for when, saved in before.saved.items():
         if saved.seen <= reference.seen:  # a stream may have gone further
+            # No configuration yet: `_resume` gives it after the state.
             with closing(_Reading(make_source(), None, reference.most - saved.seen, reference.longest_poll)) as resumed:
                 _resume(resumed.node, saved, config)
                 resumed.read(limit=50)
@@ -163,7 +166,7 @@ def _resume(node: Source[Any], saved: _Saved, config: Config | None) -> None:
         ) from error
     if state is None and saved.position and not _seek(node, saved.position):
         raise _broken_promise(f"it cannot be resumed at position {saved.seen}; {_HOW_TO_RESUME}")
-    if saved.seen and state is None and not saved.position:
+    if saved.seen and state is None and not saved.position:  # it has sent items, but a resume would begin anew
         raise _broken_promise(f"it saves no position; {_HOW_TO_RESUME}")
     if config is not None:
         node.configure(config)
@@ -214,9 +217,9 @@ class _Reading:
         return len(self.items) + len(self._drive.failures)
 
     def read(self, limit: int) -> None:
-        """Read until there is nothing more, or `most` items, and check that the source counts them."""
+        """Read up to `most` items, at most `limit` in each poll, and check that the source counts them."""
         start = self.node.position
-        seen = self.seen
+        seen_before = self.seen
         if isinstance(self.node, AsyncSource):
             _run_coroutine(self._stream(self.node))
         else:
@@ -225,11 +228,13 @@ class _Reading:
         counted = self.node.position - start
         has_seek = type(self.node).seek is not Source.seek
         if counted or has_seek:  # only a source without `seek` need not count
-            _require(counted == self.seen - seen, f"its position grew by {counted} while {self.seen - seen} items came")
+            came = self.seen - seen_before
+            _require(counted == came, f"its position grew by {counted} while {came} items came")
         if (beyond := self.seen - self.most) > 0:  # a stream chooses the size of its lists itself
             del self.items[-beyond:]
 
     def _poll(self, limit: int) -> None:
+        """Poll until the source ends, has given `most` items, or only answers with Wait."""
         waits = 0  # in a row
         empty = 0  # empty lists in a row
         while self.seen < self.most and waits < (_MAX_WAITS_WITH_BACKLOG if self.node.backlog else _MAX_WAITS):
@@ -243,7 +248,7 @@ class _Reading:
                 self.ended = True
                 return
             if isinstance(answer, Wait):
-                self._drive.sleep(answer.seconds)
+                self._drive.sleep(answer.seconds)  # in virtual time
             else:
                 _require(isinstance(answer, list), f"poll returned {answer!r}; it must return a list, Wait or END")
                 assert isinstance(answer, list)  # noqa: S101 - for the type checker
@@ -308,7 +313,7 @@ class _Reading:
                     _require(False, f"{how}, {what} {place} is {other!r} instead of {one!r}")
 
     def close(self) -> None:
-        self.node.closed()
+        self.node.closed()  # tells the source that its run is over
 
 
 @coroutine

@@ -71,18 +71,18 @@ _ONLY_ONE_POD = {
     "volume": _NO_VOLUME,
     "storage_class": _NO_VOLUME,
 }
-"""Options that make no sense with --cluster, and what to do."""
+"""The command's other options that make no sense with --cluster, each with its error message."""
 
 
 def cluster_options(command: F) -> F:
     """Add --cluster, and the options that need it."""
-    for option in reversed(_OPTIONS):
+    for option in reversed(_OPTIONS):  # like stacked decorators, so that `--help` keeps their order
         command = option(command)
     return command
 
 
 def take_cluster(options: dict[str, Any]) -> Cluster | None:
-    """Remove the options of `cluster_options` from `options`, and return them; None without --cluster.
+    """Remove the options of `cluster_options` from `options`, and return them as a Cluster; None without --cluster.
 
     Raises: ConfigError if an option was given that needs --cluster, or that makes no sense with it.
     """

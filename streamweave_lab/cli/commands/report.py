@@ -39,7 +39,7 @@ STORE is {PLACES}. This only reads the record there, so it works after a crash, 
 @click.option("--list", "only_list", is_flag=True, help="Only say how the runs ended, and write no file.")
 @json_option
 def report(path: str, name: str | None, number: int | None, file: Path | None, only_list: bool, as_json: bool) -> None:
-    """Write the report of a record."""  # `--help` shows the text above
+    """Write the report of a record."""  # `--help` shows the `help=` above instead
     if only_list and (file is not None or number is not None):
         raise click.UsageError("--list lists all runs and writes no report; leave out --run and --to")
     record = _record_at(path, name)
@@ -60,8 +60,8 @@ def report(path: str, name: str | None, number: int | None, file: Path | None, o
 
 def _record_at(path: str, name: str | None) -> Record:
     """Read the record of the graph `name`, or of the only graph, from the store at a path or URL."""
-    refuse_if_left(path)  # a folder is outdated if its service has moved to a SQLite file next to it
-    if "://" not in path:  # without opening the store, which may be damaged
+    refuse_if_left(path)  # raises for an outdated folder, whose service now uses a SQLite file next to it
+    if "://" not in path:  # a local path: read only the record, because the store itself may be damaged
         return read_record(path, name)
     with closing(store_at(path)) as store:
         return read_record(store, name)

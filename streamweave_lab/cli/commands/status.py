@@ -115,7 +115,7 @@ def _statuses(run: RemoteRun, interval: float) -> Iterator[Status]:
     """Yield the Status every `interval` seconds, and once more when the run has ended."""
     ended = Event()
     run.on_end(ended.set)
-    while not run.settled:
+    while not run.settled:  # "settled": it has ended completely
         yield run.status()
         ended.wait(interval)
     yield run.status()
@@ -131,6 +131,7 @@ def _show_live(run: RemoteRun, interval: float) -> None:
 
 
 def _as_table(status: Status) -> RenderableType:
+    """Return the Status for a terminal: headlines, the diagnosis, a table of nodes, and one of shards, if any."""
     from rich.console import Group
     from rich.table import Table
     from rich.text import Text
@@ -179,6 +180,7 @@ def _row(node: NodeStatus, state: str) -> list[str]:
     """Return the cells of one node in the table."""
     counts: list[Any] = [sum(node.items_in.values()), node.sent, node.errors, node.late, node.held]
     total_seconds = node.busy_seconds + node.idle_seconds + node.blocked_seconds
+    # `busy_seconds` is the time in which the node had work, and `run_seconds` that in which it really worked.
     busy = node.run_seconds / total_seconds if total_seconds else 0
     blocked = node.blocked_seconds / total_seconds if total_seconds else 0
     return [

@@ -75,6 +75,7 @@ class LastResort:
 
     @property
     def _deadline(self) -> float:
+        """The earliest deadline; inf if there is none yet."""
         return min(tuple(self._deadlines))  # a copy, because another thread may add to the set
 
     def note_signal(self, number: int) -> None:
@@ -94,10 +95,11 @@ class LastResort:
     def watching(self) -> Iterator[None]:
         """Start the watchdog, which stays until the process ends. Leave this block after the run has been cleaned up.
 
-        This does nothing if the process is not the command, as in a test.
+        No watchdog starts if the command was called inside another program, such as a test.
         """
-        if EARLY.runs_a_graph:
-            EARLY.listener = self.note_signal  # its thread reports signals even while the main thread is stuck
+        if EARLY.runs_a_graph:  # this process is the command itself
+            # EARLY has a thread that reports signals to its listener, even while the main thread is stuck.
+            EARLY.listener = self.note_signal
             threading.Thread(target=self._watch, name="last resort", daemon=True).start()
         try:
             yield
@@ -105,7 +107,10 @@ class LastResort:
             self._cleaned_up_at = SYSTEM_CLOCK.now()
 
     def _guard_against_freezing(self) -> None:
-        """Have Python itself print all stacks and exit with 1, unless this is called again in time."""
+        """Set faulthandler's timer, which needs no GIL, to print all stacks and exit with 1 soon after the deadline.
+
+        Each call replaces the timer, so it fires only if the watchdog can no longer run.
+        """
         if not EARLY.runs_a_graph:
             return
         if self._loop.is_closed():
@@ -120,6 +125,7 @@ class LastResort:
                 self._guard_against_freezing()
 
     def _watch(self) -> None:
+        """Run the watchdog: after the deadline, ping the event loop, and exit the process if it is stuck."""
         while True:
             threading.Event().wait(_POLL_SECONDS)
             now = SYSTEM_CLOCK.now()
@@ -143,7 +149,7 @@ class LastResort:
         if run.settled and self._ended_at == inf:  # "settled": it has ended
             self._ended_at = now
             # A call of user code that has timed out, or was cut off by the end, may never return.
-            has_timeouts = any(node._call_timeout for node in run.graph)
+            has_timeouts = any(node._call_timeout for node in run.graph)  # a node's `timeout=`, or None
             if has_timeouts or exit_code(run.status()) is not Exit.DRAINED:
                 self._deadlines.add(now)
 
@@ -160,6 +166,7 @@ class LastResort:
             if is_blocked or now > third_signal_at + _GRACE_SECONDS:
                 self._exit(Exit.DROPPED, self._forced_end_message(status))
         elif now > min(self._cleaned_up_at, self._ended_at + _CLEAN_UP_SECONDS, third_signal_at) + _GRACE_SECONDS:
+            # The run has ended, and its clean-up is done, overdue, or cut short by a third signal.
             leftovers = ", ".join(dict.fromkeys(self._left_behind()))
             if leftovers or not self._loop.is_closed():
                 status = self._run.status()
@@ -186,7 +193,7 @@ class LastResort:
                 yield f"a call of {node}{_place_of(task)}"
         for thread in threading.enumerate():
             if not thread.daemon and thread is not threading.main_thread() and thread.ident is not None:
-                line = own_line_of(thread.ident, None)
+                line = own_line_of(thread.ident, node=None)
                 yield f"the thread {thread.name}" + (f" at {line}" if line else "")
 
     def _node_of(self, task: asyncio.Task[Any] | None) -> str | None:
@@ -223,5 +230,5 @@ def _place_of(task: asyncio.Task[Any]) -> str:
         code = frame.f_code
         if source := own_sources([code.co_filename]).get(code.co_filename):
             place = f" at {source.name}, line {frame.f_lineno}, in {code.co_name}"
-        awaited = awaited.cr_await
+        awaited = awaited.cr_await  # go inwards; the innermost line of the user's own files wins
     return place

@@ -99,20 +99,24 @@ class StartNotes:
             self._end_event = event
 
     def _conclude(self, how: str | None, why: str) -> None:
-        """Write the outcome of the start into the note, or remove the note if another process has the store."""
+        """Write the outcome of the start into the note, or remove the note if another process has the store.
+
+        A run that has begun its own record has deleted the note, and then this changes nothing.
+        """
         if "is using this store" in why:  # another process runs this graph, and the record must describe that one
             self._update_note(StartNote.withdraw)
         else:
             self._update_note(partial(StartNote.update, how=how, summary=show_text(why, _MAX_REASON_LENGTH)))
 
     def _log_start(self) -> None:
+        """Log the start, unless that is done. It may succeed only once the configuration has turned the log on."""
         if not self._start_is_logged:
             self._start_is_logged = self._log("run.starting", "info", f"process {os.getpid()} starts")
 
     def _log(self, event: str, level: Any, message: str, **fields: Any) -> bool:
-        """Open the log, write one event and close it again. Return whether the settings ask for a log at all."""
-        in_terminal = sys.stderr.isatty() and VARIABLE not in os.environ
-        default_stream = None if in_terminal else sys.stderr  # in a terminal, JSON lines must be asked for
+        """Open the log, write one event and close it again. Return False if there is no store or no log."""
+        is_opt_in = sys.stderr.isatty() and VARIABLE not in os.environ  # VARIABLE is STREAMWEAVE_LOG
+        default_stream = None if is_opt_in else sys.stderr  # in a terminal, JSON lines must be asked for
         if self._store_path is None:
             return False
         with suppress(ConfigError):  # the command reports wrong log settings itself
@@ -120,6 +124,7 @@ class StartNotes:
                 log._writer.reports_failure = False  # if the log cannot be written, the run's own log says so, once
                 with log:
                     at = SYSTEM_CLOCK.wall()
+                    # The open log listens to announced events, and writes them.
                     announce(self._graph, EventStatus(at=at, event=event, level=level, message=message, **fields))
                 return True
         return False
@@ -131,16 +136,15 @@ class StartNotes:
         thread = Thread(target=self._write, args=(self._store_path, write), name="streamweave start note", daemon=True)
         with suppress(RuntimeError):  # the system allows no more threads
             thread.start()
-            thread.join(LAST_SECONDS)
+            thread.join(timeout=LAST_SECONDS)
         self._store_hangs = thread.is_alive()
 
     def _write(self, place: str, write: Callable[[StartNote], None]) -> None:
+        """Open the note in the store at `place`, and call `write` with it. All errors are ignored."""
         with suppress(Exception):  # the command reports what is wrong with its store
             if self._note is None:
-                record_storage = record_storage_of(
-                    as_store(place, must_exist=True)
-                )  # None if this store keeps no record
-                if record_storage is not None:
+                record_storage = record_storage_of(as_store(place, must_exist=True))
+                if record_storage is not None:  # else this store keeps no record
                     self._note = StartNote(record_storage)
             if self._note is not None:
                 try:

@@ -25,7 +25,10 @@ EXCEL = "excel"
 
 
 def _number_pattern(decimal: str, thousands: str, other_groups: str = "") -> re.Pattern[str]:
-    """Return the pattern of a number with this decimal mark. Its group 1 is the separator of thousands, if any."""
+    """Return the pattern of a number with this decimal mark. Its group 1 is the separator of thousands, if any.
+
+    `other_groups` is a further alternative, beginning with "|", for the groups of digits in the middle.
+    """
     sign = rf"[-+]?(?=[{decimal}]?\d)"  # and a digit must follow
     grouped = rf"[1-9]\d{{0,2}}([{thousands} '’\xa0\u202f])(?:\d{{3}}\1{other_groups})*\d{{3}}"  # 1,234 or 1 234 567
     fraction = rf"(?:[{decimal}]\d*)?"
@@ -57,6 +60,7 @@ _DATE = re.compile(r"(\d{4}|\d\d?)([-./])(\d\d?)\2(\d{4}|\d\d?)(?:,?[ T](\d\d?:\
 TRUTH = TRUTH_WORDS
 _MONTHS = "january february march april may june july august september october november december".split()  # noqa: SIM905 - one line
 _MONTH_NUMBERS = {name[:length]: number for number, name in enumerate(_MONTHS, 1) for length in (3, 9)} | {"sept": 9}
+"""By short name, such as "jan", and by full name, which has at most 9 letters."""
 _MONTH = rf"(?P<month>{'|'.join(_MONTH_NUMBERS)})\.?"
 _DAY = r"(?P<day>\d\d?)(?:st|nd|rd|th|\.)?"
 # Each may have a weekday before it, and a time of day after it.
@@ -91,7 +95,7 @@ class AmbiguousError(ValueError):
 
 
 class Exact(str):
-    """Marks a cell that is written in the standard way whatever the locale: 1.5, or ISO 8601. Workbooks have such."""
+    """The text of a cell that is written as 1.5 or in ISO 8601 whatever the locale, as a workbook's cells are."""
 
     __slots__ = ()
 
@@ -136,7 +140,7 @@ def number_shapes(texts: Iterable[str]) -> set[str]:
 
 
 def decimal_marks(texts: Iterable[str]) -> set[str]:
-    """Return the decimal marks that some of the numbers prove, and "" if one of them can have either."""
+    """Return the decimal marks that the texts prove: "3,5" adds ",". An ambiguous text such as "1,234" adds ""."""
     proven = set()
     for shape in number_shapes(texts):
         if "." in shape or "," in shape:
@@ -184,12 +188,13 @@ def fit_format(texts: Collection[str], date_format: str, *, is_time: bool) -> bo
         moments = {text: datetime.strptime(text, date_format) for text in texts}
     except ValueError:
         return False
-    # strptime also takes the amount 202411 for a date of "%Y%m%d".
+    # strptime also takes the amount 202411 for a date of "%Y%m%d". So digits alone count only if the format
+    # would write that date in the same way.
     return is_time or any(not text.isdecimal() or text == each.strftime(date_format) for text, each in moments.items())
 
 
 def _from_serial(text: str) -> datetime:
-    """Read a serial date of Excel. Round it to a second if its digits are too few to rule that out."""
+    """Read a serial date of Excel: as a whole second if one fits its digits, and else to the millisecond."""
     match = _SERIAL_DATE.fullmatch(text)
     if match is None:
         raise ValueError("is not a serial date")
@@ -197,7 +202,7 @@ def _from_serial(text: str) -> datetime:
     seconds = days * 86_400
     uncertainty = 43_200 / 10 ** len(match[1] or "")  # half of the last digit, in seconds
     seconds = round(seconds) if abs(seconds - round(seconds)) <= uncertainty else round(seconds, 3)
-    first = datetime(1899, 12, 31 if days < 60 else 30)  # Excel counts a 29 February 1900
+    first = datetime(1899, 12, 31 if days < 60 else 30)  # Excel counts a 29 February 1900, which never was
     try:
         return first + timedelta(seconds=seconds)
     except OverflowError:
@@ -225,7 +230,10 @@ def date_orders(texts: Iterable[str]) -> dict[str, set[bool]]:
 
 
 def read_moment(text: str, date_format: str | None, day_first: bool | None) -> datetime:
-    """Read a date with or without a time. ISO 8601 is always understood. Raises: ValueError."""
+    """Read a date with or without a time. ISO 8601 is always understood. Raises: ValueError.
+
+    `day_first` is None if the order of day and month is not known.
+    """
     if date_format:
         with suppress(ValueError):
             return _from_serial(text) if date_format == EXCEL else datetime.strptime(text, date_format)
@@ -278,14 +286,14 @@ def read_plain_moments(texts: Sequence[str]) -> list[datetime] | None:
 
 def read_time(text: str) -> time:
     """Read a time of day such as 17:05:30 or 5:05 PM. Raises: ValueError."""
-    if text[1:2] == ":":
+    if text[1:2] == ":":  # an hour of one digit
         text = "0" + text
     text = text.upper().replace(" UTC", "Z").replace(" GMT", "Z")
     digits = text[:-2].strip() if text.endswith(("AM", "PM")) else text
     if _ISO_TIME.fullmatch(digits):
         with suppress(ValueError):
             clock = time.fromisoformat(digits)
-            if digits == text:
+            if digits == text:  # without AM or PM
                 return clock
             if clock.hour <= 12:
                 return clock.replace(hour=clock.hour % 12 + (12 if text.endswith("PM") else 0))

@@ -53,7 +53,7 @@ _LINE_WITH_LABEL = re.compile(rf"\W*(?:{_TOTAL_WORD})\b", re.IGNORECASE)
 
 
 def is_units_row(row: Row, below: Sequence[Row]) -> bool:
-    """Return whether a row has a known unit above numbers or dates, and nothing that data would have."""
+    """Return whether a row has a known unit above the numbers or dates `below`, and nothing that data would have."""
     cells = [cell.strip() for cell in row[:_MAX_COLUMNS]]
     if any(kind_of(cell) not in ("", "text") for cell in cells):
         return False
@@ -86,21 +86,24 @@ class Totals(NamedTuple):
 
     @classmethod
     def of(cls, rows: Sequence[Row], width: int, *, is_whole: bool) -> Totals:
-        """Look at the first rows of a table. `is_whole` says that it has no more."""
-        if rows and _label_of(rows[-1]):
+        """Return the summary of a table's first rows. `is_whole` says that it has no more."""
+        if rows and _label_of(rows[-1]):  # it may be the totals, so add up all rows above it
             rows = rows[:-1]
             summed = rows
         else:
             summed = [] if is_whole else rows[:_ROWS_ADDED_UP]
         if is_whole and not summed:  # the last row has no label, or no rows above it
-            return cls(width, [], [], 0, is_whole, [])
+            return cls(width, value_columns=[], sums=[], rows=0, is_whole=is_whole, labels=[])
         columns = _value_columns(summed, width)
         sums = [_sums(summed, index) for index, kind in columns.items() if kind == "number"]
         labels = {text for _, text in filter(None, map(_label_of, rows)) if _ONLY_LABEL.fullmatch(text)}
         return cls(width, list(columns), sums, len(summed), is_whole, sorted(labels))
 
     def without_totals(self, rows: Sequence[Row], *, is_sure: bool) -> Sequence[Row]:
-        """Return the first rows without a last one that has totals. With `is_sure`, its label is proof enough."""
+        """Return `rows` without the last one if that has totals.
+
+        `is_sure` means that the user has said that there are totals. Then a label is proof enough.
+        """
         if not rows:
             return rows
         has_totals = has_label(rows[-1]) if is_sure else self.judge(rows[-1]) == "totals"
@@ -118,6 +121,7 @@ class Totals(NamedTuple):
         if word in self.labels or "date" in map(kind_of, others):
             return "data"
         has_words = any(kind_of(cell) == "text" and any(map(str.isalpha, cell)) for cell in others)
+        # "Bare": the row has no words but a label such as "Total:".
         is_bare_label = not has_words and _ONLY_LABEL.fullmatch(word)
         numbers = [(_number_or_zero(row[index], mark), total, unsigned) for index, mark, total, unsigned in self.sums]
         # Does a number equal the sum of its column, apart from rounding?
@@ -162,7 +166,7 @@ def _sums(rows: Sequence[Row], index: int) -> tuple[int, str, float, float]:
 
 
 def _number_or_zero(cell: str, mark: str) -> float:
-    """Return the number in a cell; 0 if it has none, or a huge one."""
+    """Return the number in a cell; 0 if it has none, or one so huge that a sum could overflow."""
     with suppress(ValueError):
         number = float(plain_number(cell.strip(), mark, prefer_point=True))
         return number if abs(number) < 1e300 else 0.0

@@ -20,7 +20,10 @@ from streamweave_lab.errors import GraphError
 
 
 class JSONLinesParser(TextParser[Any]):
-    """Parses one file. `types` is the class of the items, if any. `guess` says that the user gave no encoding."""
+    """Parses one file. `types` is the class of the items, if any. `guess` says that the user gave no encoding.
+
+    `dates` rewrites dates in other formats as ISO 8601, for the fields of `types` that need a date.
+    """
 
     sample_size = 64 * 1024
 
@@ -35,14 +38,14 @@ class JSONLinesParser(TextParser[Any]):
         return JSONRows(self._types, self.added, self._dates)
 
     def begin(self, sample: str, *, complete: bool) -> None:
-        """Check that the file is not one JSON array. Raises: GraphError."""
+        """Learn from the sample how the file writes its dates. Raises: GraphError if it is one JSON array."""
         if self._guesses_encoding:
             self.encoding = "utf-8"  # JSON is always Unicode, so other bytes are damage
         first_line, _, rest = sample.strip().partition("\n")
         first = "".join(first_line.split())  # without any white space
-        has_objects = first.startswith('[{"')
-        spans_lines = first == "[" or (has_objects and not first.endswith("]"))
-        is_only_line = has_objects and not rest and self._types is not list
+        opens_array_of_objects = first.startswith('[{"')
+        spans_lines = first == "[" or (opens_array_of_objects and not first.endswith("]"))
+        is_only_line = opens_array_of_objects and not rest and self._types is not list
         # One line such as `[{"a": 1}]` is ambiguous. `json.dump` writes a whole array so, without a line end.
         # With a line end it may be a single item that is a list, as our sink JSONLinesFile writes it.
         if spans_lines or (is_only_line and not self.sample_has_line_end):
@@ -55,7 +58,7 @@ class JSONLinesParser(TextParser[Any]):
         self._rows.learn_dates(sample.split("\n"), self.findings, self.path)
 
     def snapshot(self) -> dict[str, Any]:
-        """Return what the sample has shown about dates."""
+        """Return what the sample has shown: whether dates must be rewritten, and whether they begin with the day."""
         return {"dates": [self._dates.is_needed, self._dates.day_first]}
 
     def restore(self, state: dict[str, Any]) -> None:
@@ -64,24 +67,26 @@ class JSONLinesParser(TextParser[Any]):
         self._dates.is_needed |= is_needed
 
     def parse_bytes(self, data: bytes, line: int) -> list[Any]:
-        """Return the values of a block, without making text of it if every line is good."""
+        """Return the items of a block whose first line has the number `line`. A good block is parsed as bytes."""
         if self.encoding == "utf-8":
             with suppress(*ERRORS):
                 if not data.isascii():
-                    data.decode()  # msgspec does not check the fields that a class leaves out
+                    data.decode()  # only to check the UTF-8: the decoder skips fields that the class lacks
+                # `fast_decoder` returns a function that decodes one line. BytesIO yields the lines.
                 return list(map(self._rows.fast_decoder(data), BytesIO(data)))
-        return super().parse_bytes(data, line)
+        return super().parse_bytes(data, line)  # decodes the bytes, and calls `parse`
 
     def parse(self, text: str, line: int) -> list[Any]:
         """Return the values of the lines that are not blank."""
         lines = text.split("\n")
         try:
-            # decode_lines would accept two values in a line, and a value over several lines.
+            # Line by line, because msgspec's `decode_lines` accepts two values in a line, or one over several.
             return list(map(self._rows.fast_decoder(text), filter(None, lines)))
         except ERRORS:
             return [self._item_or_refusal(each, number) for number, each in enumerate(lines, line) if each.strip()]
 
     def _item_or_refusal(self, text: str, line: int) -> Any:
+        """Return the item of a line, or a placeholder that the source sends to its port `error`."""
         try:
             return self._rows.item(text)
         except ValueError as error:

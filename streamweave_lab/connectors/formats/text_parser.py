@@ -44,7 +44,7 @@ class TextParser(Generic[T]):
     findings: Findings
     """What the other files of the source have shown. The source sets it before `begin` or `restore`."""
     added: Mapping[str, Any] = {}
-    """Columns that each row of this file gets unless it has them: its folders' partitions, and its name."""
+    """Columns that each row gets unless it has them: the file's name, and values from folders such as `year=2024`."""
     encoding: str = "utf-8"
     """The encoding of the blocks. A checkpoint saves it, so a parser may change it."""
     detected_format: Mapping[str, str] = {}
@@ -71,7 +71,7 @@ class TextParser(Generic[T]):
         """Decode a block and `parse` it. Override this if bytes are faster to parse."""
         try:
             text = data.decode(self.encoding)
-        except UnicodeError:
+        except UnicodeError:  # go line by line, so that only the bad lines are refused
             lines = enumerate(data.split(b"\n")[:-1], line)
             return [item for number, raw in lines for item in self._parse_line(raw, number)]
         return self.parse(text, line)
@@ -79,7 +79,7 @@ class TextParser(Generic[T]):
     def parse_columns(self, data: bytes, line: int) -> Sequence[T] | None:
         """Return the items of a block as Arrow columns (a `Columns`), or None to get the block in `parse_bytes`.
 
-        The source calls this only if `gives_columns` is set. Raises: NeedsRows, which acts like None but has a reason.
+        The source calls this only if `gives_columns` is set. Raising NeedsRows acts like None, but gives a reason.
         """
         raise NotImplementedError
 
@@ -112,7 +112,7 @@ class TextParser(Generic[T]):
         return []
 
     def snapshot(self) -> dict[str, Any]:
-        """Return a small new dict for `restore`. The source asks before each block, unless it is `in_record`."""
+        """Return a small new dict for `restore`. Called before each block, unless the parser is `in_record`."""
         return {}
 
     def restore(self, state: dict[str, Any]) -> None:

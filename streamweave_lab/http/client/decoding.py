@@ -59,6 +59,7 @@ def report(verb: str, result: Any) -> Any:
         ) from None
     if isinstance(decoded, Drained | Stopped | Checkpointed) and not decoded.losses:
         # An older release sends only `dropped`: the number of items that the run's end has lost, by edge or node.
+        # Each becomes a Loss with the cause "end".
         losses = tuple(Loss(place, "end", count) for place, count in decoded.dropped.items() if count)
         return replace(decoded, losses=losses)
     return decoded
@@ -133,7 +134,7 @@ def error(refused: RefusedRequest, graph: str, verb: str) -> Exception:
     message = str(refused)
     document = refused.document
     problems = tuple(map(str, document.get("problems", ())))
-    match refused.kind:
+    match refused.kind:  # the server's name for the problem
         case "illegal-move":
             return IllegalMoveError(graph, verb, str(document.get("state", "in another state")))
         case "configuration":
@@ -141,7 +142,7 @@ def error(refused: RefusedRequest, graph: str, verb: str) -> Exception:
             return ConfigError(source, problems or (message,))
         case "state":
             return StateError(message)
-        case _ if refused.status == 422:
+        case _ if refused.status == 422:  # the arguments were refused
             return ValueError("; ".join([message, *problems]))
     return RemoteError(f"run {graph!r} could not {verb}: {message}")
 

@@ -53,7 +53,8 @@ class RemoteNode(Tabular):
         self._run = run  # keeps the run attached: it stops polling once nothing refers to it
         # Gives the warning that a table shows if the run has lost items.
         trouble = trouble_of(run, lambda run: run._poller.last.losses)
-        # Tabular finds the rows through this. The server has hidden sensitive values already, so none are hidden here.
+        # Tabular finds the rows through this. The server has hidden sensitive values already, so `redact` and
+        # `secrets` hide nothing more. `copied` says that this object is not the running node itself.
         self._table_origin = Origin(
             ref(run), redact=show_item, secrets=Secrets(), copied=True, trouble=trouble, columns=(), remote=rows
         )
@@ -77,10 +78,13 @@ class RemoteRows:
         self.name = name
         self.kind = poller.last.node(name).kind
         self.is_history = self.kind == "Collect"
-        """Whether the node is a Collect, whose rows are items in the order of arrival. `check` asks the server."""
+        """Whether the node is a Collect, whose rows are items in the order of arrival. `check` corrects this guess."""
         self._http = http
         self._poller = poller
-        """Keeps the run's latest Status in `last`. It is `settled` once the run has ended, `closed` once detached."""
+        """Keeps the run's latest Status in `last`. It is `settled` once the run has ended, `closed` once detached.
+
+        Its `why_stale` is None while the process answers, and else a sentence that says why it does not.
+        """
         self._loop = loop
         self._started_at = poller.last.started_at
         """The first start time that was seen. Another one means that the process has been restarted."""
@@ -119,14 +123,16 @@ class RemoteRows:
         return f"The run was started again at {instant(started_at)}. {note}".strip()
 
     def ask(self, path: str, query: Mapping[str, Any], *, patient: bool = False) -> Any:
-        """Return the answer of an endpoint. The thread of an event loop waits only briefly, unless it is `patient`.
+        """Return the answer of an endpoint. The thread of an event loop waits only briefly.
+
+        With `patient` it waits as long as other threads, and the request is sent even if the last poll has failed.
 
         Raises: RemoteError; NotHereError if the node has no table.
         """
         poller = self._poller
         waits_briefly = not patient and _is_on_a_loop()
         timeout_message = f"the process at {self._http.url} does not answer in time"
-        why_stale = poller.why_stale  # None while the process answers
+        why_stale = poller.why_stale
         if why_stale and poller.closed:
             raise UnreachableError(f"run {poller.last.graph!r} has been detached")
         if why_stale and not patient:
@@ -152,7 +158,7 @@ class RemoteRows:
         poller = self._poller
         parameters = {"node": self.name, "query": json.dumps(query, separators=(",", ":"))}
         try:
-            if poller.why_stale:  # it may be back, or another graph may run there now
+            if poller.why_stale:  # the process may be back, or another graph may run there now
                 await poller.refresh()
             if poller.settled:  # polling has ended, so let the server refuse if a newer run has taken the address
                 parameters["started_at"] = repr(poller.last.started_at)
@@ -165,13 +171,14 @@ class RemoteRows:
             raise self._error_for(refused) from None
 
     def _error_for(self, refused: RefusedRequest) -> Exception:
+        """Return the exception for the server's error answer."""
         if refused.kind == "no-table":
             return NotHereError(self._poller.last.graph, self.name)
         if refused.kind == "too-large":
             return ValueError(str(refused))
-        if refused.kind in ("ended", "silent"):
+        if refused.kind in ("ended", "silent"):  # "silent": the run did not answer its own server in time
             return UnreachableError(str(refused))
-        if refused.kind == "not-found":
+        if refused.kind == "not-found":  # the server lacks the endpoint
             return RemoteError(
                 f"the process at {self._http.url} has an older release of streamweave_lab, which sends no tables; "
                 f"upgrade it there, or see the items with await run.tap({self.name + '.*'!r})"

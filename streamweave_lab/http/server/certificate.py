@@ -32,8 +32,8 @@ class Certificate:
     def use_in(self, listening: ssl.SSLContext) -> None:
         """Use this certificate for all new connections of `listening`, instead of its own.
 
-        Loading a renewed certificate into `listening` would keep the old one if its key is of another kind, such as
-        RSA after EC.
+        Each connection gets the newest context, because loading a renewal into `listening` itself is not enough: it
+        would keep the old certificate too if the new key is of another kind, such as RSA after EC.
         """
 
         def use_current_context(connection: Any, _name: str | None, _listening: ssl.SSLContext) -> None:
@@ -67,7 +67,7 @@ def tls_context(certfile: File, keyfile: File | None) -> ssl.SSLContext:
     try:
         context.load_cert_chain(certfile, keyfile, password=_refuse_password)
     except OSError as error:  # the base class of SSLError
-        is_file_error = type(error) is not ssl.SSLError
+        is_file_error = type(error) is not ssl.SSLError  # such as a missing file
         why = error.strerror if is_file_error and error.strerror else str(error)
         remedy = "certificate and key must be readable PEM files that belong together, the key without a password"
         raise ConfigError(f"TLS {_file_names(certfile, keyfile)}", (f"{why}; {remedy}",)) from error

@@ -140,7 +140,10 @@ class Operations:
         return operation
 
     def begin(self, verb: Verb, arguments: Arguments, *, why: str, request_id: str, key: str | None) -> Operation:
-        """Ask the run for a verb, or return the operation that was begun with the same key. Raises: Problem."""
+        """Ask the run for a verb, or return the operation that was begun with the same idempotency `key`.
+
+        `why` is the reason that the client gave. Raises: Problem, the exception that becomes an HTTP error answer.
+        """
         if key is not None and key in self._by_key:
             first = self._by_key[key]
             if (first.verb, first.arguments) != (verb, arguments):
@@ -150,7 +153,7 @@ class Operations:
                 raise Problem(422, "key-used", detail)
             return self._by_id[first.operation_id]
         self.end_stranded()
-        # Counted for each verb, so that open taps, or reloads that a blocked loop does not take, never prevent a drain.
+        # Each verb has its own limit, so that many waiting taps or reloads never prevent a drain.
         running = [each for each in self._by_id.values() if each.verb == verb and not each.has_ended]
         if len(running) >= self._max_running:
             detail = (
@@ -206,7 +209,7 @@ class Operations:
 
 
 def _callback_on(loop: asyncio.AbstractEventLoop, call: Callable[[], None]) -> Callable[[Future[Any]], None]:
-    """Return a callback for a future that makes `call` on `loop`."""
+    """Return a done-callback, safe in any thread, that has `loop` run `call`."""
 
     def done(_: Future[Any]) -> None:
         with suppress(RuntimeError):  # the server has been closed
@@ -223,6 +226,7 @@ def _problem_if_failed(operation: Operation) -> Problem | None:
 
 
 def _progress(status: Status, seconds: float) -> dict[str, Any]:
+    """Return how far the run has come: the items still queued on edges or held in nodes, and the phase of a drain."""
     return {
         "seconds": max(0.0, seconds),
         "state": status.state,

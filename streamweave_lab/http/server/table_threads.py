@@ -39,6 +39,7 @@ class TableThreads:
         try:
             await asyncio.wait_for(self._free_threads.acquire(), WAIT_SECONDS)
         except TimeoutError:
+            # This becomes the HTTP answer. Clients treat the kind "silent" as a process that does not answer.
             raise Problem(409, "silent", "the process is busy with other tables; ask again later") from None
         answer = asyncio.wrap_future(in_thread(read, "streamweave table"))
         answer.add_done_callback(lambda _: self._free_threads.release())
@@ -46,7 +47,7 @@ class TableThreads:
         return await asyncio.shield(answer)
 
     def take_chart(self, key: object) -> Any:
-        """Remove a chart from the cache and return it, or None. So only one thread at a time can use it."""
+        """Return a cached chart, or None. It leaves the cache, so that only one thread at a time can use it."""
         if key not in self._charts:
             return None
         chart, timer = self._charts.pop(key)

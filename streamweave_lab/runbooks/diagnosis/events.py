@@ -43,7 +43,7 @@ _EVENTS_BY_CAUSE = {
 }
 _CAUSE_BY_EVENT = {event: cause for cause, events in _EVENTS_BY_CAUSE.items() for event in events}
 _LAST_FOR_THE_RUN = {Cause.NODE_STOPPED, Cause.METRICS_FOLDED, Cause.DOUBTFUL_DATA, Cause.UNMATCHED}
-"""These are reported by one event, and hold for as long as the run lasts."""
+"""These causes are reported by one event, and hold for as long as the run lasts."""
 _COVERED_BY_OTHER_RULES = (
     "source.waiting",
     "sink.waiting",
@@ -52,6 +52,7 @@ _COVERED_BY_OTHER_RULES = (
     "source.going_back",
     "sink.going_back",
 )
+"""The beginnings of the names of warnings that `_cause_of` leaves to other rules."""
 # The event loop counts as blocked after so many stalls within this period, if they took more than this share of it.
 _MIN_STALLS = 3
 _STALL_PERIOD_SECONDS = 300.0
@@ -81,6 +82,7 @@ def _cause_of(event: EventStatus) -> Cause | None:
         return Cause.DAMAGED_CHECKPOINT
     if event.event in _CAUSE_BY_EVENT:
         return _CAUSE_BY_EVENT[event.event]
+    # Any other warning about input or output gets a general cause.
     if warns_of_data(event.event, event.level) and not event.event.startswith(_COVERED_BY_OTHER_RULES):
         return Cause.OUTPUT_CHANGED if event.event.startswith("sink.") else Cause.DOUBTFUL_DATA
     return None
@@ -93,16 +95,16 @@ def _finding(
     newest, oldest = events[0], events[-1]
     if cause is Cause.NODE_STOPPED and run is observed.runs[-1]:
         is_going_on = True  # also if that run has ended, because this may be why
-    elif run is not observed.live_run or cause in CHANGES:
+    elif run is not observed.live_run or cause in CHANGES:  # CHANGES: what a person did at one instant
         is_going_on = False
     else:
         is_going_on = cause in _LAST_FOR_THE_RUN or _still_repeats(events, observed.now)
-    # Windows that were closed because the input ended, and not by a drain, may have been complete. If later items
-    # prove that they were not, the engine reports another event.
+    # Time windows that were closed because the input ended, and not because the run was told to end ("draining"), may
+    # have been complete. If later items prove that they were not, the engine reports another event.
     may_be_whole = all(each.event == "run.windows_closed" and "draining" not in each.message for each in events)
     return Finding(
         cause,
-        tuple(map(event_as_evidence, events[:3])),
+        tuple(map(event_as_evidence, events[:3])),  # the evidence
         node,
         since=oldest.at,
         until=None if is_going_on else newest.at,
@@ -145,7 +147,7 @@ def _refused_reload(observed: Observations) -> Iterator[Finding]:
         return
     status = observed.live_run.last
     if status.config is not None and status.config.last_reload_successful is False:
-        events = [each for each in status.events if each.event in _FAILED_RELOAD_EVENTS][:1]
+        events = [each for each in status.events if each.event in _FAILED_RELOAD_EVENTS][:1]  # the newest, if any
         sentence = f"the last change of the configuration has failed, and version {status.config.version} is in force"
         yield Finding(
             Cause.RELOAD_REFUSED, (sentence, *map(event_as_evidence, events)), since=events[0].at if events else None

@@ -39,7 +39,7 @@ class Observations:
     """How the runs in the store's record ended, oldest first. If empty, the ends of `past` are used."""
     log: str = ""
     obstacle: str = ""
-    """Why the address gave no Status, as an `Obstacle`; empty if it did, or was not asked."""
+    """Why the address gave no Status, such as "token" or "silence" (no answer); "" if it did, or was not asked."""
     address_problem: str = ""
     """The error message that goes with `obstacle`."""
     store_problem: str = ""
@@ -51,7 +51,7 @@ class Observations:
     free_bytes: int | None = None
     """The free space on the disk of the store; None if it is not known."""
     patience: float = PATIENCE
-    """Seconds that a symptom must last to count, if healthy runs have it now and then too, such as a bottleneck."""
+    """Seconds that a symptom must last to count as trouble. Healthy runs too have a bottleneck now and then."""
     looked_at: tuple[str, ...] = ()
     """One line for each place that was read. The diagnosis prints them under "Looked at"."""
     doubts: tuple[str, ...] = ()
@@ -59,7 +59,7 @@ class Observations:
 
     @cached_property
     def runs(self) -> tuple[PastRun, ...]:
-        """The recorded runs, and the Status from the address as the last moment of its run."""
+        """All runs, oldest first. If the address gave a Status, that is the `last` sample of the newest run."""
         status = self.status
         if status is None:
             return self.past
@@ -77,7 +77,7 @@ class Observations:
         if (status := self.status) is None:
             # If nothing answers at the address, the last process in the log is taken to be gone.
             return tuple(process_ends(self.log, recorded, has_ended=self.obstacle == "silence"))
-        earlier = list(recorded) or process_ends(self.log)
+        earlier = list(recorded) or process_ends(self.log)  # without a record, read the ends from the log
         # Keep the processes that ended before the present run began. `heard_at` is their last sign of life.
         started_at = status.started_at or self.now
         earlier = [end for end in earlier if end.how != "running" and (end.heard_at or 0.0) < started_at]
@@ -95,6 +95,7 @@ class Observations:
         """The run that is running now; None if there is none, or no Status of it is known."""
         if not self.runs or self.runs[-1].end.how != "running":
             return None
+        # The log may know of an end that the record lacks, and `ends` includes the log.
         return self.runs[-1] if self.ends[-1].how == "running" else None
 
 

@@ -4,6 +4,7 @@ The input is the history of a service: its runs, each with Status samples over t
 `conditions_of` says what is wrong in one sample. Consecutive samples with the same cause and node form a span, and a
 span that is long enough becomes a Finding. "Long enough" is a multiple of `Observations.patience`, by default 10 s.
 
+A condition's `backlog` is the input that waits outside the graph, and `backlog_age` the seconds that it has waited.
 A Finding whose `until` is None is still going on. One with `is_hint` is shown, but does not count as trouble.
 """
 
@@ -23,7 +24,7 @@ from streamweave_lab.showing import duration, instant
 from streamweave_lab.status.document import NodeStatus, Status
 
 _FLICKERING = {Cause.SLOW_NODE, Cause.LAG_GROWS}
-"""These are measured over a few seconds, so one sample without them does not end their span."""
+"""These causes are measured over a few seconds, so one sample without them does not end their span."""
 _RECURRING = {Cause.SERVER_AWAY, Cause.STORE_AWAY, Cause.CHECKPOINT_FAILS, Cause.SHARD_CRASHES, Cause.HANGING_ITEM}
 """These may come and go. After `_MIN_RECURRENCES` spans they count as going on between spans too."""
 _MIN_RECURRENCES = 3
@@ -102,7 +103,8 @@ def _finding(observed: Observations, run: PastRun, span: _Span) -> Finding | Non
     """Return the finding for a span; None if the span is too short or too harmless to report."""
     since = span.first.at
     until, condition = span.last
-    if not span.missed:  # an idle run records no samples, so its last one holds until its last sign of life
+    # An idle run records no samples, so its last sample holds until `heard_at`, the run's last sign of life.
+    if not span.missed:
         until = max(until, run.end.heard_at or 0.0)
     cause = condition.cause
     is_going_on = run is observed.live_run and span.is_open
@@ -112,9 +114,11 @@ def _finding(observed: Observations, run: PastRun, span: _Span) -> Finding | Non
         return None
     if cause in _ROUTINE and not is_going_on:
         return None
+    # A growing lag counts only if the backlog has really grown, and is old.
     has_long_lag = condition.backlog_age >= LONG_PATIENCES * observed.patience
     if cause is Cause.LAG_GROWS and (span.backlog_growth <= 0 or not has_long_lag):
         return None
+    # A slow node is only a hint while the backlog shrinks or is young.
     keeps_up = span.backlog_growth < 0 or condition.backlog_age < 2 * observed.patience
     is_hint = condition.is_hint or (cause is Cause.SLOW_NODE and keeps_up)
     ended_at = None if is_going_on else until
@@ -147,6 +151,7 @@ def silent_sources(observed: Observations) -> Iterator[Finding]:
     if run is None or run.last.state != "running" or run.last.loop.stalled_seconds:
         return
     for node in run.last.nodes:
+        # Skip nodes that are no running sources, may always be quiet, or have a reason: no room, or no server.
         if node.quiet_seconds is None or node.quiet_limit is None or node.state == "blocked" or node.is_away:
             continue
         since = _last_item_at(observed, node)

@@ -5,7 +5,8 @@ It returns the drill with the parameters that the runbook notebook needs for the
 function by its name, and prints its docstring as the story for the person who practises.
 
 `drill.command` only returns a shell command. `drill.do` runs one in the service's folder, which has the store in
-checkpoints/.
+checkpoints/. `drill.alert`, `drill.event` and `drill.incident.until` wait: for an alert to fire, for the run to report
+an event, and for a condition on the run's status.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ async def a_damaged_checkpoint() -> FireDrill:
     for file in drill.folder.glob("checkpoints/*/count.bin"):  # the saved state of the node "count"
         file.write_bytes(bytes(file.stat().st_size))
     await drill.do(drill.command("start"))
-    print("exit code", await drill.exit_code())
+    print("exit code", await drill.exit_code())  # the service cannot resume, and exits
     await drill.alert("StreamweaveUnreachable")
     return drill.with_parameters(
         backup=str(backup),
@@ -43,7 +44,7 @@ async def the_checkpoint_is_too_old_or_fails() -> FireDrill:
     """A job that cleans up old files deletes the lock file of the store."""
     drill = FireDrill()
     await drill.start()
-    await drill.do("rm checkpoints/.held-shop")
+    await drill.do("rm checkpoints/.held-shop")  # "shop" is the name of the graph
     await drill.incident.until("the run notices it", lambda status: "lost_store" in status.causes)
     await drill.alert("StreamweaveCheckpointTooOld")
     return drill.with_parameters(
@@ -55,7 +56,7 @@ async def the_store_cannot_be_reached() -> FireDrill:
     """The store of a run on a cluster shuts down, and breaks all connections. It is a real PostgreSQL server."""
     drill = ClusterDrill(workers=1, database=True)
     await drill.start()
-    await drill.end("database", how="SIGINT")
+    await drill.end("database", how="SIGINT")  # sends the signal, and waits until the server has ended
     await drill.event("checkpoint.failed")
     await drill.alert("StreamweaveNotReady")
     return drill.with_parameters(repair_command=drill.command("start", "database"))

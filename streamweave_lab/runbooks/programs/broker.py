@@ -25,6 +25,7 @@ _TOTAL_FILE = Path("total")
 
 
 def _answer(partition: int, offset: int, limit: int) -> tuple[list[tuple[float, str]], int, bool]:
+    """Return up to `limit` messages of a partition from `offset` on, its `end`, and whether it is complete."""
     began = float(_BEGAN_FILE.read_text())
     now = datetime.now(UTC).timestamp()
     is_complete = _TOTAL_FILE.exists()

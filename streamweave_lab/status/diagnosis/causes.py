@@ -50,11 +50,11 @@ def trouble_of(node: NodeStatus) -> Finding | None:
         return None
     if node.server is not None and node.is_away:
         return Finding("server away", f"cannot reach its server {node.server.address}", {"server": node.server.address})
-    if node.resting_seconds is not None:
+    if node.resting_seconds is not None:  # the time until its restart
         facts = {"seconds": node.resting_seconds, "restarts": node.restarts}
         return Finding("resting node", "has failed and will be restarted", facts)
     limit = node.hangs_after or HANGS_SECONDS
-    if node.oldest_seconds is not None and node.oldest_seconds >= limit:
+    if node.oldest_seconds is not None and node.oldest_seconds >= limit:  # the age of its oldest open call
         in_flight = f" (1 of {node.held:,} in flight)" if node.held > 1 else ""
         text = f"has waited more than {limit:.0f} s for the result of an item{in_flight}"
         return Finding("hanging item", text, {"seconds": node.oldest_seconds, "held": node.held})
@@ -109,6 +109,7 @@ def bottleneck(status: Status) -> Explanation:
     if stuck(status) and status.state == "running" and (full := blocked_edges(status)):
         facts: dict[str, Any] = {"cause": "stuck", "edges": full, "edge": full[-1], **edge_facts(status, full[-1])}
         return Explanation("bottleneck", f"no single node: {', '.join(full)} wait for each other", facts)
+    # `status.bottleneck` is the engine's sentence about the slowest node.
     if status.bottleneck is None or status.bottleneck_node is None:
         busiest = max(status.nodes, key=lambda node: (node.load or 0.0, node.run_seconds), default=None)
         busiest_facts = {} if busiest is None else {"busiest": busiest.name, **_load_facts(status, busiest)}
@@ -140,6 +141,7 @@ def _load_facts(status: Status, node: NodeStatus) -> dict[str, Any]:
     """Return for what share of the run a node had work and was working itself, and how busy it is now."""
     uptime = status.uptime or 1.0
     busy, ran = node.busy_seconds / uptime, node.run_seconds / uptime
+    # `load` is its share of busy time just now, or None. `slots` is how many items it can work on at once.
     lately = {"load": node.load and round(node.load, 4), "slots": node.slots, "slots_used": node.slots_used}
     return {"busy_share": round(busy, 4), "run_share": round(ran, 4), "held": node.held} | lately
 
@@ -185,6 +187,7 @@ def _held_back_by(status: Status) -> Finding:
     if status.frontier is None and status.frontier_split is not None and not (holder.held or holder.sent):
         # A worker may blame a step that has had no items at all. The cause is the source before that step.
         holder = status.node(status.frontier_split.source)
+    # The holder waits for its restart, or for its server.
     if (holder.resting_seconds is not None or holder.is_away) and (trouble := trouble_of(holder)) is not None:
         return Finding(trouble.cause, f"{holder.name} {trouble.text}", {"node": holder.name} | trouble.facts)
     if holder.state == "blocked" and (blocked := _explain_blocked(status, holder)):
@@ -193,7 +196,7 @@ def _held_back_by(status: Status) -> Finding:
 
 
 def _bottleneck_holds_frontier(status: Status) -> bool:
-    """Return whether items that are still in flight hold the frontier back."""
+    """Return whether the slowest node is also the one that holds the frontier back."""
     return status.frontier_held_by is not None and status.frontier_held_by == status.bottleneck_node
 
 
@@ -221,6 +224,7 @@ def _explain_source(status: Status, node: NodeStatus) -> Finding:
     standstill = status.standstill if status.standstill and status.standstill.source == node.name else None
     if node.is_away and (trouble := trouble_of(node)) is not None:
         return Finding(trouble.cause, f"{node.name} {trouble.text}", facts | trouble.facts)
+    # `newest` is the latest event time that it has sent. Splits that cannot be reached are explained further down.
     if node.newest is None and not (node.splits and node.splits.is_away):
         return Finding("missing watermark", f"{node.name} has not sent an item yet", facts)
     ahead = [n.name for n in status.nodes if n.role == "source" and n.frontier is not None and _is_ahead(n, node)]
@@ -262,9 +266,9 @@ def _explain_step(status: Status, node: NodeStatus) -> Finding:
 
 
 def _explain_blocked(status: Status, node: NodeStatus) -> Finding | None:
-    """Return the full edge for which a node waits, and the slow node behind it."""
+    """Return the full edge for which a node waits, and the slow node behind it; None if neither is known."""
     edge = _last_full_edge(status, node.name)
-    if edge is None or edge.queued < edge.capacity:
+    if edge is None or edge.queued < edge.capacity:  # no edge is full, so blame the run's slowest node, if any
         if (slowest := status.bottleneck_node) in (None, node.name):
             return None
         text = f"{node.name} waits because {_why_slow(status.node(slowest))}"
@@ -283,7 +287,7 @@ def _why_slow(node: NodeStatus) -> str:
 
 
 def _last_full_edge(status: Status, node: str) -> EdgeStatus | None:
-    """Follow a chain of blocked nodes downstream, and return the last edge on which one of them waits."""
+    """Follow blocked nodes downstream, and return the last edge on which one of them waits. It need not be full."""
     last: EdgeStatus | None = None
     while edge := next((e for e in status.edges if e.blocked and _node_of(e.source) == node), None):
         last = edge

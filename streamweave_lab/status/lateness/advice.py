@@ -6,6 +6,10 @@ for items that come out of order, so more lag keeps more items, but delays all r
 Each window or join has a histogram, `LateFigures.counts`, of pairs (extra lag in seconds, items that it would have
 kept). Each bucket becomes one `LagChoice`. The advice is the smallest choice that keeps 99.9 % of the items, or else
 the largest. Outliers, which probably have wrong timestamps, are not waited for.
+
+In `LateFigures`, `missed` counts the items that were late for some results (`partly_late`) or for all (`late`).
+`measured` counts the items examined for the histogram, late or not, and `beyond` those later than its last bucket.
+`lags` has the present lag of each source. The `delay` of a choice is its extra lag.
 """
 
 from __future__ import annotations
@@ -60,6 +64,7 @@ def _concerns(status: Status, node: NodeStatus, name: str) -> bool:
 
 
 def _advice(node: str, figures: LateFigures) -> Lateness:
+    """Return the advice for one node. `now`, below, stands for leaving the lags as they are."""
     lags = figures.lags
     now = LagChoice(
         lag=max(lags.values(), default=0.0), delay=0.0, share=_kept_share(figures.missed, figures.items), items=0
@@ -94,7 +99,10 @@ def _advice(node: str, figures: LateFigures) -> Lateness:
 
 
 def _best_choice(choices: tuple[LagChoice, ...], now: LagChoice) -> LagChoice:
-    """Return the first of the ascending choices that keeps enough items, or else the last; `now` if that is no gain."""
+    """Return the first of the ascending choices that keeps enough items, or else the last; `now` if that is no gain.
+
+    If the present lag keeps enough already, the last choice is taken.
+    """
     if not choices:
         return now
     best = choices[-1]
@@ -112,10 +120,10 @@ def _kept_share(lost: int, items: int) -> float:
 def _raised_lags(figures: LateFigures, delay: float) -> dict[str, float]:
     """Return the lags that keep all items up to `delay` late, for those sources that have sent such items."""
     raised = {}
-    steps_of = steps_by_source(figures)
+    extra_lags_of = steps_by_source(figures)  # the buckets into which each source's late items fell
     for source, lag in figures.lags.items():
-        if steps := [extra_lag for extra_lag in steps_of.get(source, ()) if extra_lag <= delay]:
-            raised[source] = round(lag + max(steps), 9)
+        if extra_lags := [extra_lag for extra_lag in extra_lags_of.get(source, ()) if extra_lag <= delay]:
+            raised[source] = round(lag + max(extra_lags), 9)  # without the noise of adding floats
     return raised
 
 
@@ -125,7 +133,7 @@ def _choices(figures: LateFigures) -> Iterator[LagChoice]:
     for extra_lag, count in figures.counts:
         lost -= count
         lag = max((figures.lags | _raised_lags(figures, extra_lag)).values(), default=extra_lag)
-        yield LagChoice(lag, extra_lag, _kept_share(lost, figures.measured), count)
+        yield LagChoice(lag, delay=extra_lag, share=_kept_share(lost, figures.measured), items=count)
 
 
 def _jumps(figures: LateFigures, lag: float) -> Iterator[int]:
@@ -146,10 +154,10 @@ def _buckets_before_outliers(figures: LateFigures, lag: float) -> int:
 
 
 def _future_time_warning(figures: LateFigures, advised: float, lag: float) -> str | None:
-    """Return a warning if the advice is for many items that are far later than all others."""
+    """Return a warning if the `advised` extra lag waits for items that are far later than all others."""
     bucket_seconds = [seconds for seconds, _ in figures.counts]
     waits_for_jump = any(bucket_seconds[index] <= advised for index in _jumps(figures, lag))
-    if figures.beyond or not waits_for_jump:
+    if figures.beyond or not waits_for_jump:  # with `beyond`, `_no_advice_clause` gives this warning
         return None
     return "but first look for an event time from the future, which makes all items late: ahead= refuses it"
 
@@ -167,10 +175,13 @@ def _late_items_clause(node: str, figures: LateFigures, now: LagChoice) -> str:
 
 
 def _trade_off_clause(choice: LagChoice, lags: dict[str, float], *, is_mixed: bool) -> str:
-    """Say which lags to set, what they would keep, and how much they would delay the results."""
+    """Say which lags to set, what they would keep, and how much they would delay the results.
+
+    `is_mixed` means that streams meet before the node. Then timing decides what is late, and the share is an estimate.
+    """
     where = " and ".join(f"lag={number_text(lag)} on {source}" for source, lag in lags.items())
     keeps = f"{where} would keep {'about ' if is_mixed else ''}{percent_text(choice.share)}"
-    if not choice.delay:
+    if not choice.delay:  # the present lags suffice, so the items were late under those of an earlier run
         return f"they were late by the lag before the resume, and {keeps}"
     return f"{keeps}, and results would come {duration_text(choice.delay)} later"
 

@@ -92,8 +92,10 @@ def combine(
     """Return the Status of a graph from those of its shards.
 
     `places` has the shards of each node, and `advice` a sentence for each node that could use more of them. `workers`
-    has the worker of each shard; without it they all share one event loop. A temporary store does not count for
-    `has_store`. `edited` has a sentence for each node whose code was edited.
+    has the worker of each shard; without it they all share one event loop. `has_store` says that the run keeps its
+    checkpoints in a store that is not temporary. `edited` has a sentence for each node whose code was edited.
+
+    The "parts" of a node or edge are its statuses on the single shards.
     """
     statuses = list(shards.values())
     state: RunState = next(
@@ -109,7 +111,8 @@ def combine(
             edge_parts[edge.source, edge.target].append(edge)
     shards_by_node = places or node_parts  # without `places`, count the shards that report the node
     shard_counts = {name: max(1, len(shards_by_node[name])) for name in graph.nodes}
-    loads = Loads(shards, workers or {})
+    loads = Loads(shards, workers or {})  # how busy each node is on the shards and workers
+    # The guarantee, such as "at least once", that holds for each source and sink in this graph.
     delivered = deliveries(graph, _promises(graph, node_parts), has_store=has_store)
     nodes = tuple(
         _combine_node(each, node_parts[name], shard_counts[name], (advice or {}).get(name), loads, delivered.get(name))
@@ -148,7 +151,7 @@ def combine(
             (_user_node_name(status.frontier_held_by) for status in statuses if status.frontier == frontier), None
         ),
         lag=lag,
-        config=min(
+        config=min(  # the oldest version that a shard still uses
             (status.config for status in statuses if status.config), key=lambda config: config.version, default=None
         ),
         nodes=nodes,
@@ -192,7 +195,7 @@ def _without_details(node: NodeStatus) -> NodeStatus:
 
 
 def _promises(graph: Graph, parts: Mapping[str, Sequence[NodeStatus]]) -> dict[str, str]:
-    """Return what each source and sink promises by itself; nothing while a source has not answered."""
+    """Return the delivery guarantee that each source and sink gives by itself; {} while a source has not answered."""
     promises_by_node = {name: [each.delivery.promised for each in parts[name] if each.delivery] for name in graph.nodes}
     if not all(promises_by_node[node.name] for node in graph if not node.inputs):
         return {}
@@ -200,7 +203,7 @@ def _promises(graph: Graph, parts: Mapping[str, Sequence[NodeStatus]]) -> dict[s
 
 
 def _combine_servers(parts: Sequence[NodeStatus]) -> ServerStatus | None:
-    """Return the server as a shard sees it that cannot reach it, or else as one that can."""
+    """Return the state of a node's outside server. A shard that cannot reach it counts before one that can."""
     servers = (each.server for each in parts if each.server is not None)
     preference = (False, True, None)  # unreachable, reachable, not known
     return min(servers, key=lambda server: preference.index(server.is_reachable), default=None)
@@ -223,7 +226,7 @@ def _events_of_graph(events: Iterable[EventStatus]) -> list[EventStatus]:
 
 
 def _user_node_name(name: str | None) -> str | None:
-    """Return the node that holds the frontier: for the end of an edge between shards, the node that sends on it."""
+    """Return `name`, unless it is a helper node such as "a.out.to.b.in.send". Then return its sender, "a"."""
     if name is None or ".to." not in name:
         return name
     sending_port = name.partition(".to.")[0]
@@ -231,6 +234,7 @@ def _user_node_name(name: str | None) -> str | None:
 
 
 def _seconds_ahead(awaited: AwaitedStatus) -> float:
+    """Return about how long the work takes that an awaited checkpoint or new configuration must wait for."""
     return 0.0 if awaited.ahead is None else awaited.ahead.seconds
 
 
@@ -274,6 +278,7 @@ def _combine_node(
         run_seconds=sum(each.run_seconds for each in parts) / (shards if counts["slots"] else 1),
         load=loads.of(node.name),
         occupied=_max_known(each.occupied for each in parts),
+        # The mean time for an item, divided by the speed-up from working on several shards at once.
         seconds_each=sum(item_seconds) / len(item_seconds) / loads.places_at_work(node.name) if item_seconds else None,
         advice=advice,
         detected_format=next((each.detected_format for each in parts if each.detected_format), None),
@@ -299,6 +304,7 @@ def _with_lateness(node: NodeStatus, graph: Graph, parts: Mapping[str, Sequence[
     own = [each.lateness for each in parts.get(node.name, ())]
     if not any(own):
         return node
+    # The names of the sending helper nodes. The `repr` of a port is "node.port".
     sends = (f"{edge.source!r}.to.{edge.target!r}{SEND}" for edge in graph.edges if edge.target.node.name == node.name)
     sent = [each.lateness for name in sends for each in parts.get(name, ())]
     return node.model_copy(update={"lateness": merged_figures([*own, *sent])})
@@ -345,6 +351,7 @@ def continued(earlier: Status, status: Status) -> Status:
         return now.model_copy(update={field: getattr(before, field) + getattr(now, field) for field in fields})
 
     def node(before: NodeStatus, now: NodeStatus) -> NodeStatus:
+        # Take the higher of two counts of items, because some items are repeated. Times start anew, so add them.
         highest = {field: max(getattr(before, field), getattr(now, field)) for field in _COUNTS}
         for field in ("items_in", "items_out"):
             highest[field] = {port: max(n, getattr(before, field)[port]) for port, n in getattr(now, field).items()}

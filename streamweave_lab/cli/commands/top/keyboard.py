@@ -14,12 +14,8 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from threading import Event
-from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-
-if TYPE_CHECKING:
-    pass
 
 
 class Keyboard:
@@ -58,6 +54,7 @@ if sys.platform == "win32":
     @contextmanager
     def keyboard() -> Iterator[Keyboard]:
         """Read keys without Enter and without showing them."""
+        # The console needs no descriptor. A plain Keyboard without one never reports a key.
         yield _ConsoleKeyboard(None) if sys.stdin.isatty() else Keyboard(None)
 
 else:

@@ -3,8 +3,8 @@
 A *writer* is the name of a sink in one run, or on one shard of it; a resumed run keeps the name. Its count is the name
 of an empty file, `<writer>.<count>.lines`, in the hidden folder `.<file name>.commits`. The sink chooses the unit:
 lines for JSON lines, chunks or files for the other formats. After a crash, the count tells the sink what it need not
-write again, even if the output was moved away since. A new writer removes the counts of all others, by which these
-find out that they must stop.
+write again, even if the output was moved away since. A new writer removes the counts of all others. A writer that
+misses its count knows that it must stop.
 
 Nothing is locked, and a *stale worker* (a process that was thought dead and replaced) may still act. So a count is
 raised by creating a new file and only then deleting the lower ones. If a crash leaves several, the highest is valid.
@@ -45,7 +45,7 @@ class Counts:
         """Return whether another writer has begun here, even if it died while it moved the old files away."""
         if counts := self.read():
             return writer not in counts
-        # No count is left. If ours is in a bin, another writer's `begin` has got that far.
+        # No count is left. Another writer's `begin` may have moved ours to its temporary folder, and died.
         return any(self.folder.glob(f"bin-*/{writer}.*.lines"))
 
     def begin(self, writer: str, mode: str, old_files: Callable[[], list[Path]], *, create: bool = False) -> None:
@@ -65,7 +65,7 @@ class Counts:
                 bin_folder.rmdir()
                 raise FileExistsError(problem)
             if mode != "append":
-                Ledger(self._path).move_to(bin_folder)  # its notes describe the old output
+                Ledger(self._path).move_to(bin_folder)  # its notes for rollbacks describe the old output
             counts_of_others = [file.path for file in self._count_files() if file.writer != writer]
             for file in [*counts_of_others, *old_output]:
                 with suppress(FileNotFoundError):

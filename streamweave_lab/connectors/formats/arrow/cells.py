@@ -31,7 +31,7 @@ _INT64 = range(-(2**63), 2**63)
 
 
 class UnknownTypeError(ValueError):
-    """A column whose type is not known yet, and so is Arrow's null type, has got its first value."""
+    """A value came for a column of Arrow's null type, which stands for a type that is not known yet."""
 
 
 def record_converter(fields: Any, prefix: str = "") -> Convert:
@@ -39,19 +39,19 @@ def record_converter(fields: Any, prefix: str = "") -> Convert:
 
     `fields` is an Arrow schema or struct. `prefix` goes before the names of nested columns in messages.
     """
-    checked_names(field.name for field in fields)
+    checked_names(field.name for field in fields)  # raises unless there are names, all different
     columns = {field.name: _converter(field, prefix + field.name) for field in fields}
 
     def cells(item: Any) -> list[Any]:
         named = row_fields(item)
-        check_no_others(named, columns, "schema")
+        check_no_others(named, columns, option="schema")  # raises for a field that has no column
         return [convert(named.get(name)) for name, convert in columns.items()]
 
     return cells
 
 
 def from_extension(_code: int, data: memoryview) -> Decimal:
-    """Return a Decimal that was kept as an extension of MessagePack."""
+    """Return the Decimal in a cell of `_decimal_cell`. This is the hook with which MessagePack decodes an `Ext`."""
     return Decimal(bytes(data).decode())
 
 
@@ -62,7 +62,7 @@ def _converter(field: Any, name: str) -> Convert:
 
     def convert(value: Any) -> Any:
         if type(value) not in PLAIN_TYPES:
-            value = to_cell_value(value)
+            value = to_cell_value(value)  # for example, an Enum becomes its value, and a UUID text
         if value is None and nullable:
             return None
         try:
@@ -70,7 +70,7 @@ def _converter(field: Any, name: str) -> Convert:
                 return cell
         except (ArithmeticError, TypeError):
             pass  # reported below
-        if nullable and type(value) is float and isnan(value):  # a gap of pandas, in a column that has no NaN
+        if nullable and type(value) is float and isnan(value):  # pandas writes a missing value as NaN
             return None
         raise ValueError(
             f"the column {name!r} has the type {field.type}, which cannot hold this {type(value).__name__} exactly; "
@@ -81,7 +81,7 @@ def _converter(field: Any, name: str) -> Convert:
 
 
 def _exact_converter(kind: Any, name: str) -> Convert:
-    """Return a function that gives the cell for a value, or None if the value does not fit."""
+    """Return a function that gives the cell for a value of the Arrow type `kind`, or None if it does not fit."""
     types = pa.types
     if types.is_struct(kind):
         cells = record_converter(kind, f"{name}.")
@@ -148,11 +148,13 @@ def _float64_cell(value: Any) -> float | None:
 
 
 def _float32_cell(value: Any) -> float | None:
+    """Return a number if it is the same after a round trip through 32 bits."""
     cell = _float64_cell(value)
     return cell if cell is None or isnan(cell) or array("f", [cell])[0] == cell else None
 
 
 def _decimal_cell(step: Decimal, context: Context, value: Any) -> Ext | None:
+    """Return a number as text with the digits of `step`, such as 0.01. `context` raises if that loses a digit."""
     if type(value) is float:
         value = Decimal(repr(value))
     if not (type(value) is int or (isinstance(value, Decimal) and value.is_finite())):
@@ -189,7 +191,7 @@ _CONVERTER_BY_TYPE_NAME: dict[str, Convert] = {
     "bool": lambda value: value if type(value) is bool else None,
     "double": _float64_cell,
     "float": _float32_cell,
-    "string": lambda value: str.__str__(value) if isinstance(value, str) else None,
+    "string": lambda value: str.__str__(value) if isinstance(value, str) else None,  # a plain str, also of a subclass
     "binary": lambda value: bytes(value) if isinstance(value, bytes | bytearray) else None,
     "date32[day]": _date_cell,
 }

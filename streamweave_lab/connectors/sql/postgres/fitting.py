@@ -61,7 +61,10 @@ def _to_whole_number(cell: Any) -> Any:
 
 
 def loss_in(cells: Iterable[Any], type_name: str, zone: tzinfo, *, is_key: bool) -> str | None:
-    """Return the end of a warning if a column of this type loses a part of these cells. `zone` is the session's."""
+    """Return a warning, to follow the column's name, if a column of this type stores these cells only in part.
+
+    `zone` is the time zone of the database session. `is_key` says that the column is part of the table's key.
+    """
     if type_name == "date" and any(each.time() != time() for each in _local_times(cells, zone)):
         return "is a date, so it drops the time of day; give it the type timestamptz, or send dates"
     # `fold` is 1 in the second pass of the hour that is repeated when summer time ends.
@@ -79,5 +82,5 @@ def _local_times(cells: Iterable[Any], zone: tzinfo) -> Iterable[datetime]:
         if type(cell) is tuple and cell[1] == LOCAL_TIME:
             yield datetime.fromisoformat(cell[0]).astimezone(zone)
         elif type(cell) is str and _TIME_WITHOUT_ZONE.fullmatch(cell):
-            with suppress(ValueError):  # the server refuses that text, or knows what it means
+            with suppress(ValueError):  # leave a time that Python cannot read to the server
                 yield datetime.fromisoformat(cell)

@@ -14,7 +14,7 @@ from streamweave_lab.connectors.sql.statements import quote
 from streamweave_lab.errors import StateError
 from streamweave_lab.state.stores.database import Database
 
-# These queries read the catalog as a table, so they need no right and see what another sink has just created.
+# These queries read the catalog as a table, so they need no privilege and see what another sink has just created.
 _OID_IN_SCHEMA = """(SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
     WHERE n.nspname = ?::text::name AND c.relname = ?::text::name)"""
 """The oid of the table with a given schema and name, or NULL."""
@@ -32,14 +32,15 @@ _COLUMN_TYPES = """WITH RECURSIVE types (place, oid, is_array) AS (
         FROM types JOIN pg_type USING (oid) WHERE typtype = 'd' OR typcategory = 'A')
     SELECT place, is_array, typname::text FROM types JOIN pg_type USING (oid)
     WHERE typtype <> 'd' AND typcategory <> 'A'"""
-"""Gives the position of each named column (from 1), whether it is an array, and its type beneath domains and arrays."""
+"""Gives the position of each named column (from 1), whether it is an array, and its base type. The recursion unwraps
+domains (typtype 'd') and arrays (typcategory 'A'). The parameters are the column names and the table's oid."""
 _WRITING_ROLES = """SELECT DISTINCT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END FROM (
         SELECT (aclexplode(coalesce(nspacl, acldefault('n', nspowner)))).* FROM pg_namespace
         WHERE nspname = ?::text::name
         UNION ALL
         SELECT (aclexplode(coalesce(relacl, acldefault('r', relowner)))).* FROM pg_class WHERE oid = ?::bigint::oid
     ) AS rights WHERE privilege_type IN ('CREATE', 'INSERT')"""
-"""The roles that may create tables in the schema, or insert into the table."""
+"""The roles that may create tables in the schema, or insert into the table. The grantee 0 is everybody."""
 
 ALL_RIGHTS = "SELECT, INSERT, UPDATE, DELETE"
 
@@ -58,11 +59,11 @@ class Target(NamedTuple):
 
     @property
     def sql(self) -> str:
-        """The name in statements."""
+        """The table's quoted name with its schema, for SQL statements."""
         return self.beside(self.name)
 
     def beside(self, table: str) -> str:
-        """Return the name in statements of a table in the same schema."""
+        """Return the quoted name, for SQL statements, of another table in the same schema."""
         return f"{quote(self.schema)}.{quote(table)}"
 
     def oid_beside(self, db: Database, table: str) -> int | None:
@@ -78,7 +79,7 @@ class Target(NamedTuple):
         return types
 
     def create(self, db: Database, table: str, columns: str) -> bool:
-        """Create a table in the same schema and return True, unless it exists or another sink creates it just now."""
+        """Create a table in the same schema. Return False if it exists, or another sink has just created it."""
         if self.oid_beside(db, table) is not None:
             return False
         db.execute("SELECT pg_advisory_xact_lock(hashtext(?))", (f"streamweave_lab {self.schema}",))
@@ -104,7 +105,7 @@ def look_up(db: Database, table: str) -> Target:
         schema, name = table.split(".", 1)
         description = db.execute(_DESCRIBE.format(_OID_IN_SCHEMA), (schema, schema, name)).fetchone()
     else:
-        name = table
+        name = table  # `to_regclass` finds it on the role's search_path
         description = db.execute(_DESCRIBE.format("to_regclass(?)::oid"), (None, quote(name))).fetchone()
     schema, oid, stores_rows, takes_copy = description
     if schema is None:

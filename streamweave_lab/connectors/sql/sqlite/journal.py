@@ -36,7 +36,7 @@ WRITERS = "_streamweave_writers"
 _SNAPSHOTS_KEPT = 1_000
 """How many snapshots with new rows a run can go back to."""
 _CLEANUP_EVERY = 100
-"""After how many such snapshots to stop recording deletions that no longer matter."""
+"""`_ignore_old_deletions` is called once in so many snapshots with new rows."""
 _ROWS_BETWEEN_CLEANUPS = 1_000
 """After how many rows a shard forgets its oldest writes."""
 _WRITERS_KEPT = 10
@@ -46,7 +46,8 @@ _SHARDS_KEPT = 640
 _ON_A_SHARD = -1
 """The `since` of a writer on a shard."""
 _NO_ROWS = (0, -1)
-"""The range of a snapshot whose rows were all deleted. It shows that the database knows the snapshot."""
+"""An empty range, for a snapshot without rows here. It shows that the database knows the snapshot. Queries skip it
+with `last >= first`."""
 _LATER = f"FROM {JOURNAL} WHERE writer = ? AND sequence > ?"
 """The part of a statement that selects a writer's ranges after a snapshot."""
 
@@ -58,8 +59,9 @@ checkpoint, or its table was recreated, so that the run's rows cannot be recogni
 class Journal:
     """The journal of one table, for one writer at a time. All methods work in the open transaction of `db`.
 
-    A transaction holds the only write lock, so the ids of its rows are consecutive and higher than all others. SQLite
-    reuses the ids of deleted rows. `Deletions` records those, and they leave the journal before it deletes any row.
+    A transaction holds the only write lock, so the ids of its rows are consecutive and higher than all others. But
+    SQLite reuses the ids of deleted rows, so an id in the journal could come to mean another program's row. Therefore
+    `Deletions` records deleted ids with a trigger, and `_remove_deleted` takes them out of the journal's ranges.
     """
 
     def __init__(self, db: sqlite3.Connection, table: str) -> None:
@@ -75,7 +77,7 @@ class Journal:
         self._last_before: int | None = None
         """The table's last row id before the open transaction; None if that has written no rows."""
         self._last_written: float = inf
-        """The id of the last row written. It starts high, so that the first rows count as reusing ids."""
+        """The id of the last row written; inf at first, so that `_record_range` assumes that ids were reused."""
         self._cleanup_due = False
         self.keeps_all: Callable[[], bool] = lambda: False
         """Returns whether to forget no snapshot, because a savepoint may need it."""
@@ -148,7 +150,7 @@ class Journal:
             self._db.execute(
                 f"DELETE FROM {JOURNAL} WHERE writer = ? AND sequence <= ?", (self.writer, sequence - _SNAPSHOTS_KEPT)
             )
-        if last_before < self._last_written:  # SQLite has reused ids, whose deletions may be ignored by now
+        if last_before < self._last_written:  # SQLite has reused ids, which the trigger may no longer watch
             self._deletions.include_from(last_before + 1)
         self._last_written = last
         self.has_new_rows = True
@@ -161,7 +163,7 @@ class Journal:
             self._cleanup_due = self.sequence % _CLEANUP_EVERY == 0
 
     def continue_from(self, other: Journal) -> None:
-        """Continue as the writer of `other`, whose database was moved, in the open transaction."""
+        """Continue as the writer of `other`, whose database was moved. Its newest rows count as a last snapshot."""
         self.writer = other.writer
         self.sequence = other.sequence + 1 if other.has_new_rows else other.sequence
         self.create(since=self.sequence)
@@ -195,6 +197,7 @@ class Journal:
             rows = sum(last - first + 1 for first, last in ranges)
         else:
             self._db.execute(f"DELETE {_LATER}", (writer, sequence))
+            # The releases that did not register their writers did not record deletions either.
             rows, all_deleted = self._delete(ranges, deletions_recorded=since is not None)
             if not all_deleted:
                 mismatch = "rebuilt"
@@ -222,6 +225,7 @@ class Journal:
             self._forget_old_writes()
 
     def _forget_old_writes(self) -> None:
+        """Keep only about the newest `_SNAPSHOTS_KEPT` ranges of this shard's writer, unless a savepoint needs all."""
         query = f"SELECT sequence FROM {JOURNAL} WHERE writer = ? ORDER BY sequence DESC LIMIT 1 OFFSET ?"
         oldest = self._db.execute(query, (self.writer, _SNAPSHOTS_KEPT)).fetchone()
         if oldest is not None and not self.keeps_all():
@@ -234,9 +238,10 @@ class Journal:
         return [name for (name,) in self._db.execute(f"SELECT writer FROM {WRITERS} WHERE name = ?", (self._name,))]
 
     def take_back(self, writer: str, sequence: int) -> tuple[int, bool]:
-        """Delete what `writer` wrote after snapshot `sequence`. Return the number, and False if rows may be left."""
+        """Delete what `writer` wrote after snapshot `sequence`. Return how many rows, and whether that was all."""
         self._remove_deleted()
         (oldest,) = self._db.execute(f"SELECT min(sequence) FROM {JOURNAL} WHERE writer = ?", (writer,)).fetchone()
+        # Does the journal still have everything since that snapshot?
         if oldest is None:
             reaches_back = sequence == 0
         elif self._since(writer) == _ON_A_SHARD:
@@ -264,7 +269,7 @@ class Journal:
         ).fetchone()
         if since is not None and sequence < since:
             return "newer"
-        if known or not sequence:
+        if known or not sequence:  # snapshot 0 is before any row, so it has no entry
             return ""
         if newest is None:
             return "different"
@@ -276,10 +281,10 @@ class Journal:
         )
 
     def _delete(self, ranges: list[IdRange], *, deletions_recorded: bool) -> tuple[int, bool]:
-        """Delete rows. Return their number, and False if some may be left, because others may have their ids."""
+        """Delete rows, and return their number and whether that was all. Ranges whose ids may be reused stay."""
         if not ranges or not exists(self._db, self._name):
             return 0, True
-        if deletions_recorded and not self._deletions.is_complete:
+        if deletions_recorded and not self._deletions.is_complete:  # the table was recreated, so its ids are new
             return 0, False
         rows = 0
         all_deleted = True

@@ -34,11 +34,14 @@ from streamweave_lab.state.file_errors import explain_errors, explained
 from streamweave_lab.state.outages import is_locked_or_away
 
 _STORE_TABLE = "streamweave_checkpoints"
-"""A table by which the file of a SqliteStore is known."""
+"""If the database has this table, the run's checkpoint store may be in the same file."""
 
 
 class SQLiteUndoable(Undoable):
-    """Works on the event loop, and never waits for a lock. Unless the run `can_resume`, it keeps no journal."""
+    """Works on the event loop, and never waits for a lock. Unless the run `can_resume`, it keeps no journal.
+
+    An open database is a `Transactions`: the SQLite connection `db`, its `journal`, and the rules for when to commit.
+    """
 
     def __init__(self, destination: SQLiteDestination, writer: str, *, every_batch: bool, can_resume: bool) -> None:
         self._writer = writer
@@ -64,7 +67,7 @@ class SQLiteUndoable(Undoable):
 
     def check(self, mark: Mark | None) -> None:
         """Raise an exception if the file cannot be used, the table does not fit, or `mode` or `mark` is refused."""
-        with self._destination.checking(self._types_at(mark), seconds=0.0) as db:
+        with self._destination.checking(self._types_at(mark), seconds=0.0) as db:  # no wait for a lock
             if mark is None:
                 self._destination.check_mode(db)
             if mark is None or not self._can_resume:
@@ -83,7 +86,10 @@ class SQLiteUndoable(Undoable):
             self._replacement = self._destination.replacement(opened.db)
 
     def go_back(self, mark: Mark, *, keep: bool) -> int:
-        """Delete or `keep` the rows that were committed after the checkpoint, also if the database was renamed."""
+        """Delete or `keep` the rows that were committed after the checkpoint, also if the database was renamed.
+
+        Return their number.
+        """
         self._destination.types = self._types_at(mark)
         table = self._sink.table
         if not self._can_resume:  # the state was handed over in memory, so no row came after it
@@ -106,7 +112,8 @@ class SQLiteUndoable(Undoable):
 
     def take_back(self, given_up: GivenUp) -> TakenBack:
         """Roll back to a savepoint: delete the later rows of its writers, and all rows of writers that began later."""
-        # A state with the key "first" is that of a shard in a cluster, which the destination handles.
+        # `states` has (shard, state) for each writer in the savepoint. A state with the key "first" is not a mark, but
+        # that of a shard in a cluster, which the destination handles.
         marks = [state for _, state in given_up.states if "first" not in state]
         rows = sum(self.go_back(mark, keep=False) for mark in marks)
         taken = self._destination.take_back(given_up)
@@ -117,7 +124,8 @@ class SQLiteUndoable(Undoable):
         self.look()
         opened = self._connect()
         try:
-            is_new_transaction = opened.begin()  # between two, another program may have changed the table
+            # Between two transactions, another program may have changed the table.
+            is_new_transaction = opened.begin()
             insert = self._prepare_table(opened) if is_new_transaction or self._insert is None else self._insert
             if self._records_rows:
                 opened.journal.before_rows()
@@ -132,11 +140,12 @@ class SQLiteUndoable(Undoable):
         try:
             self.look()
         except (sqlite3.Error, TimeoutError) as error:
-            if not self.may_pass(error):  # after a temporary error, the next rows or mark finish the change of files
+            # After a temporary error, the next `look` finishes the change to the new database.
+            if not self.may_pass(error):
                 raise
         opened = self._moved_connection or self._connect()
         types = self._destination.types
-        opened.snapshot()
+        opened.snapshot()  # gives the new rows their `sequence`
         state: dict[str, Any] = {"writer": opened.journal.writer, "sequence": opened.journal.sequence}
         return state | {"columns": None if types is None else list(types), "file": opened.inode} | self._replacement
 
@@ -146,7 +155,7 @@ class SQLiteUndoable(Undoable):
             opened.make_durable()
 
     def next_chore(self) -> Callable[[], None] | None:
-        """Return the commit of the last mark as work for the sink's thread, if it is due. Later rows wait for it."""
+        """Return `sync`, for the sink's thread to call, if the last mark is not committed yet. Later rows wait."""
         return self.sync if self._connection is not None and self._connection.commit_pending else None
 
     def look(self) -> None:
@@ -181,7 +190,7 @@ class SQLiteUndoable(Undoable):
             self._connection.close()
 
     def may_pass(self, error: BaseException) -> bool:
-        """Return whether another program holds a lock. A full disk may have cost rows, so it fails the run."""
+        """Return whether an error is temporary, as a lock is. A full disk is not, because it may have cost rows."""
         return isinstance(error, TimeoutError) or is_locked_or_away(error)
 
     def _types_at(self, mark: Mark | None) -> dict[str, str] | None:

@@ -54,7 +54,10 @@ class _LinePosition(NamedTuple):
 
 
 class LinesDestination:
-    """The files of one shard as a `Destination`."""
+    """The files of one shard, with the methods that a sink calls on its `Destination`.
+
+    If the sink has `max_bytes` or `max_seconds`, it writes numbered files, and begins the next one at these limits.
+    """
 
     can_refuse = False  # `write` rejects no line, so the sink need not keep the items
 
@@ -72,19 +75,24 @@ class LinesDestination:
         self._size = 0
         """The bytes that this file will have when all pieces are written."""
         self._since: float | None = None
-        """The wall time of its first line; None unless files are numbered."""
+        """The wall time at which this file was begun; None unless files are numbered."""
         self._has_begun = False
+        """Whether this process has called `_begin`. `Pending.begun` says that an earlier `write` has succeeded."""
         self._ledger = Ledger(self.path, keeps_all=sink._has_savepoints)
+        """Notes on the disk of where each line was written, for a rollback to a savepoint."""
         self._next_position: _LinePosition | None = None
         """Where a line would be that directly follows the last one written; None before the first."""
 
     def check(self) -> None:
         """Raise an exception if the files cannot be written, are in use, or must be new and are not."""
         self.check_access(needs_folder=True)
-        self._sink._check_mode()
+        self._sink._check_mode()  # raises if the sink's `mode` refuses the existing files
 
     def check_access(self, *, needs_folder: bool) -> None:
-        """Raise an exception if the file cannot be written, or is in use. This changes nothing."""
+        """Raise an exception if the file cannot be written, or is in use. This changes nothing.
+
+        With `needs_folder`, it must be possible to create files in the folder even if the file exists.
+        """
         check_free(self.path, self._sink.name)
         if needs_folder or not self.path.exists():
             check_can_create(self.path, self.path.parent)
@@ -138,7 +146,7 @@ class LinesDestination:
         files_stay = lines_written is not None or pending.begun or sink.mode == "append"
         earlier_lines_are_written = max(lines_written or 0, pending.first) >= start
         prefix = b""
-        if not self._file_number and (sink.max_bytes or sink.max_seconds):
+        if not self._file_number and (sink.max_bytes or sink.max_seconds):  # the first numbered file
             self._begin_file(next_number(self.path) if files_stay else 1)
         elif sink.max_seconds and self._since is not None and now >= self._since + sink.max_seconds:
             self._begin_file(self._file_number + 1)
@@ -159,17 +167,18 @@ class LinesDestination:
             if not (pending.begun or self._has_begun):
                 self._begin(pending.writer)
                 self._has_begun = True
-        pieces = pending.layout[0]
+        pieces = pending.layout[0]  # `pending.layout` is what our `layout` has returned
         warnings = [self._write_piece(pending, _Piece(*piece)) for piece in pieces]
         return Written(warnings=[warning for warning in warnings if warning])
 
     def _begin(self, writer: str) -> None:
         """Apply the sink's `mode` to the files of earlier runs, and register this writer."""
         sink = self._sink
-        record = Record(self.path)  # has entries if runs outside a cluster have written here
+        record = Record(self.path)  # runs outside a cluster note here which lines are theirs
         self._counts.begin(writer, sink.mode, sink._old_files, create=not (sink.max_bytes or sink.max_seconds))
-        if record.entries and not record.after(writer, 0):
-            # Enter a takeover, so that such a run does not remove our lines if it is resumed.
+        if record.entries and not record.after(writer, part=0):  # it has entries, but none of ours
+            # Note that we have taken over, so that such a run does not remove our lines if it is resumed. The entry
+            # needs positions in files, which we do not know.
             unknown = {"file": 0, "bytes": 0, "tail": ""}
             folder = str(self.path.parent)
             record.enter(
@@ -178,7 +187,7 @@ class LinesDestination:
 
     def _write_piece(self, pending: Pending, piece: _Piece) -> str:
         """Write a piece unless it is counted as written. Return a warning or ""."""
-        pieces = PieceWriter(self._sink, self.path, pending.writer)
+        pieces = PieceWriter(self._sink, self.path, pending.writer)  # knows each piece by its `end`
         if pieces.has(piece.end):
             return ""
         lines = b"".join(pending.rows[piece.start - pending.first : piece.end - pending.first])
@@ -194,7 +203,7 @@ class LinesDestination:
         fits = not spare.exists() and write(path, piece.offset, piece.prefix)
         if not (fits or write(spare, 0, b"")):
             raise StateError(f"{self._sink!r}: another program has changed {spare}; move it away, and resume the run")
-        pieces.count(piece.end)
+        pieces.count(piece.end)  # raises the writer's count on the disk
         return "" if fits else f"{path} was moved or changed by another program; the lines of one commit are in {spare}"
 
     def _note(
@@ -202,11 +211,13 @@ class LinesDestination:
     ) -> None:
         """Note in the ledger where lines are about to be written, so that a rollback to a savepoint can find them.
 
-        Lines that directly follow the previous ones need no note. The note's mark identifies the file, even if it is
-        renamed: it has the inode, size and digest of the last bytes that the file has after the first of these lines.
+        Lines that directly follow the previous ones need no note. The note's "mark" identifies the file even after a
+        rename. It describes the file as it will be after the first of these lines: inode, size, and a digest of its
+        last `TAIL` bytes.
         """
         inode = os.fstat(file.fileno()).st_ino
         start = offset + len(prefix)
+        # `may_go_back`: the run has a lasting store, so it can be rolled back.
         if may_go_back(self._sink) and self._next_position != _LinePosition(piece.start, target, inode, start):
             first_line = lines[: lines.find(b"\n") + 1]
             tail_start = file.seek(max(0, offset - TAIL))

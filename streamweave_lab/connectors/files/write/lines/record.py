@@ -34,17 +34,21 @@ class Entry(TypedDict):
     mark: dict[str, Any]
     """The mark of the file, taken where the run's first line begins."""
     before: dict[str, Any]
-    """The mark of the previous file when the run left it."""
+    """The mark of the file of the previous part, taken when the run left that file."""
     folder: str
     """The folder in which the previous file was then."""
     own: bool
     """Whether the sink itself has moved the previous file."""
     takeover: NotRequired[str]
-    """The run's mode, or "resume", if the lines before may be another run's. No resume removes lines before this."""
+    """Present if the earlier lines may be another run's, so that no resume may remove them. The value is the sink's
+    `mode`, or "resume"."""
 
 
 class Record:
-    """The entries for the output at `path`. All stay while `keeps_all` returns True, as it does with a savepoint."""
+    """The entries for the output at `path`.
+
+    Old entries are dropped, except while `keeps_all` returns True because the run may be rolled back to a savepoint.
+    """
 
     def __init__(self, path: Path, keeps_all: Callable[[], bool] = lambda: False) -> None:
         self._keeps_all = keeps_all
@@ -64,7 +68,7 @@ class Record:
 
     def has_forgotten(self, run: str, part: int) -> bool:
         """Return whether entries of `run` after its number `part` were dropped to make room for later ones."""
-        if len(self.entries) <= _MAX_ENTRIES:  # a shortened record has more
+        if len(self.entries) <= _MAX_ENTRIES:  # never shortened: that leaves `_MAX_ENTRIES` and a new one
             return False
         oldest = self.entries[0]
         return oldest["run"] == run and oldest["part"] > part + 1
@@ -74,7 +78,7 @@ class Record:
         takeovers: list[Entry] = []
         for entry in self.entries:
             if entry["run"] == run and entry["part"] <= part:
-                takeovers.clear()
+                takeovers.clear()  # those found so far came before that entry
             elif "takeover" in entry:
                 takeovers.append(entry)
         return takeovers

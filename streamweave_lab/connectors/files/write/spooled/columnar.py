@@ -1,7 +1,7 @@
 """ParquetFile and ArrowFile: sinks that write items as rows with typed columns.
 
-This file has only their settings. The base `TableFile` stages the rows and finishes the files, and `_format` returns
-the object that encodes them. That is imported late, because it needs pyarrow, which is optional.
+This file has only their settings. The base `TableFile` collects the rows and writes the files. It calls `_format` for
+the object that encodes them, whose class is imported late because it needs pyarrow, which is optional.
 """
 
 from __future__ import annotations
@@ -39,7 +39,9 @@ class _ColumnarFile(TableFile):
         self.schema = schema
         self.compression = compression
         # Refuse every suffix of a compression, such as .gz.
-        check_suffix(self, self.path, (), "this format is compressed inside the file, as compression= says")
+        check_suffix(
+            self, self.path, known=(), remedy="this format is compressed inside the file, as compression= says"
+        )
         if compression not in self._compressions:
             raise GraphError(f"{self!r}: compression must be one of {self._compressions}, not {compression!r}")
         try:

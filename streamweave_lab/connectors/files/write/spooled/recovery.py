@@ -44,7 +44,10 @@ class Recovery:
     """
 
     def __init__(self, sink: Node, spools: Spools, mark: Mark, *, last_file: int | None = None) -> None:
-        """A rollback gives the number of the writer's `last_file`. Then later runs may have written here too."""
+        """`spools` has the sink's staging files, its row `format`, and its `counts`: each writer's last finished file.
+
+        Only a rollback to a savepoint gives `last_file`. Then it is no error that later runs have written here too.
+        """
         self._sink = sink
         self._spools = spools
         self._writer = mark["writer"]
@@ -53,12 +56,12 @@ class Recovery:
         spools.restore_schema(mark["schema"])
         if last_file is None and spools.counts.is_taken_from(self._writer):
             raise begun_anew(sink, spools.path)
-        if last_file is None:  # the writer's count on the disk is that number
+        if last_file is None:
             last_file = spools.counts.read().get(self._writer, -1)
         self._last_file = last_file
         """The highest number of a file that the writer may have finished; -1 if it is not known."""
         self._last_schema = spools.saved_schema(self._writer) or spools.format.schema
-        """The columns at the time of the crash, which may be known better than at the checkpoint."""
+        """The columns at the time of the crash; None if not known. Rows after the checkpoint may have defined them."""
 
     def check(self) -> None:
         """Raise StateError if the rows of the checkpoint are in a file that has changed. This changes nothing."""
@@ -75,14 +78,14 @@ class Recovery:
         later_rows = self._count_later_rows()
         if self.part.rows and not self._cut_spool():
             self._take_back_file()
-        first_unwanted = self.part.number
+        first_unwanted = self.part.number  # `_take_back_file` may have moved on to the next number
         if saved_number == 0 and self.part.rows:  # file 0 stays for its readers until its next version replaces it
             first_unwanted = 1
         for number in range(first_unwanted, self._last_file + 1):
             self._file_path(number).unlink(missing_ok=True)
-        for number in spools.numbers(writer):
+        for number in spools.numbers(writer):  # of the spools that exist
             if number < saved_number:  # it was full before the checkpoint, and a crash has left it behind
-                spools.finish(writer, number, spools.format.schema)
+                spools.finish(writer, number, spools.format.schema)  # turns it into its file
             elif number > saved_number or not self.part.rows:
                 spools.discard(writer, number)
         return later_rows
@@ -96,7 +99,7 @@ class Recovery:
         if not later_rows and not has_finished_numbered_file:  # there is nothing to keep
             return self.take_back()
         spool_numbers = spools.numbers(writer)
-        if self._last_schema is None and later_rows:
+        if self._last_schema is None and later_rows:  # without their columns, the rows cannot become a file
             self._set_aside(spool_numbers)
             return later_rows
         spools.restore_schema(self._last_schema)
@@ -125,6 +128,7 @@ class Recovery:
         return self._spools.spool(self._writer, number)
 
     def _count_later_rows(self) -> int:
+        """Return how many rows were written after the checkpoint, in spools and in files."""
         first = self.part.number
         last = max(first, self._last_file, *self._spools.numbers(self._writer))
         in_saved_file = max(0, self._rows_in(first) - self.part.rows)
@@ -195,7 +199,7 @@ class Recovery:
         return part
 
     def _take_back_file(self) -> None:
-        """Make the spool again from its file, which was finished after the checkpoint."""
+        """Rebuild the checkpoint's spool from its file. If that is gone or can stay, continue in an empty spool."""
         number = self.part.number
         if not (path := self._file_path(number)).exists():
             self._warn(
