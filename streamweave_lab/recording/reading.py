@@ -202,6 +202,9 @@ def read_record(store: Store | str | os.PathLike[str], graph: str | None = None)
     of life once a minute, and a graph with many hundreds of nodes may fall more than 5 s behind. If the machine fails,
     the record may lose what was not yet on the disk. Damage costs only the entries that it hits.
 
+    `streamweave-lab run` leaves a note before it loads anything, so `starts` has the processes that were killed while
+    starting, or refused. A program that calls `graph.start()` itself leaves none.
+
     On workers, the process that started the run keeps the record, so memory and signals are those of that process.
     `run_to_end()` records real times; to stay repeatable, it mentions the run before only if that ended badly.
 

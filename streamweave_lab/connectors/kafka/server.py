@@ -33,7 +33,8 @@ _RESERVED_OPTIONS = {
 class KafkaServer(Server):
     """Where a cluster of Kafka is, and how to log in. It can be a field of a configuration.
 
-    `address` is "host:port", or several with commas. A `user` or a certificate turns TLS on.
+    `address` is "host:port", or several with commas. A `user` or a certificate turns TLS on. `options` passes
+    further settings to librdkafka.
     """
 
     tls: bool | None = None

@@ -31,7 +31,9 @@ class Message(NamedTuple):
     """An item of a source with `envelope=True`. A field that its system does not have is None.
 
     A field name, as in `time="at"` or `sw.mean("temp")`, is looked up in `value`, unless Message itself has that field.
-    To reach a field of the value that is hidden in this way, write `sw.col("value")["time"]`.
+    If that hides a field of the value, the run warns; to reach it, write `sw.col("value")["time"]`.
+
+    If a header is repeated, `headers` gives its last value, and `headers.pairs` has all.
     """
 
     value: Any

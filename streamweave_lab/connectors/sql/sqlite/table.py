@@ -40,7 +40,7 @@ class SQLiteTable(DestinationSink):
 
     **Keys.** Without `key`, each item is a new row, and a resumed run deletes the rows that it wrote after its
     checkpoint, if their sources send them again. With `key`, one column or several, an item replaces the row with the
-    same key, so nothing needs to be deleted.
+    same key, so nothing needs to be deleted. If you create the table yourself, give it a unique index on these columns.
 
     **Other programs** may read, change and delete rows, and add their own, which a run never deletes when it resumes.
     To know its own rows, a run with a store keeps tables in the database whose names begin with `_streamweave_`, and
