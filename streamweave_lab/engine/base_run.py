@@ -147,9 +147,9 @@ class BaseRun(AnyRun, Run):
         """Write the run as it is now, or as it ended, to one HTML file that needs no network. An old file is replaced.
 
         The report has the drawing, charts, the counts of every node and edge, the settings with their history,
-        failures and events. Secrets are masked, and the graph's `redact` decides what is shown of items. Charts need
-        the extra `console`; they show rates over time if a console has shown the run. This blocks until the file is
-        written, and can be called from any thread.
+        failures, refused items and the last 200 events, in about 1.3 MB. Secrets are masked, and the graph's `redact`
+        decides what is shown of items. Charts need the extra `console`; they show rates over time if a console has
+        shown the run. This blocks until the file is written, and can be called from any thread.
 
         Returns: the path. Raises: OSError if the file cannot be written.
         """

@@ -95,7 +95,8 @@ class Console(BaseWidget):
     fails is brought into view. Without a bottleneck, "busiest" marks the edge with the most items.
 
     In the tabs, click a title to sort, and type words to filter. Arrows move between tabs and rows, and Enter chooses a
-    row. Hover over a shortened text to see all of it. Of all keys, only Ctrl+S (Cmd+S) reaches the notebook.
+    row. Click an event for its whole message. In Charts, type the names of nodes to draw them, and drag to zoom. Hover
+    over a shortened text to see all of it. Of all keys, only Ctrl+S (Cmd+S) reaches the notebook.
 
     Limits:
 

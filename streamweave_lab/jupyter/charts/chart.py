@@ -143,7 +143,8 @@ class Chart(SinkWidget):
     def save(self, path: str | PathLike[str]) -> Path:
         """Write the chart as it is now to one HTML file that needs no network. An old file is replaced.
 
-        The file has only the points that are drawn without a zoom. This blocks until all rows are read.
+        The file has about 1.3 MB. It keeps your style, the hover and the legend, but only the points that are drawn
+        without a zoom. This blocks until all rows are read.
 
         Returns: the path. Raises: ValueError if the name does not end in .html, or the rows cannot be drawn; OSError.
         """

@@ -63,7 +63,8 @@ class Replay(Source[O_co], GivesColumns):
     that are still sent, and then the run fails.
 
     So the input may grow between two runs, but must not change otherwise. To notice a change in a table, a checkpoint
-    has checksums of five of its rows. A change in a list is not noticed.
+    has checksums of five of its rows. A change in a list is noticed only by a resume that replaces a run in the same
+    process: it warns if a sample of the skipped items differs.
 
     A plain iterable is read on the run's event loop, so it should not wait for anything. If it must, use an async
     iterable.

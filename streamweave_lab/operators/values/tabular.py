@@ -141,10 +141,10 @@ class Tabular:
 
             run["out"].plot(x="start", y="mean", by="sensor", title="Temperature", height=400)
 
-        `x`, `y` and `by` name columns of the node's table. Each `y` and each value of `by` is a series; `by=[]` gives
-        just one. What you leave out is chosen from the rows. A misspelt name raises an error, or is reported in the
-        chart if the node was still empty. The chart shows only what the graph's `redact` allows. In a notebook, a call
-        whose result you do not use shows the chart, also in the middle of a cell.
+        `x`, `y` and `by` name columns of the node's table; `y` and `by` may be lists. Each `y` and each value of `by`
+        is a series; `by=[]` gives just one. What you leave out is chosen from the rows. A misspelt name raises an
+        error, or is reported in the chart if the node was still empty. The chart shows only what the graph's `redact`
+        allows. In a notebook, a call whose result you do not use shows the chart, also in the middle of a cell.
 
         `kind` is one of these:
 
