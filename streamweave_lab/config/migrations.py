@@ -125,11 +125,16 @@ def _migrate_once(
 
 def _mask_values(text: str, content: Any) -> str:
     """Return the message `text` with each string that occurs in a file's nested `content` masked, raw or escaped."""
-    if isinstance(content, str) and content:
-        return text.replace(content, MASK).replace(repr(content)[1:-1], MASK)
+    # The longest first: masking the user "admin" would leave the end of the password "admin123".
+    for value in sorted(_strings_in(content), key=len, reverse=True):
+        text = text.replace(value, MASK).replace(repr(value)[1:-1], MASK)
+    return text
+
+
+def _strings_in(content: Any) -> list[str]:
+    """Return the strings among the values of nested dicts and lists, without empty ones."""
     if isinstance(content, dict):
         content = list(content.values())
     if isinstance(content, list):
-        for value in content:
-            text = _mask_values(text, value)
-    return text
+        return [string for value in content for string in _strings_in(value)]
+    return [content] if isinstance(content, str) and content else []

@@ -81,3 +81,16 @@ def test_a_migration_that_returns_none_is_named(tmp_path):
         migrations: ClassVar[dict[int, Any]] = {1: lambda values: None}
 
     assert mentions(refused(tmp_path, "schema_version = 1", Forgetful), "the migration from 1 to 2 returned None")
+
+
+def test_a_failed_migration_shows_no_part_of_a_password_that_begins_with_another_value(tmp_path):
+    def failing(values: dict[str, Any]) -> dict[str, Any]:
+        raise ValueError(f"cannot use {values['password']}")
+
+    class Login(Config):
+        schema_version = 2
+        migrations: ClassVar[dict[int, Migration]] = {1: failing}
+
+    problem = refused(tmp_path, 'schema_version = 1\nuser = "admin"\npassword = "admin123"', Login)
+    assert "cannot use" in problem
+    assert "123" not in problem
