@@ -72,7 +72,7 @@ def _rows_of_files(sink: Any) -> Iterator[Any]:
             if isinstance(sink, JSONLinesFile):
                 yield from file.read().splitlines()
             elif isinstance(sink, CSVFile):
-                text = io.StringIO("".join(sink._format()._texts(file)), newline="")
+                text = io.StringIO("".join(sink._format()._read_text(file)), newline="")
                 yield from map(_filled, (csv.DictReader if sink.header else csv.reader)(text, delimiter=sink.delimiter))
             else:
                 yield from (_filled(row) for batch in sink._format()._batches(file) for row in batch.to_pylist())
