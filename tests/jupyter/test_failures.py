@@ -14,7 +14,7 @@ pytestmark = pytest.mark.systems
 PREPARE = """
 import pathlib
 from streamweave_lab.engine.events import unseen_failures
-from streamweave_lab.engine.core import interrupts
+from streamweave_lab.engine.core.failures import interrupts
 interrupts.STALL_SECONDS = 0.0
 unseen_failures._GRACE_SECONDS = 60.0
 

@@ -1,10 +1,11 @@
-"""LateRule: from which watermark on an item comes too late for a result of a node.
+"""LateRule: describes, for measuring only, from which watermark on an item comes too late for a result of a node.
 
 A watermark is a source's promise that no earlier item follows; it stays `lag` seconds behind the newest item. With
 `Tumbling("1min")` and 10 s of allowed lateness, an item of time 30 is late from the watermark 70 on.
 
 Windows and joins keep their rule in the attribute `_late_rule`. The engine uses it to measure by how much items were
-late, and to advise a `lag` that would have been enough. The nodes themselves do not decide by it.
+late, and to advise a `lag` that would have been enough. Which item is late is decided in `open_windows.py`
+and in the file of each kind of window.
 """
 
 from __future__ import annotations
