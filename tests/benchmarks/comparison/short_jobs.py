@@ -48,7 +48,7 @@ class Setting(ExitStack):
         from tests.benchmarks.jupyter.kernels import FLAT_OUT, Kernel
 
         kernel = self.enter_context(Kernel())
-        kernel.cell("from tests.benchmarks import own_time; own_time.install()")
+        kernel.cell("from tests.benchmarks.comparison import own_time; own_time.install()")
         kernel.cell(f"{FLAT_OUT}\nawait asyncio.sleep(0.05)\nawait run.pause()")
         return kernel
 
