@@ -33,14 +33,14 @@ def _graph() -> sw.Graph:
 
 async def _measured(every: float) -> dict[str, float]:
     held: list[float] = []
-    keep = Core.keep
+    take_snapshot = Core.take_snapshot
 
     def timed(core: Core, state: object) -> None:
         began = core.clock.now()
-        keep(core, state)  # type: ignore[arg-type]
+        take_snapshot(core, state)  # type: ignore[arg-type]
         held.append(core.clock.now() - began)
 
-    Core.keep = timed  # type: ignore[method-assign]
+    Core.take_snapshot = timed  # type: ignore[method-assign]
     with tempfile.TemporaryDirectory() as folder:
         store = SqliteStore(Path(folder) / "state.db")
         run = _graph().start(store=store, checkpoint_every=every or None)
