@@ -266,7 +266,7 @@ _AGGREGATES_OF_PANDAS = {
     "idxmax": "sw.max_by",
     "idxmin": "sw.min_by",
 }
-"""What to write for the names that users of pandas and Polars try first."""
+"""Our spelling of each aggregate whose name users of pandas and Polars try first."""
 
 
 def __getattr__(name: str) -> Any:

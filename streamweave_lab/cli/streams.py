@@ -2,7 +2,7 @@
 
 `whole_process` wraps the whole command. Before it, closed streams are replaced and encodings are set. Standard output
 is also wrapped so that its errors can be told from those of other files: they have `OUTPUT` as their `filename`.
-Whoever catches such an error calls `output_lost` to get the exit code.
+The code that catches such an error calls `output_lost` to get the exit code.
 """
 
 from __future__ import annotations

@@ -112,7 +112,7 @@ class Orders:
     number: int = 0
     """Rises with each change, so that orders which arrive late are ignored."""
     wanted: Wanted = "run"
-    """What the shards should do: run, drain, suspend or stop."""
+    """The shards' order: run, drain, suspend or stop."""
     seconds: float = 30.0
     """The time that is left for a drain or suspend."""
     config_version: int = 0

@@ -134,7 +134,7 @@ def run(spec: str, file: Path | None, config_class: str | None, **options: Any) 
             cleanup.callback(store.close)
         graph, validation = load_and_validate(target, file, config_class, store, resume_from(options))
         notes.loaded("" if graph is None else graph.name, validation.config)
-        # A store that is locked or unreachable is no reason to refuse: the run waits for it.
+        # The run waits for a store that is locked or unreachable, so the command does not refuse it.
         problems = tuple(problem for problem in validation.problems if not isinstance(problem, BusyStoreProblem))
         if graph is None or problems:
             is_file_wrong = file is not None and validation.config is None

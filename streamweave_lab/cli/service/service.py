@@ -94,11 +94,11 @@ class Headless:
     verify: float = 0.0
     """How many seconds to watch the run after a reload, before the new configuration stays."""
     on_term: OnTerm = "drain"
-    """What SIGTERM does."""
+    """Whether SIGTERM drains or suspends the run."""
     collector: str | None = None
     """The URL of the OpenTelemetry collector for metrics, or "env" for the one in the environment."""
     at_end: Literal["close", "suspend"] = "close"
-    """What happens to open windows when the sources have ended."""
+    """Whether open windows are closed or kept when the sources have ended."""
     workers: int | None = None
     """How many worker processes to start; None to run in this process."""
     cluster: str | None = None

@@ -82,7 +82,7 @@ def _limit_through(edge: EdgeStatus, receiver_limit: float, items_done: int) -> 
     if edge.sent:  # a node may send more or fewer items than it takes
         return receiver_limit * items_done / edge.sent
     _, port = split_port(edge.source)
-    # The edge has carried nothing yet. That is no risk if its receiver has a known speed, or if it may never be used.
+    # The edge has carried nothing yet. That is safe if its receiver has a known speed, or if it may never be used.
     if receiver_limit or port in ("error", "late"):
         return inf
     return _GROWTH_IF_UNREACHED * items_done

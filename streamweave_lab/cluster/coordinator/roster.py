@@ -52,7 +52,7 @@ class KnownShard:
     answer_wall_time: float | None = None
     """The same moment in wall time."""
     is_moving: bool = False
-    """Whether the coordinator is moving it on purpose, so that a new epoch is no cause for a warning."""
+    """Whether the coordinator is moving it on purpose, so that a new epoch needs no warning."""
     was_missing: bool = False
     """Whether it was found missing, and has not sent a Status since."""
 
