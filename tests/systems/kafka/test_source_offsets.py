@@ -218,7 +218,7 @@ def test_the_offsets_of_a_group_that_has_members_are_left_alone(kafka, store):
 
 def commit_as_another(kafka, group, topic, offset, partition=0):
     with Consumer(kafka.settings(group_id=group, enable_auto_commit=False)) as other:
-        other.committed([TopicPartition(topic, partition)], 60)  # waits until there is a coordinator
+        other.committed([TopicPartition(topic, partition)], 60)  # makes this client find the coordinator
         other.commit(offsets=[TopicPartition(topic, partition, offset)], asynchronous=False)
 
 

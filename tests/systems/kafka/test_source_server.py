@@ -102,6 +102,12 @@ def test_a_broker_that_has_just_started_and_leads_no_partition_yet_is_only_away(
     assert isinstance(clients.translate_error(KafkaError(getattr(KafkaError, name))), AwayError)
 
 
+@pytest.mark.parametrize("name", ["NOT_COORDINATOR", "COORDINATOR_NOT_AVAILABLE", "COORDINATOR_LOAD_IN_PROGRESS"])
+def test_a_broker_that_serves_no_groups_yet_is_only_away(name):
+    clients = Clients(c.KafkaServer(address="localhost:9092"))
+    assert isinstance(clients.translate_error(KafkaError(getattr(KafkaError, name))), AwayError)
+
+
 def is_away(run):
     return any("is away" in reason or "has not answered" in reason for reason in run.status().reasons)
 

@@ -13,6 +13,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterable, Mapping
+from contextlib import closing
 from pathlib import Path
 from typing import Any, Self
 
@@ -78,13 +79,14 @@ class KafkaBroker:
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def start(self) -> None:
-        """Start the broker, and wait until all its partitions have a leader."""
+        """Start the broker, and wait until all its partitions have a leader and it serves consumer groups."""
         if not (self.folder / "data").exists():
             self._format()
         with (self.folder / "log").open("ab") as log:
             command = self._java("kafka.Kafka", str(self.folder / "properties"))
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         self._wait_for()
+        self._wait_for_groups()
 
     def stop(self, *, kill: bool = False) -> None:
         """End the broker by SIGTERM, or by SIGKILL."""
@@ -186,6 +188,23 @@ class KafkaBroker:
                 pass  # It does not listen yet.
             time.sleep(0.02)
         raise RuntimeError(f"Kafka is not ready:\n{(self.folder / 'log').read_text()[-4000:]}")
+
+    def _wait_for_groups(self) -> None:
+        """Wait until the coordinator of consumer groups serves. All groups have the same one.
+
+        Kafka makes the topic of offsets at the first request for a group, and names the coordinator before that has
+        taken the topic over. A request in between gets NOT_COORDINATOR, and librdkafka soon gives up.
+        """
+        deadline = time.monotonic() + PATIENCE
+        with closing(Consumer(self.settings(group_id="tests", enable_auto_commit=False))) as consumer:
+            while time.monotonic() < deadline:
+                try:
+                    consumer.committed([TopicPartition("any", 0)], PATIENCE)
+                    return
+                except KafkaException as error:
+                    if "COORDINATOR" not in error.args[0].name():
+                        raise
+        raise RuntimeError(f"Kafka serves no groups:\n{(self.folder / 'log').read_text()[-4000:]}")
 
     def _java(self, *arguments: str) -> list[str]:
         flags = FAST_JVM if self._fast else CHEAP_JVM
