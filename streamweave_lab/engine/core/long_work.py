@@ -107,6 +107,8 @@ class LongWork:
         """Drop the work but not the calls: a watermark or barrier that waited still has to pass."""
         dropped = [step for step in self._queue if isinstance(step, Iterator)]
         self._queue = deque(step for step in self._queue if not isinstance(step, Iterator))
+        if not self._queue:  # no turn will call `resume`, so deferred sends would wait for ever
+            self._runner.defers_sends = False
         if not self._is_running:  # else the work itself has called this, and a running generator cannot be closed
             for work in dropped:
                 if isinstance(work, Generator):

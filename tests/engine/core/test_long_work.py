@@ -1,7 +1,7 @@
 """Work that a node does over many turns: the loop stays free, and nothing overtakes the results."""
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from itertools import pairwise
 from typing import Any
 
@@ -196,5 +196,41 @@ def test_a_node_that_is_restarted_has_sent_the_rest_before(poison: int) -> None:
         await run.done()
         sent = [text for text in run["end"].items if text.isdigit()]
         assert set(in_order(1000)) - set(sent) == {str(poison)}
+
+    run_virtual(main())
+
+
+class Burst(sw.Step[str, str]):
+    """Passes items on. For "burst" it sends many, over several turns."""
+
+    def on_item(self, item: str) -> None:
+        if item == "burst":
+            do_in_turns(self, (self.emit(self.out, str(n)) for n in range(1000)))
+        else:
+            self.emit(self.out, item)
+
+
+def test_a_node_that_its_group_restarts_just_after_it_began_long_work_still_sends_later_items() -> None:
+    async def spaced(*items: tuple[float, str]) -> AsyncIterator[str]:
+        for pause, item in items:
+            await asyncio.sleep(pause)
+            yield item
+
+    async def held_up(item: str) -> str:
+        await asyncio.sleep(5 if item == "first" else 0)
+        return item
+
+    # Until second 5 the edge behind the burst is full, so the work gets no second turn before the restart.
+    words = sw.Replay("words", spaced((0, "first"), (0.1, "second"), (0.1, "burst"), (60, "after")))
+    burst, slow = Burst("burst"), sw.MapAsync("slow", held_up, concurrency=1)
+    failing = sw.Replay("text", spaced((1, "no number"))) >> sw.Map("parse", int) >> sw.Count("numbers")
+    group = sw.Supervision(policy="restart_group", group="both")
+    paths = words >> burst, (burst >> slow).capacity(16), slow >> sw.Collect("end"), failing
+
+    async def main() -> None:
+        run = sw.Graph("long", *paths, supervise={"burst": group, "parse": group}).start()
+        status = await run.done()
+        assert status.node("burst").restarts == 1
+        assert run["end"].items[-1] == "after"
 
     run_virtual(main())
