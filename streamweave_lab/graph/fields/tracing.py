@@ -9,8 +9,8 @@ functions of the user's. Of a function, only the string constants are known, as 
 operators lie in a higher layer and cannot be imported here, so they are recognised by the names of their classes.
 
 The `operands` of an expression are other expressions, with these exceptions: "field" has the name, "value" has the
-constant, and "is_in" and "cast" have the choices or the type as their second operand. `expression_of(reader)` returns
-the expression behind a reader, or None for a function of the user's.
+constant, and "is_in" and "cast" have the choices or the type's name as their second operand. `expression_of(reader)`
+returns the expression behind a reader, or None for a function of the user's.
 """
 
 from __future__ import annotations
@@ -265,7 +265,7 @@ def _is_text(expression: Expression) -> bool:
     if expression.symbol == "+":
         return any(map(_is_text, expression.operands))
     if expression.symbol == "cast":
-        return expression.operands[1] is str
+        return bool(expression.operands[1] == "str")
     return expression.symbol == "value" and isinstance(expression.operands[0], str)
 
 

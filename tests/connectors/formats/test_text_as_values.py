@@ -103,6 +103,11 @@ def test_texts_are_still_joined_up_with_numbers(saved):
     assert through(CSV("rows", path), sw.Map("next", col("seat") + 1)) == [13, 8]
 
 
+def test_a_column_that_is_added_to_a_cast_to_text_stays_text(saved):
+    path = saved("row,seat\n1,12\n2,30\n")
+    assert through(CSV("rows", path), sw.Map("place", col("row").cast(str) + col("seat"))) == ["112", "230"]
+
+
 def test_one_source_serves_two_graphs(saved):
     source = CSV("rows", saved(SHOP))
     adding = sw.Graph("adding", source >> sw.Map("twice", col("cap") * 2) >> sw.Collect("out"))
