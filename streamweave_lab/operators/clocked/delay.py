@@ -160,6 +160,8 @@ class Delay(PostponingStep[T, T]):
     """
 
     spread = "anywhere"  # in a cluster, any shard may take any item
+    _last_due = 0.0
+    """The time of day at which the last waiting item is due. The heap knows only the first."""
 
     def __init__(self, name: str, seconds: Duration, *, hold: int = 100_000) -> None:
         super().__init__(name, hold)
@@ -171,16 +173,19 @@ class Delay(PostponingStep[T, T]):
         due = self._alarm.now() + self._longest
         for item, time in with_times(batch):
             self._postpone(due, item, time)
+        self._last_due = due
         self._set_alarm()
+
+    def restore(self, state: Any) -> None:
+        """Continue with these items. Those that have become due meanwhile are sent soon."""
+        super().restore(state)
+        self._last_due = max((due for due, *_ in self._waiting), default=0.0)
 
     def _seconds_left(self) -> float:
         """Return the seconds until the last item is due; all of `seconds` if none waits. Any thread may call this."""
-        # `_waiting` is absent before `opened`. The slice cannot fail if another thread empties the list.
-        newest = getattr(self, "_waiting", ())[-1:]  # items are added in the order in which they are due
-        if not newest:
+        if not self.holds:
             return self._longest
-        due = newest[0][0]
-        return max(0.0, float(due) - self._alarm.now())
+        return max(0.0, self._last_due - self._alarm.now())
 
     def _release(self, item: Any, time: float | None, attempts: int) -> None:
         self._put_out(item, time)

@@ -9,6 +9,7 @@ import streamweave_lab as sw
 from streamweave_lab.errors import GraphError
 from streamweave_lab.operators import Batches, Delay, Retry
 from streamweave_lab.testing import Drive, check_logic
+from streamweave_lab.testing.loop import run_virtual
 
 both = pytest.mark.parametrize("awaited", [False, True])
 
@@ -168,3 +169,21 @@ def test_a_drain_that_runs_out_of_time_counts_the_waiting_items(make):
         assert (drained.dropped, drained.held_by[0]) == ({"n": 40 - len(run["out"].items)}, "n")
 
     asyncio.run(main())
+
+
+def test_a_drain_is_expected_to_wait_for_the_last_item_of_a_delay_also_after_others_have_left():
+    async def each_second():
+        for n in range(20):
+            yield n
+            await asyncio.sleep(1)
+        await asyncio.sleep(3600)
+
+    async def main():
+        run = sw.Graph("g", sw.Replay("in", each_second()) >> Delay("later", 30) >> sw.Count("out")).start()
+        await asyncio.sleep(25.5)
+        for now in range(25, 45):  # the last item came at second 19, and the first leaves at second 30
+            assert run.status().to_drain.seconds == pytest.approx(49 - now - 0.5, abs=0.2)
+            await asyncio.sleep(1)
+        await run.stop()
+
+    run_virtual(main())
