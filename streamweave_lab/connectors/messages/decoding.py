@@ -122,7 +122,7 @@ class Decoder:
                     self.is_format_server_away = True
                     raise server_error from error
                 origin = origin_of(index)
-                problem = ValueError(f"the message of {origin}: {error or type(error).__name__}")
+                problem = ValueError(f"the message of {origin}: {str(error) or type(error).__name__}")
                 problem.__cause__ = error
                 items.append(self.refused(raw, problem, origin))
                 continue

@@ -165,3 +165,11 @@ def test_what_a_sink_writes_is_read_back_equal():
 def test_an_item_that_the_format_cannot_hold_leaves_by_error(how, fine, wrong):
     written, (bad,) = write([fine, wrong, fine], format=how)
     assert (len(written), bad.item) == (2, wrong)
+
+
+def test_an_error_of_a_format_that_has_no_text_is_named_by_its_class():
+    def decode(payload):
+        raise LookupError
+
+    _, [failure] = read([b"x"], format=decode)
+    assert str(failure.error).endswith(": LookupError")
