@@ -66,13 +66,15 @@ def may_follow(from_scheme: str, to_scheme: str, *, allows_downgrade: bool) -> b
     return allows_downgrade or (from_scheme, to_scheme) != ("https", "http")
 
 
-def proxy_for(scheme: str, authority: str) -> str | None:
+def proxy_for(origin: WebOrigin) -> str | None:
     """Return the proxy that HTTP_PROXY or HTTPS_PROXY names for a request; None for a direct connection.
 
-    `authority` is "host" or "host:port". An entry of NO_PROXY that has a port matches only the second form.
+    An entry of NO_PROXY may have a port, also the default one. An IPv6 address may stand in brackets.
     """
-    proxy = getproxies().get(scheme)
-    if not proxy or proxy_bypass(authority):
+    proxy = getproxies().get(origin.scheme)
+    host = origin.host or ""
+    spellings = [host, f"[{host}]"] if ":" in host else [host]
+    if not proxy or any(proxy_bypass(f"{each}:{origin.port}") for each in spellings):
         return None
     return proxy if "://" in proxy else f"http://{proxy}"
 

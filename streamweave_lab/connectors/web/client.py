@@ -238,7 +238,7 @@ class WebClient:
         if (origin := _origin(url)) not in self._transports:
             if len(self._transports) > MAX_REDIRECTS:  # links to ever new hosts must not pile up connections
                 self.close()
-            proxy = proxy_for(url.scheme, url.netloc.decode())
+            proxy = proxy_for(origin)
             self._transports[origin] = httpx.HTTPTransport(verify=self._tls_context_for(url), proxy=proxy)
         return self._transports[origin]
 

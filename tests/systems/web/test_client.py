@@ -12,6 +12,7 @@ from threading import Thread
 import pytest
 from pydantic import ValidationError
 
+from streamweave_lab.connector_base.http_rules import proxy_for, web_origin
 from streamweave_lab.connectors import WebServer
 from streamweave_lab.connectors.web.client import TooLargeError, WebClient
 from streamweave_lab.errors import AwayError, ServerError
@@ -186,3 +187,17 @@ def test_the_proxy_of_the_environment_is_used(serve, monkeypatch):
     assert get(site.address) == b"proxy"
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     assert get(site.address) == b"site"
+
+
+def test_no_proxy_may_name_the_default_port_that_the_address_leaves_out(monkeypatch):
+    monkeypatch.setenv("https_proxy", "127.0.0.1:3128")
+    monkeypatch.setenv("no_proxy", "api.example:443")
+    assert proxy_for(web_origin("https", "api.example", None)) is None
+    assert proxy_for(web_origin("https", "api.example", 8443)) == "http://127.0.0.1:3128"
+
+
+@pytest.mark.parametrize("entry", ["::1", "[::1]", "[::1]:8080"])
+def test_no_proxy_may_name_an_address_of_ipv6_with_or_without_brackets(monkeypatch, entry):
+    monkeypatch.setenv("http_proxy", "127.0.0.1:3128")
+    monkeypatch.setenv("no_proxy", entry)
+    assert proxy_for(web_origin("http", "::1", 8080)) is None

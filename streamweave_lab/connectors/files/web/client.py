@@ -157,7 +157,7 @@ class Client:
         settings = {**options, **fixed_options, "headers": {**headers, **extra_headers}}
         # Look up a proxy, unless the user has one. aiohttp's trust_env would also send the passwords of ~/.netrc.
         if {"proxy", "trust_env"}.isdisjoint({*options, *self._file_system.client_kwargs}):
-            settings["proxy"] = proxy_for(url.scheme, f"{url.host}:{url.port}")
+            settings["proxy"] = proxy_for(web_origin(url.scheme, url.host, url.port))
         response: aiohttp.ClientResponse = await session.get(url, **settings)
         return response
 
