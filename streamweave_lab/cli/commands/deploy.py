@@ -110,7 +110,7 @@ def _service_options(command: Command) -> Command:
                 "--grace",
                 type=WholeSeconds(1),
                 metavar="SECONDS",
-                help="Time from the signal to the kill; default, and least: the sum of the times above.",
+                help="Time from the signal to the kill; default, and least: just over the sum of the times above.",
             ),
             click.option(
                 "--startup",
@@ -165,9 +165,9 @@ def deploy() -> None:
 def kubernetes(target: str, folder: Path, image: str, pre_stop: int, **options: Any) -> None:
     """Write a StatefulSet or a Job, and what it needs, for Kubernetes 1.30 or newer.
 
-    GRAPH is module:graph or file.py:graph, as in the image. The grace period is the sum of the times for preStop,
-    drain, checkpoint and margin; a shorter --grace is refused. Secrets are only named, never written. A StatefulSet
-    starts a graph again when it has ended; a Job does not.
+    GRAPH is module:graph or file.py:graph, as in the image. The grace period is just over the sum of the times for
+    preStop, drain, checkpoint and margin; a shorter --grace is refused. Secrets are only named, never written. A
+    StatefulSet starts a graph again when it has ended; a Job does not.
     """
     from streamweave_lab.ops.deploy.kubernetes.manifests import Kubernetes, manifests
 

@@ -219,7 +219,10 @@ def closed_early(reason: str, graph: Graph) -> str:
     names = cut_short_by_drain(graph)  # the nodes that send results early when their inputs end
     if reason not in ("end", "drain") or not names:
         return ""
-    remedy = 'start runs with at_end="suspend"' if reason == "end" else "suspend runs instead of draining them"
+    if reason == "end":
+        remedy = 'start runs with at_end="suspend"'
+    else:
+        remedy = "suspend runs instead of draining them (for a service: --on-term suspend)"
     return (
         f"at the end of the earlier run, {', '.join(names)} sent unfinished results, such as those of open windows; "
         f"later items for these make further results; to get a single result, {remedy}"

@@ -33,6 +33,7 @@ def warn_of_split_result(node: Node, size: Size, first_time: float, earlier_fron
         message = (
             f"{node.name}: items have come for a window that the earlier run sent unfinished. It gets a second result "
             f"without the earlier items, which replaces the first in a table with a key; to keep windows open between "
-            f'runs, start these with at_end="suspend", or suspend them instead of draining them'
+            f'runs, start these with at_end="suspend", or suspend them instead of draining them '
+            f"(for a service: --on-term suspend)"
         )
         node.tell("data.result_split", message, "warning")
