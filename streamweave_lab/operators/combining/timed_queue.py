@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Sequence
 from itertools import accumulate
 from typing import Any
 
@@ -19,7 +19,7 @@ from streamweave_lab.graph.batch import Batch
 class TimedQueue:
     """A first-in, first-out queue of items with event times (seconds, or None), which knows the earliest of them."""
 
-    def __init__(self, rows: Iterable[tuple[Any, float | None]] = ()) -> None:
+    def __init__(self, rows: Sequence[tuple[Any, float | None]] = ()) -> None:
         self._parts: deque[_Part] = deque()
         self._candidates: deque[_Part] = deque()
         """The parts after which no part has an earlier time. Their `min_time` ascends."""
