@@ -1,4 +1,4 @@
-"""BaseWidget: what the console, tables and charts add to anywidget. The browser's side is shared/hearing.ts.
+"""BaseWidget: what the console, tables and charts add to anywidget. The browser's side is shared/comm.ts.
 
 - Before ipykernel 7.4, a kernel holds back the messages of widgets while a cell awaits. There, `_deliver_early` hands
   each message to its widget as it arrives. The kernel delivers it again later, and that duplicate is dropped.

@@ -189,7 +189,7 @@ class Notebook:
     def _note(self, problem: str) -> None:
         if "widget model not found" in problem:  # also logged for a widget that the extension then shows
             return
-        if "[anywidget] Failed to initialize model" in problem:  # after 2 s on a busy machine; see hearing.ts
+        if "[anywidget] Failed to initialize model" in problem:  # after 2 s on a busy machine; see comm.ts
             return
         # JupyterLab logs errors of its own when a notebook closes while its debugger or its focus is still busy.
         if _OURS.search(problem) or not _JUPYTER.search(problem):

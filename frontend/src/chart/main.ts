@@ -3,7 +3,7 @@
 import "../shared/theme.css";
 import "../sink/frame.css";
 import "./chart.css";
-import { keepHearing, type Managed } from "../shared/hearing.js";
+import { keepReceiving, type Managed } from "../shared/comm.js";
 import { Lease, type Model } from "../sink/lease.js";
 import { library } from "./bokeh.js";
 import { type About, type Answer, View } from "./view.js";
@@ -13,7 +13,7 @@ interface ChartModel extends Model<Answer> {
 }
 
 async function render({ model, el }: { model: ChartModel & Managed; el: HTMLElement }): Promise<() => void> {
-  await keepHearing(model);
+  await keepReceiving(model);
   const about = model.get("_about");
   const view = new View(
     about,

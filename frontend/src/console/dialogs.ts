@@ -115,8 +115,8 @@ export class Dialogs {
   // The kernel may queue a request while a cell blocks the run. Then there are no frames, which shows that it is busy.
   private lateWord(verb: Verb, brief: boolean, queued: boolean, askedAt: number) {
     if (verb === "report") return "The report is being written.";
-    const heardAfter = (performance.now() - askedAt) / 1000 - this.store.silence();
-    if (!queued && heardAfter > OVERLOOKED) {
+    const lastFrameAfter = (performance.now() - askedAt) / 1000 - this.store.silence();
+    if (!queued && lastFrameAfter > OVERLOOKED) {
       const why = "this kernel takes no clicks while a cell awaits. Interrupt that cell, or install ipykernel 7.4.";
       return `${TITLES[verb]} must wait: ${why}`;
     }

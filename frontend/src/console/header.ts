@@ -127,9 +127,9 @@ function factsOf(store: Store) {
 export function notice(store: Store): Part {
   const element = h("p", { class: "sw-notice", role: "status", hidden: true });
   const update = () => {
-    const told = whyNoNews(store);
-    setText(element, told);
-    setVisible(element, told !== "");
+    const reason = whyNoNews(store);
+    setText(element, reason);
+    setVisible(element, reason !== "");
   };
   return { element, update };
 }

@@ -84,7 +84,7 @@ export class Link {
     if (visible) this.views.add(view);
     else this.views.delete(view);
     const after = this.views.size > 0;
-    if (before !== after) this.store.heard(); // measure silence from now on
+    if (before !== after) this.store.noteMessage(); // measure silence from now on
     if (before !== after || nodes !== String(this.nodes())) this.report(after);
   }
 

@@ -2,7 +2,7 @@
 
 import "../shared/theme.css";
 import "./console.css";
-import { announce, keepHearing, type Managed } from "../shared/hearing.js";
+import { announce, keepReceiving, type Managed } from "../shared/comm.js";
 import { buttons } from "./buttons.js";
 import { chartsPanel } from "./charts.js";
 import { h, keepKeys, type Part, setAttribute } from "./dom.js";
@@ -151,7 +151,7 @@ export default () => {
   let link: Link;
   return {
     initialize({ model }: { model: Model & Managed }) {
-      keepHearing(model); // done before the kernel can answer the link
+      keepReceiving(model); // done before the kernel can answer the link
       link = new Link(model);
       return () => link.close();
     },

@@ -79,7 +79,7 @@ export class Store {
   private before: { run: number; events: RunEvent[] } | null = null;
   private rated: Moment[] = [];
   private paced: Moment[] = [];
-  private heardAt = performance.now();
+  private lastMessageAt = performance.now();
   private summaryAt = 0;
   private frameAt = 0;
 
@@ -184,8 +184,9 @@ export class Store {
     this.changed();
   }
 
-  heard(unreadable: string | null = null): void {
-    [this.heardAt, this.unreadable] = [performance.now(), unreadable];
+  noteMessage(unreadable: string | null = null): void {
+    this.lastMessageAt = performance.now();
+    this.unreadable = unreadable;
   }
 
   lost(): void {
@@ -195,7 +196,7 @@ export class Store {
 
   /** `unreadable` says why the kernel, which answers, cannot read the run. */
   changed(unreadable: string | null = null): void {
-    this.heard(unreadable);
+    this.noteMessage(unreadable);
     this.goTo(this.moment);
   }
 
@@ -355,7 +356,7 @@ export class Store {
   }
 
   silence(): number {
-    return this.ended ? 0 : (performance.now() - this.heardAt) / 1000;
+    return this.ended ? 0 : (performance.now() - this.lastMessageAt) / 1000;
   }
 
   /** Whether there is no news: the process does not answer the kernel, or the kernel does not answer this page. */

@@ -1,6 +1,6 @@
 // A table or a chart tells the kernel what it wants to see, for as long as it is on the screen.
 
-import { announce } from "../shared/hearing.js";
+import { announce } from "../shared/comm.js";
 
 const RENEW = 20_000;
 

@@ -3,7 +3,7 @@
 import "../shared/theme.css";
 import "./frame.css";
 import "./sink.css";
-import { keepHearing, type Managed } from "../shared/hearing.js";
+import { keepReceiving, type Managed } from "../shared/comm.js";
 import { Lease, type Model } from "./lease.js";
 import type { Answer } from "./query.js";
 import { type About, View } from "./view.js";
@@ -14,7 +14,7 @@ interface TableModel extends Model<Answer> {
 }
 
 async function render({ model, el }: { model: TableModel & Managed; el: HTMLElement }): Promise<() => void> {
-  await keepHearing(model);
+  await keepReceiving(model);
   const view = new View(model.get("about"), () => lease.ask());
   const lease: Lease<Answer> = new Lease(model, {
     element: view.element,

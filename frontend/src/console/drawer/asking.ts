@@ -10,15 +10,20 @@ const LEAST_PAUSE = 1000;
 /** The pause is so many times as long as the answer took, so that a costly question takes a fifth of the time. */
 const PAUSES = 4;
 
-export function askOnce<A>(link: Pick<Link, "request">, name: string, fields: Fields, hear: (reply: Reply<A>) => void) {
-  link.request("question", { name, fields }, ({ found, reason = "" }) => hear(found ? { found } : { reason }));
+export function askOnce<A>(
+  link: Pick<Link, "request">,
+  name: string,
+  fields: Fields,
+  onReply: (reply: Reply<A>) => void,
+) {
+  link.request("question", { name, fields }, ({ found, reason = "" }) => onReply(found ? { found } : { reason }));
 }
 
 /**
  * Returns a function that a tab calls in each of its updates, with the fields of its question. It asks at once if they
  * have changed, and otherwise now and then, while `element` is in sight, until it has an answer from the ended run.
  */
-export function asking<A>(link: Link, name: string, element: Element, hear: (reply: Reply<A>) => void) {
+export function asking<A>(link: Link, name: string, element: Element, onReply: (reply: Reply<A>) => void) {
   let [asked, turn, due, isFinal] = ["", 0, 0, false];
   const inSight = () => {
     const { top, bottom, width } = element.getBoundingClientRect();
@@ -35,7 +40,7 @@ export function asking<A>(link: Link, name: string, element: Element, hear: (rep
       due = performance.now() + pause;
       // No update comes while a run is idle, and the last change may have come after this answer.
       setTimeout(() => mine === turn && ask(fields), pause + 10);
-      hear(reply);
+      onReply(reply);
     });
   };
   return ask;

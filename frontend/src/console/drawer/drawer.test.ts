@@ -50,7 +50,7 @@ test("the splits that are not listed are counted by state", () => {
 
 test("a subscription ignores news for an earlier wish, and is silent once it wants nothing", () => {
   vi.useFakeTimers();
-  const [sent, hear] = [[] as Fields[], vi.fn()];
+  const [sent, onNews] = [[] as Fields[], vi.fn()];
   let tell = (_: Content) => {};
   const onContent = (listener: typeof tell) => {
     tell = listener;
@@ -61,9 +61,9 @@ test("a subscription ignores news for an earlier wish, and is silent once it wan
     onContent,
     request: (_, wish = {}) => sent.push(wish),
   });
-  for (const port of ["a.out", "b.out", "b.out"]) subscription.want({ port }, hear);
+  for (const port of ["a.out", "b.out", "b.out"]) subscription.want({ port }, onNews);
   for (const { view, turn } of sent) tell({ drawer: { [view]: { turn } } });
-  expect(hear.mock.calls).toEqual([[{ turn: 2 }]]);
+  expect(onNews.mock.calls).toEqual([[{ turn: 2 }]]);
   vi.advanceTimersByTime(6000);
   subscription.want();
   vi.advanceTimersByTime(60_000);

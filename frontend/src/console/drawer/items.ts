@@ -90,7 +90,7 @@ export function itemsTab(
   const note = h("p", { class: "sw-drawer-note" });
   const list = h("ol", { class: "sw-drawer-list", tabindex: 0, "aria-label": "Latest items, newest first" });
 
-  const hear = (news: DrawerNews) => {
+  const onNews = (news: DrawerNews) => {
     if (news.problem || news.items) problem = news.problem ?? "";
     if (news.items) {
       // A paused run begins each turn with the items of its steps, which may be here already.
@@ -129,7 +129,7 @@ export function itemsTab(
       onchange();
       filter.focus(); // the button that had the focus is hidden now
     }
-    if (!held) want({ port: port.value, text }, hear);
+    if (!held) want({ port: port.value, text }, onNews);
     setText(pause, held ? "Go live" : "Pause list");
     setVisible(pause, !store.ended);
     setAttribute(list, "data-whole", held || text !== "" || store.live.state !== "running");

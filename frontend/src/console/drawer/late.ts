@@ -61,7 +61,7 @@ export function lateTab(link: Link, node: string): Part {
   const list = h("ol", { class: "sw-drawer-list" });
   const samples = h("div", { hidden: true }, h("p", { class: "sw-drawer-note" }, "Some late items"), list);
   const element = h("div", { class: "sw-late" }, sentence, table, samples);
-  const hear = ({ found, reason }: Reply<Lateness>) => {
+  const onReply = ({ found, reason }: Reply<Lateness>) => {
     const selection = getSelection();
     if (selection?.isCollapsed === false && element.contains(selection.anchorNode)) return; // somebody copies
     setText(sentence, found ? `${found.sentence.replaceAll(" %", "\u00a0%")}.` : `No answer: ${reason}`);
@@ -81,6 +81,6 @@ export function lateTab(link: Link, node: string): Part {
     setVisible(table, rows.length > 0);
     setVisible(samples, items.length > 0);
   };
-  const ask = asking(link, "lateness", element, hear);
+  const ask = asking(link, "lateness", element, onReply);
   return { element, update: () => ask({ node }) };
 }

@@ -54,7 +54,7 @@ export function profileTab(link: Link, node: string): Part {
   const said = h("p", { role: "status" });
   const list = h("ol", { class: "sw-drawer-list", "aria-label": `Lines of ${node}` });
   let [isBusy, answer] = [false, ""];
-  const hear = ({ found, reason }: Reply<Profile>) => {
+  const onReply = ({ found, reason }: Reply<Profile>) => {
     [isBusy, answer] = [false, found ? found.summary : `${node} was not profiled: ${reason}.`];
     list.replaceChildren(...(found?.lines ?? []).map(rowOf));
     update();
@@ -64,7 +64,7 @@ export function profileTab(link: Link, node: string): Part {
     [isBusy, answer] = [true, `Watching ${node} for ${length.value} s…`];
     list.replaceChildren();
     update();
-    askOnce(link, "profile", { node, seconds: Number(length.value) }, hear);
+    askOnce(link, "profile", { node, seconds: Number(length.value) }, onReply);
   });
   const update = () => {
     const offer = link.store.ended

@@ -96,7 +96,7 @@ export function refusedTab(store: Store, { refusers, node }: Subject, want: Want
     const errors = sentences.length ? sentences.join(" ") + (cards.size ? "" : missing) : "";
     setText(note, `${errors} ${lateText(store, node)}`.trim() || "No item was refused here.");
   };
-  const hear = (news: DrawerNews) => {
+  const onNews = (news: DrawerNews) => {
     missing = ` The run does not say why${news.problem ? `: ${news.problem}` : ""}.`;
     for (const each of news.refusals ?? []) {
       const key = `${each.node} ${each.kind} ${each.place}`;
@@ -109,8 +109,8 @@ export function refusedTab(store: Store, { refusers, node }: Subject, want: Want
   };
   const update = () => {
     const { earlierRun } = store;
-    if (earlierRun) hear({ refusals: earlierRun.refusals.filter((each) => refusers.includes(each.node)) });
-    else want({ refusers }, hear);
+    if (earlierRun) onNews({ refusals: earlierRun.refusals.filter((each) => refusers.includes(each.node)) });
+    else want({ refusers }, onNews);
     say();
   };
   return { element: h("div", {}, note, list), update };

@@ -85,7 +85,7 @@ export function splitsTab(store: Store, source: string, want: Want): Part {
   let every: Table<Lag> | undefined;
   let said = "Asking the run…";
   const say = () => setText(note, store.moment === null ? said : `${said} Splits are shown as they are now.`);
-  const hear = ({ splits, lags, problem }: DrawerNews) => {
+  const onNews = ({ splits, lags, problem }: DrawerNews) => {
     if (lags) {
       every ??= lagTable(source);
       if (!below.firstChild) below.append(every.element);
@@ -110,7 +110,7 @@ export function splitsTab(store: Store, source: string, want: Want): Part {
     say();
   };
   const update = () => {
-    want({ splits: source }, hear);
+    want({ splits: source }, onNews);
     say();
   };
   return { element: h("div", {}, h("div", { class: "sw-splits" }, note, table, rest), below), update };

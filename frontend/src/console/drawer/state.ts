@@ -92,7 +92,7 @@ export function stateTab(link: Link, node: string, watch?: Watch): Part {
   const list = h("ul", { class: "sw-drawer-list", "data-whole": true });
   const element = h("div", { class: "sw-state" }, input, summary, list);
 
-  const hear = ({ found, reason }: Reply<NodeContents>) => {
+  const onReply = ({ found, reason }: Reply<NodeContents>) => {
     setText(summary, found ? found.summary : `No answer: ${reason}`);
     if (found && found.key_count !== null) setVisible(input, true);
     const { keys = [], attributes = [] } = found ?? {};
@@ -105,7 +105,7 @@ export function stateTab(link: Link, node: string, watch?: Watch): Part {
     const named = attributes.map(([name, value]) => h("li", {}, code(`${name} = ${value}`)));
     list.replaceChildren(...named, ...keys.map((each) => rowOf(each, watch)));
   };
-  const ask = asking(link, "state", element, hear);
+  const ask = asking(link, "state", element, onReply);
   const update = () => ask(key.trim() ? { node, key } : { node });
   return { element, update, close: () => clearTimeout(typing) };
 }

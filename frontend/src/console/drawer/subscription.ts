@@ -53,15 +53,15 @@ export interface DrawerNews {
   lags?: Lag[];
 }
 
-export type Hear = (news: DrawerNews) => void;
+export type NewsListener = (news: DrawerNews) => void;
 /** The open tab calls this in each update. */
-export type Want = (wish: Wish, hear: Hear) => void;
+export type Want = (wish: Wish, onNews: NewsListener) => void;
 
 export class Subscription {
   private readonly view = Math.random().toString(36).slice(2);
   private readonly stopListening: () => void;
   private wish: Wish = {};
-  private hear?: Hear;
+  private onNews?: NewsListener;
   private turn = 0;
   private renewal?: ReturnType<typeof setInterval>;
 
@@ -70,11 +70,13 @@ export class Subscription {
   }
 
   /** Without arguments, the drawer wants nothing. */
-  want(wish: Wish = {}, hear?: Hear): void {
-    if (hear === this.hear && JSON.stringify(wish) === JSON.stringify(this.wish)) return;
-    [this.wish, this.hear, this.turn] = [wish, hear, this.turn + 1];
+  want(wish: Wish = {}, onNews?: NewsListener): void {
+    if (onNews === this.onNews && JSON.stringify(wish) === JSON.stringify(this.wish)) return;
+    this.wish = wish;
+    this.onNews = onNews;
+    this.turn += 1;
     clearInterval(this.renewal);
-    if (hear) this.renewal = setInterval(() => this.link.store.ended || this.send(), RENEW);
+    if (onNews) this.renewal = setInterval(() => this.link.store.ended || this.send(), RENEW);
     this.send();
   }
 
@@ -91,6 +93,6 @@ export class Subscription {
   }
 
   private receive(news?: DrawerNews): void {
-    if (news?.turn === this.turn) this.hear?.(news);
+    if (news?.turn === this.turn) this.onNews?.(news);
   }
 }

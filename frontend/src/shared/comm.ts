@@ -1,3 +1,5 @@
+// Looks after the comm, which is Jupyter's channel of messages between a widget and its kernel.
+//
 // If a busy page needs more than 2 s to load a widget's module, anywidget 0.11 still draws the widget, but drops every
 // message to it from then on. A few charts on a slow machine are enough for that.
 
@@ -14,7 +16,7 @@ export interface Managed {
 }
 
 /** Hand messages straight to the class that anywidget builds on. On a page that is made otherwise, do nothing. */
-export async function keepHearing(model: Managed): Promise<void> {
+export async function keepReceiving(model: Managed): Promise<void> {
   try {
     const whole = await model.widget_manager?.get_model(model.get("_id"));
     const own = whole && Object.getPrototypeOf(whole);
