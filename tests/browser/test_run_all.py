@@ -51,7 +51,7 @@ def test_run_all_leaves_a_console_which_is_live_in_a_lesson(lab: Lab, path: Path
         shown = book.cell(index).locator(kind).first
         shown.scroll_into_view_if_needed(timeout=120_000)
         if kind == ".sw-chart":
-            shown.locator(".bk-Legend").last.wait_for(timeout=120_000)
+            shown.locator("canvas").last.wait_for(timeout=120_000)  # a single series has no legend
         elif kind != ".sw-console":
             shown.locator("tbody tr").first.wait_for(timeout=120_000)
         else:

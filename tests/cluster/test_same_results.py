@@ -31,7 +31,7 @@ def names(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> dict[str, Any]:
 
 
 @pytest.mark.one_case_in(2)
-@pytest.mark.parametrize("page", ["docs/explore/operators.md", "docs/extend/connectors.md"])
+@pytest.mark.parametrize("page", ["docs/explore/operators.md", "docs/explore/time.md"])
 def test_the_graphs_of_a_page_give_the_same(page: str, names: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
     comparison = Comparison(monkeypatch)
     for example in examples(page):
