@@ -46,6 +46,7 @@ NOT_COMPARED = {
     # Its table numbers the rows from a sequence, which all repetitions share.
     "test_missing_rights_are_named_at_the_start_as_the_grants_that_help",
     # Shards keep what a Collect has in their store, which refuses objects of ordinary and of local classes.
+    "test_a_class_still_gets_the_text",
     "test_a_node_that_somebody_still_has_keeps_its_items",
     "test_a_port_may_carry_a_class_that_is_defined_later",
     "test_collected_failures_do_not_keep_the_batches_alive_in_which_they_came",
@@ -70,7 +71,7 @@ NOT_COMPARED = {
     # A Queue is refused on shards.
     "test_a_closed_queue_runs_to_its_end_and_an_open_one_is_refused",
     # The test would notice the repetition, in a traceback or in a file.
-    "test_an_error_of_a_start_has_the_frames_of_its_reader_and_the_method_he_called",
+    "test_an_error_of_a_start_has_the_frames_of_the_caller_and_the_method_that_was_called",
     "test_run_to_end_warns_once_with_the_remedies",
     "test_the_example_of_a_sink_writes_lines",
 }

@@ -17,7 +17,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab import operators
 from streamweave_lab.connectors import JSONLinesFile
-from tests.on_shards import SHARDS, Comparison, results
+from tests.on_shards import NOT_COMPARED, SHARDS, Comparison, results
 from tests.test_readme import ROOT, examples
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
@@ -72,6 +72,12 @@ def test_the_graphs_of_other_tests_give_the_same(folder: str) -> None:
     command = [sys.executable, "-m", "pytest", "-q", "-m", "not long", "--on-shards=3", *sorted(files)]
     assert files
     assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
+
+
+def test_each_test_that_is_not_compared_still_has_that_name() -> None:
+    texts = (path.read_text(encoding="utf-8") for path in (ROOT / "tests").rglob("test_*.py"))
+    defined = {name for text in texts for name in re.findall(r"def (test_\w+)", text)}
+    assert {name.partition("[")[0] for name in NOT_COMPARED} - defined == set()
 
 
 key, time, value = itemgetter(0), itemgetter(1), itemgetter(2)
