@@ -13,6 +13,7 @@ import re
 import shlex
 from typing import Literal
 
+from streamweave_lab.errors import NotAllowedError
 from streamweave_lab.runbooks.endings import last_ending
 from streamweave_lab.runbooks.incident import Change, Incident, Output
 from streamweave_lab.status.document import Status
@@ -46,15 +47,15 @@ async def stays_up(incident: Incident, seconds: float) -> bool:
 
 
 async def works_unseen(incident: Incident, log_command: str, seconds: float) -> bool:
-    """Return whether a process is alive but out of reach, as with a wrong address.
+    """Return whether a process is alive but out of reach, as with a wrong address or token.
 
-    That is so if the same process keeps logging for `seconds`, and the address never answers.
+    That is so if the same process keeps logging for `seconds`, and its Status can never be read.
     """
     print(f"Watching the log for up to {seconds:g} s.")
     loop = asyncio.get_running_loop()
     deadline = loop.time() + seconds
     old_lines = set((await incident.look(log_command)).text.splitlines())
-    while not await incident.status():
+    while not await _gives_status(incident):
         log = (await incident.look(log_command)).text
         new_log = "\n".join(line for line in log.splitlines() if line not in old_lines)
         has_restarted = '"run.started"' in new_log
@@ -64,6 +65,13 @@ async def works_unseen(incident: Incident, log_command: str, seconds: float) -> 
             return _has_events_but_no_end(new_log)
         await asyncio.sleep(1)
     return False
+
+
+async def _gives_status(incident: Incident) -> bool:
+    try:
+        return await incident.status() is not None
+    except NotAllowedError:  # the token is wrong or cannot be read, which the diagnosis reports
+        return False
 
 
 def _has_events_but_no_end(log: str) -> bool:
