@@ -36,6 +36,7 @@ NOT_COMPARED = {
     # Where streams meet, timing decides which items are late, and which row has arrived first.
     # See docs/operate/runs.md.
     "test_a_result_is_right_unless_the_run_warns_and_the_advised_lags_make_it_right",
+    "test_each_source_is_raised_by_what_its_own_items_need",
     "test_by_arrival_one_warning_says_that_items_came_before_their_row",
     # Shards divide the files, whose rows are further out of order than the lag.
     # See docs/operate/runs.md.

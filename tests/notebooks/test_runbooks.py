@@ -13,6 +13,7 @@ import nbformat
 import pytest
 from nbclient import NotebookClient
 
+from streamweave_lab.http.server.access import Limits
 from streamweave_lab.ops.deploy.alerts import PROCEDURES
 from streamweave_lab.runbooks import catalog
 from streamweave_lab.runbooks.catalog import NOTEBOOK_OF
@@ -22,7 +23,7 @@ from tests.notebooks.cells import address_of, follow, proposed
 
 ROOT = Path(__file__).parents[2]
 RUNBOOKS = sorted((ROOT / "notebooks" / "runbooks").glob("[a-z]*.ipynb"))
-ALSO_RIGHT = {"shards_have_different_configurations": {"not_ready"}}  # a call hangs there
+ALSO_RIGHT = {"shards_have_different_configurations": {"not_ready", "backpressure"}}  # a call is slow or hangs
 DAILY = ("the_service_is_down",)
 
 
@@ -112,9 +113,12 @@ def test_each_fault_is_repaired_by_its_runbook_and_no_other_proposes_a_command(f
     async def main():
         own = NOTEBOOK_OF[fault]
         with closing(await start_drill(own, fault)) as drill:
-            drill.fill_in(parameters := {})
-            for other in catalog.RUNBOOKS.keys() - {own} - ALSO_RIGHT.get(fault, set()):
+            parameters = {"repair_command": "", "deploy_command": ""}  # a runbook takes whichever of these is given
+            drill.fill_in(parameters)
+            for other in sorted(catalog.RUNBOOKS.keys() - {own} - ALSO_RIGHT.get(fault, set())):
                 assert await proposed(other, **address_of(drill), wanted_workers=0) == [], capsys.readouterr().out
+            if fault == "commands_cannot_reach_the_run":  # the other runbooks have used up the server's wrong tokens
+                await asyncio.sleep(Limits().wrong_burst / Limits().wrong_tokens)
             await follow(own, drill, **parameters)
             said = capsys.readouterr().out
             assert ("\n$ " in said, "It is over: " in said) == (True, True), said
