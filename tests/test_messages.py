@@ -11,12 +11,13 @@ from tests import messages
 from tests.messages import FILE
 
 IMPORTED = (
-    "benchmarks/kernels",
+    "benchmarks/jupyter/kernels",
     "benchmarks/report",
     "examples",
     "messages",
     "postgres",
     "recording/patience",
+    "sketches",
     "suites",
 )
 TESTS = """
@@ -50,7 +51,7 @@ OLD = (
 def copy(tmp_path: Path) -> Path:
     """Return a folder with tests and messages of its own."""
     tests = tmp_path / "tests"
-    for folder in (".", "benchmarks", "recording"):
+    for folder in (".", "benchmarks", "benchmarks/jupyter", "recording"):
         (tests / folder).mkdir()
     for name in ("conftest", *IMPORTED):
         shutil.copy(FILE.parent / f"{name}.py", tests / f"{name}.py")
