@@ -148,7 +148,7 @@ class _Coordinator(Coordinator):
 
 
 class _Shards(VirtualShards):
-    async def _commit(self, shard: int, run: sw.LocalRun, *_: Any) -> None:
+    async def _commit_regularly(self, shard: int, run: sw.LocalRun, *_: Any) -> None:
         """Commit regularly, as a worker does."""
         run.checkpoints.every = COMMIT_SECONDS
         while True:

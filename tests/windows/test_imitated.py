@@ -39,8 +39,8 @@ def test_a_lesson_and_its_consoles_say_the_same(lesson: Path) -> None:
 @pytest.mark.parametrize(
     "tests",
     [
-        "connectors/test_tables_resumed.py",
-        "connectors/test_starting_and_resuming_files.py",
+        "connectors/sql/test_tables_resumed.py",
+        "connectors/files/write/test_starting_and_resuming_files.py",
         "jupyter/test_display.py",
         "state/test_savepoints.py",
     ],
