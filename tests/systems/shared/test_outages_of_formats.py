@@ -34,7 +34,9 @@ def of_httpx(status):
 
 
 def of_urllib(status):
-    return urllib.error.HTTPError("http://registry", status, "no", None, None)
+    error = urllib.error.HTTPError("http://registry", status, "no", None, None)
+    error.close()  # it is also a file, and Python 3.14 warns if that stays open
+    return error
 
 
 class Registry:
