@@ -10,6 +10,7 @@ from pathlib import Path
 
 import streamweave_lab as sw
 from streamweave_lab import SqliteStore
+from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.turns import Core
 from tests.benchmarks.report import Result, alone, answer, median, sized, told
 
@@ -35,12 +36,12 @@ async def _measured(every: float) -> dict[str, float]:
     held: list[float] = []
     take_snapshot = Core.take_snapshot
 
-    def timed(core: Core, state: object) -> None:
+    def timed(core: Core, runner: NodeRunner) -> None:
         began = core.clock.now()
-        take_snapshot(core, state)  # type: ignore[arg-type]
+        take_snapshot(core, runner)
         held.append(core.clock.now() - began)
 
-    Core.take_snapshot = timed  # type: ignore[method-assign]
+    Core.take_snapshot = timed  # type: ignore[method-assign]  # the core has no hook for timing this
     with tempfile.TemporaryDirectory() as folder:
         store = SqliteStore(Path(folder) / "state.db")
         run = _graph().start(store=store, checkpoint_every=every or None)

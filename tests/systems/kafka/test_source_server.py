@@ -96,14 +96,12 @@ def test_an_option_that_would_break_a_guarantee_is_refused_with_the_remedy(optio
         c.KafkaServer(address="localhost:9092", options={option: "x"})
 
 
-@pytest.mark.parametrize("name", ["_NOENT", "LEADER_NOT_AVAILABLE", "NOT_LEADER_FOR_PARTITION", "_UNKNOWN_PARTITION"])
-def test_a_broker_that_has_just_started_and_leads_no_partition_yet_is_only_away(name):
-    clients = Clients(c.KafkaServer(address="localhost:9092"))
-    assert isinstance(clients.translate_error(KafkaError(getattr(KafkaError, name))), AwayError)
+NO_LEADER = ["_NOENT", "LEADER_NOT_AVAILABLE", "NOT_LEADER_FOR_PARTITION", "_UNKNOWN_PARTITION"]
+NO_COORDINATOR = ["NOT_COORDINATOR", "COORDINATOR_NOT_AVAILABLE", "COORDINATOR_LOAD_IN_PROGRESS"]
 
 
-@pytest.mark.parametrize("name", ["NOT_COORDINATOR", "COORDINATOR_NOT_AVAILABLE", "COORDINATOR_LOAD_IN_PROGRESS"])
-def test_a_broker_that_serves_no_groups_yet_is_only_away(name):
+@pytest.mark.parametrize("name", [*NO_LEADER, *NO_COORDINATOR])
+def test_a_broker_that_has_just_started_and_serves_no_partition_or_group_yet_is_only_away(name):
     clients = Clients(c.KafkaServer(address="localhost:9092"))
     assert isinstance(clients.translate_error(KafkaError(getattr(KafkaError, name))), AwayError)
 
