@@ -19,6 +19,7 @@ from streamweave_lab.config.layers import where_from
 from streamweave_lab.config.messages import short
 from streamweave_lab.config.model import Config, overridden_in, removed_settings
 from streamweave_lab.config.secrets import MASK, mask_secrets, same_value
+from streamweave_lab.config.tuning import AS_IN_THE_CODE, tuned_values
 from streamweave_lab.errors import ConfigError
 
 
@@ -62,7 +63,7 @@ def plan(old: BaseModel, new: BaseModel) -> Plan:
                 f"a {new_class} cannot replace the {old_class} with which this run was started: pass a {old_class}",
             )
         )
-    changes = tuple(_differences(old, new, prefix="", in_live_section=False))
+    changes = (*_differences(old, new, prefix="", in_live_section=False), *_tuning_differences(old, new))
     removed: dict[str, str] = {}  # the former source of each field that has fallen back to its default
     override_notes: tuple[str, ...] = ()
     if isinstance(old, Config) and isinstance(new, Config):
@@ -104,8 +105,8 @@ def describe_differences(old: Mapping[str, Any], new: Mapping[str, Any], prefix:
     """
     for name in dict.fromkeys((*old, *new)):
         before, after = old.get(name), new.get(name)
-        if isinstance(before, dict) and isinstance(after, dict):
-            yield from describe_differences(before, after, f"{prefix}{name}.")
+        if isinstance(old.get(name, {}), dict) and isinstance(new.get(name, {}), dict) and (before or after):
+            yield from describe_differences(before or {}, after or {}, f"{prefix}{name}.")
         elif name not in new:
             yield f"{prefix}{name}: removed, was {short(before)}"
         elif name not in old:
@@ -126,6 +127,15 @@ def _differences(old: BaseModel, new: BaseModel, prefix: str, in_live_section: b
             yield from _differences(before, after, f"{prefix}{name}.", can_change)
         elif not same_value(before, after):
             yield _masked_change(Leaf(prefix + name, info, can_change), before, after)
+
+
+def _tuning_differences(old: BaseModel, new: BaseModel) -> Iterator[Change]:
+    """Yield a Change for each argument of a node that the two tune differently."""
+    before, after = tuned_values(old), tuned_values(new)
+    for name in {**before, **after}:
+        change = Change(name, before.get(name, AS_IN_THE_CODE), after.get(name, AS_IN_THE_CODE), live=True)
+        if change.old != change.new:
+            yield change
 
 
 def _masked_change(leaf: Leaf, before: Any, after: Any) -> Change:

@@ -20,6 +20,7 @@ from pydantic import BaseModel, SecretBytes, SecretStr
 from pydantic.fields import FieldInfo
 
 from streamweave_lab.config.aliases import alternatives, by_name, fields_of, spellings
+from streamweave_lab.config.tuning import is_tuning, tuned_values
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.typehints import annotations_of, as_written
 
@@ -129,6 +130,8 @@ def flatten(model: type[BaseModel], values: Mapping[str, Any], prefix: str = "")
             value = dict(iter(value))  # not dict(value), because a field may be named `keys`
         if section_model and isinstance(value, Mapping):
             flat |= flatten(section_model, value, f"{prefix}{name}.")
+        elif not prefix and isinstance(value, Mapping) and is_tuning(model, name):
+            flat |= _flatten_table(name, value)
         else:
             flat[prefix + name] = value
     is_top_level = not prefix
@@ -136,8 +139,23 @@ def flatten(model: type[BaseModel], values: Mapping[str, Any], prefix: str = "")
 
 
 def values_of(config: BaseModel) -> dict[str, Any]:
-    """Return the values of a model by dotted name. Secrets are not masked."""
-    return flatten(type(config), dict(iter(config)))  # not dict(config), because a field may be named `keys`
+    """Return the values of a model by dotted name, with the tuned arguments of nodes. Secrets are not masked."""
+    fields = dict(iter(config))  # not dict(config), because a field may be named `keys`
+    return {**flatten(type(config), fields), **tuned_values(config)}
+
+
+def _flatten_table(name: str, table: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the values of nested dicts, for which there is no model, by dotted names that begin with `name`."""
+    flat: dict[str, Any] = {}
+    todo = [(name, table)]
+    while todo:
+        prefix, inner = todo.pop(0)
+        for key, value in inner.items():
+            if isinstance(value, Mapping):
+                todo.append((f"{prefix}.{key}", value))
+            else:
+                flat[f"{prefix}.{key}"] = value
+    return flat
 
 
 def _without_aliases(model: type[BaseModel], flat: dict[str, Any]) -> dict[str, Any]:

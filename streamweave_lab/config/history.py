@@ -22,6 +22,7 @@ from streamweave_lab.config.migrations import migrate
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import same_value
 from streamweave_lab.config.sources import Layer
+from streamweave_lab.config.tuning import take_table
 from streamweave_lab.errors import ConfigError
 
 Outcome = Literal["started", "proposed", "applied", "refused", "rolled_back", "failed"]
@@ -180,10 +181,7 @@ def restore_version(present: Config, version: Version, old_config: Config | None
     model = type(present)
     number = version.version
     present_values = values_of(present)
-    # Not `dict(old_config)`, which goes wrong if a field is named `keys`.
-    old_values = (
-        flatten(model, dict(iter(old_config))) if old_config is not None else _values_from_journal(model, version)
-    )
+    old_values = values_of(old_config) if old_config is not None else _values_from_journal(model, version)
     secret_fields = [leaf.name for leaf in leaves(model) if leaf.holds_secret]
     values = {name: value for name, value in old_values.items() if name not in secret_fields}
     # Secrets keep their present values, unless the old version sets their whole section, as to None.
@@ -218,10 +216,12 @@ def _values_from_journal(model: type[Config], version: Version) -> dict[str, Any
     values = {name: value for name, value in flatten(model, version.values).items() if name not in secret_fields}
     # Give the values the shape of a configuration file, which is what `migrate` takes.
     content = {**unflatten(values), "schema_version": version.schema_version}
+    tuning = take_table(model, content)
     try:
-        return flatten(model, migrate(content, model, model.schema_version, model.migrations, Path("the history")))
+        migrated = migrate(content, model, model.schema_version, model.migrations, Path("the history"))
     except ConfigError as error:
         raise ConfigError(f"version {version.version}", error.problems) from None
+    return flatten(model, migrated | tuning)
 
 
 def _is_inside_set_section(name: str, values: dict[str, Any]) -> bool:

@@ -36,7 +36,16 @@ from streamweave_lab.config.fields import (
 from streamweave_lab.config.messages import describe_errors, printable, short, unknown_key, without_secrets
 from streamweave_lab.config.migrations import Migration, migrate, version_problem
 from streamweave_lab.config.secrets import MASK
-from streamweave_lab.config.sources import Layer, has_variable, in_environment, in_file, parse_file, variable_of
+from streamweave_lab.config.sources import (
+    Layer,
+    has_variable,
+    in_environment,
+    in_file,
+    parse_file,
+    tuning_in_environment,
+    variable_of,
+)
+from streamweave_lab.config.tuning import checked_value, is_tuning, node_and_argument, set_tuned_values, take_table
 from streamweave_lab.errors import ConfigError, user_failure
 from streamweave_lab.showing import show_error
 
@@ -84,11 +93,13 @@ def read_config(
             # Read the file as one of today's version, to report its other problems too.
             layers.merged.problems.append(problem)
             content["schema_version"] = schema_version
-        content = migrate(content, model, schema_version, migrations, origin.path)
+        tuning = take_table(model, content)
+        content = migrate(content, model, schema_version, migrations, origin.path) | tuning
         file_layer = in_file(flatten(model, content), layers.leaves, layers.aliases, origin.path)
         layers.add(file_layer, f"in {origin.path.name}")
     environ = os.environ if origin.environ is None else origin.environ
     layers.add(in_environment(environ, layers.leaves, layers.aliases), "in the environment")
+    layers.add(tuning_in_environment(environ, model), "in the environment")
     title = str(origin.path) if origin.path else "environment"  # names the source in a ConfigError
     # Keep what file and environment alone give, to report the values that changes at run time override.
     without_runtime = _try_to_build(layers, title) if origin.runtime else None
@@ -135,7 +146,7 @@ class Layers:
                 twice = f"{printable(name)}: is another name of {self.aliases[name]}, which is set as well, {where}"
                 merged.problems.append(f"{twice}; use only one of them")
                 continue
-            if name not in self.leaves and name not in self._sections:
+            if name not in self.leaves and name not in self._sections and not is_tuning(self.model, name):
                 merged.problems.append(unknown_key(name, list(self.leaves), where))
                 continue
             self._drop_values_replaced_by(name)
@@ -153,7 +164,8 @@ class Layers:
     def build(self, title: str) -> Any:
         """Return the validated model. Raises: ConfigError with every problem, and with `title` as its source."""
         problems = list(self.merged.problems)
-        values = self.merged.values
+        values = {name: value for name, value in self.merged.values.items() if not is_tuning(self.model, name)}
+        tuning = self._checked_tuning(problems)
         # The user may have tried to set a field by a variable that the process itself uses, such as STREAMWEAVE_TOKEN.
         for name, variable in self.merged.reserved_variables.items():
             if name not in values:
@@ -175,7 +187,27 @@ class Layers:
         if problems:
             # Not chained to pydantic's error, which quotes values, perhaps secrets.
             raise ConfigError(title, tuple(problems)) from None
+        if tuning and built is not None:
+            set_tuned_values(built, tuning)
         return built
+
+    def _checked_tuning(self, problems: list[str]) -> dict[str, Any]:
+        """Return the arguments of nodes among the values, and add a sentence to `problems` for each wrong one."""
+        tuning = {}
+        for name, value in self.merged.values.items():
+            if not is_tuning(self.model, name):
+                continue
+            node, argument = node_and_argument(name)
+            where = self._describe_place(name)
+            if not node:
+                example = f"{name.partition('.')[0]}.tax.concurrency"
+                problems.append(f"{printable(name)}: must name a node and its argument, as {example} does, {where}")
+                continue
+            try:
+                tuning[name] = checked_value(argument, value)
+            except ValueError as error:
+                problems.append(f"{printable(name)} = {short(value)}: {error}, {where}")
+        return tuning
 
     def _describe_failure(self, error: BaseException) -> str:
         """Return the error and where it was raised; only its type if its text could quote a secret."""

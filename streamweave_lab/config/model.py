@@ -13,7 +13,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from math import isfinite
 from pathlib import Path
 from typing import Any, ClassVar, Self
@@ -22,11 +22,20 @@ from pydantic import BaseModel, ConfigDict, Field, PrivateAttr, model_validator
 from pydantic_core import InitErrorDetails, ValidationError, to_jsonable_python
 
 from streamweave_lab.config.aliases import KeyPath
-from streamweave_lab.config.fields import flatten, leaves, live_fields, refuse_shadows, values_of, without_effect
+from streamweave_lab.config.fields import (
+    flatten,
+    leaves,
+    live_fields,
+    refuse_shadows,
+    unflatten,
+    values_of,
+    without_effect,
+)
 from streamweave_lab.config.layers import Layers, Origin, read_config
 from streamweave_lab.config.migrations import Migration
 from streamweave_lab.config.secrets import mask_secrets
 from streamweave_lab.config.sources import Layer
+from streamweave_lab.config.tuning import tuned_values
 from streamweave_lab.errors import ConfigError, user_failure
 from streamweave_lab.showing import show
 
@@ -89,6 +98,9 @@ class Config(BaseModel):
     _origin: Origin | None = PrivateAttr(default=None)
     """Where the values came from; None if they were passed to the class in code."""
 
+    _tuned_values: dict[str, float | None] | None = PrivateAttr(default=None)
+    """The arguments of nodes that it sets, by dotted name; see `tuning.py`."""
+
     @model_validator(mode="after")
     def _finite(self) -> Self:
         refuse_infinite(self)
@@ -111,6 +123,9 @@ class Config(BaseModel):
 
         A secret called `key` may also be in a file of its own: the one that `key_file` names in the configuration file
         (relative to that), the one that STREAMWEAVE_KEY_FILE names, or `key` in $CREDENTIALS_DIRECTORY.
+
+        A table such as `[tune.tax]` sets arguments of that node, as `run.tune` does. So does a variable such as
+        STREAMWEAVE_TUNE__TAX__CONCURRENCY. If the class has a field `tune`, the tables are called `tune_`.
 
         Raises: ConfigError naming everything that is wrong.
         """
@@ -166,7 +181,7 @@ class Config(BaseModel):
     def public(self) -> dict[str, Any]:
         """Return all values, ready for JSON, with "**********" instead of each secret."""
         shown: dict[str, Any] = to_jsonable_python(mask_secrets(self), fallback=_as_text)
-        return shown
+        return shown | unflatten(tuned_values(self))
 
     def fingerprint(self) -> str:
         """Return the sha256 of the values without secrets, in hexadecimal. Equal settings have equal fingerprints."""
@@ -178,7 +193,10 @@ class Config(BaseModel):
 
     def __eq__(self, other: object) -> bool:
         """Compare class and values. The sources of the values do not matter."""
-        return type(self) is type(other) and self.__dict__ == other.__dict__
+        return isinstance(other, Config) and has_same_fields(self, other) and tuned_values(self) == tuned_values(other)
+
+    def __repr_args__(self) -> Iterable[tuple[str | None, Any]]:
+        return (*super().__repr_args__(), *unflatten(tuned_values(self)).items())
 
     __hash__ = BaseModel.__hash__  # defining __eq__ would otherwise set it to None
 
@@ -187,6 +205,15 @@ class Config(BaseModel):
         built, full_origin = read_config(cls, origin, cls.schema_version, cls.migrations)
         built._origin = full_origin
         return built
+
+
+class NoSettings(Config):
+    """The configuration of a graph that has no settings. It carries only tuning, and no node's `configure` gets it."""
+
+
+def has_same_fields(one: Config, other: Config) -> bool:
+    """Return whether two configurations differ at most in their tuning."""
+    return type(one) is type(other) and one.__dict__ == other.__dict__
 
 
 def files_of(config: Config) -> tuple[Path, ...]:

@@ -24,6 +24,7 @@ from streamweave_lab.config.fields import Leaf, leaves
 from streamweave_lab.config.hints import syntax_hint
 from streamweave_lab.config.messages import ExternalProblem, nearest, printable, short
 from streamweave_lab.config.text import clean_environ, decode_text, read_secret, read_text, reason_of, strip_secret
+from streamweave_lab.config.tuning import section_of
 from streamweave_lab.errors import ConfigError
 
 PREFIX = "STREAMWEAVE_"
@@ -175,6 +176,18 @@ def in_environment(environ: Mapping[str, str], leaf_by_name: dict[str, Leaf], al
         meant = _field_meant_by(variable, leaf_by_variable)
         if meant is not None:
             layer.reserved_variables[meant.name] = variable
+    return layer
+
+
+def tuning_in_environment(environ: Mapping[str, str], model: type[BaseModel]) -> Layer:
+    """Return the arguments of nodes in variables such as STREAMWEAVE_TUNE__TAX__CONCURRENCY, in lower case."""
+    layer = Layer()
+    section = section_of(model)
+    start = f"{variable_of(section)}__"
+    for variable, text in clean_environ(environ).items():
+        if variable.startswith(start):
+            name = variable.removeprefix(start).lower().replace("__", ".")
+            layer.put(f"{section}.{name}", text, f"environment {variable}")
     return layer
 
 

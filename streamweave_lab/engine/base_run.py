@@ -21,12 +21,14 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.config.diff import Plan, plan
 from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
+from streamweave_lab.config.tuning import arguments_by_node
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.engine.ended_run import EndedRun, without_frames
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.read_losses import has_no_viewer, warn_of_losses
-from streamweave_lab.engine.reconfigure.changes import Changes, ConfigRequest, RunParts, request_change
+from streamweave_lab.engine.reconfigure.changes import Changes, ConfigRequest, RunParts, request_change, request_tuning
+from streamweave_lab.engine.reconfigure.fitting import plan_for_graph
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.engine.verb_decorators import awaiting, on_own_loop
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RunFailedError
@@ -290,7 +292,8 @@ class BaseRun(AnyRun, Run):
     def plan_reload(self) -> Plan:
         """Return what `reload` would change now, and change nothing. Raises: ConfigError."""
         present = self._require_config()
-        planned = plan(present, present.reread())
+        new = present.reread()
+        planned = plan_for_graph(self.graph, new, plan(present, new))
         # This adds a note on each change that would not reach the nodes.
         return self.changes.with_notes_on_unused_fields(planned)
 
@@ -310,11 +313,36 @@ class BaseRun(AnyRun, Run):
         the old one stays. On workers each shard has a barrier of its own; if one refuses the change, all roll back.
 
         `verify` is as in `reload`. Pass it by position, as in `configure({"speed": 60}, 5.0)`: as a keyword it would be
-        a field of that name.
+        a field of that name. What `tune` has changed stays, also under a whole new configuration.
         """
         verify = seconds_if_duration("configure", "verify", verify)
         await self._until_started()
         return await self.changes.carry_out(request_change(config, changes), verify)
+
+    @on_own_loop
+    async def tune(
+        self, /, node: str | Mapping[str, Mapping[str, Any]], *, verify: Duration = 0.0, **arguments: Any
+    ) -> Reloaded:
+        """Change arguments of a node while it runs: `tune("tax", concurrency=16)`, `tune("rows", lag="70s")`.
+
+        - `concurrency` and `timeout` of a node that awaits. A lower concurrency cancels no call.
+        - `lag` and `idle_after` of a source with event times. A watermark never goes back, so after a greater lag it
+          waits until the items have caught up.
+        - `speed` or `every` of a paced Replay, and `items` and `seconds` of a Throttle.
+
+        `status().tunable` lists them. To change several nodes at once, pass `{"a": {"lag": 5}, "b": {"lag": 9}}`.
+
+        This is a change of the configuration, also in a run that was started without one: it has a version in
+        `history`, `rollback` undoes it, and `verify` is as in `reload`. Any other argument, and a wrong value, is
+        refused, and then nothing changes. The change lasts until the run ends. To keep it, put it into the code, or
+        into a table such as `[tune.tax]` of the configuration file.
+
+        Raises: TypeError if no argument is given.
+        """
+        request = request_tuning(arguments_by_node(node, arguments))
+        verify = seconds_if_duration("tune", "verify", verify)
+        await self._until_started()
+        return await self.changes.carry_out(request, verify)
 
     @on_own_loop
     async def reload(self, verify: Duration = 0.0) -> Reloaded:

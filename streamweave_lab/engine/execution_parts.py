@@ -17,6 +17,7 @@ from streamweave_lab.engine.reports import Drained
 from streamweave_lab.status.document import ConfigStatus, PauseStatus
 
 if TYPE_CHECKING:
+    from streamweave_lab.config.model import Config
     from streamweave_lab.engine.resuming.going_back import Effect, WayBack
 
 
@@ -129,6 +130,8 @@ class Reloads:
     """Wall time of the last successful change."""
     status: tuple[object, ConfigStatus] | None = None
     """A cache: a key that changes with the configuration, and the ConfigStatus that was made for that key."""
+    tunable: tuple[Config | None, dict[str, dict[str, float | None]]] | None = None
+    """A cache: a configuration, and `Status.tunable` under it."""
 
     def counts(self) -> dict[str, int]:
         """Return how many changes had which result."""

@@ -33,6 +33,7 @@ Verb = Literal[
     "tap",
     "rollback",
     "savepoint",
+    "tune",
 ]
 VERBS: tuple[Verb, ...] = get_args(Verb)
 """The methods of a run that act. They can be called from outside its event loop."""

@@ -129,12 +129,19 @@ class Graph(OwnNames):
             hint = "; start() runs it live, and run_to_end() to its end" if name == "run" else ""
             raise AttributeError(f"a Graph has no {name!r}{hint}", name=name, obj=self)
 
+    @property
+    def config_class(self) -> type[Config]:
+        """The Config class that the graph builds for itself. `start` reads a file with it, if it is given a path."""
+        from streamweave_lab.config.model import NoSettings
+
+        return NoSettings
+
     # --- Run it ---
 
     @overload
     def start(
         self,
-        config: Config | None = None,
+        config: Config | str | PathLike[str] | None = None,
         *,
         host: str = "loop",
         replace: str | None = None,
@@ -149,7 +156,7 @@ class Graph(OwnNames):
     @overload
     def start(
         self,
-        config: Config | None = None,
+        config: Config | str | PathLike[str] | None = None,
         *,
         workers: int,
         shards: int | None = None,
@@ -163,7 +170,7 @@ class Graph(OwnNames):
     @overload
     def start(
         self,
-        config: Config | None = None,
+        config: Config | str | PathLike[str] | None = None,
         *,
         cluster: Cluster,
         shards: int | None = None,
@@ -176,7 +183,7 @@ class Graph(OwnNames):
 
     def start(
         self,
-        config: Config | None = None,
+        config: Config | str | PathLike[str] | None = None,
         *,
         host: str = "loop",
         replace: str | None = None,
@@ -251,7 +258,7 @@ class Graph(OwnNames):
     @overload
     def run_to_end(
         self,
-        config: Config | None = None,
+        config: Config | str | PathLike[str] | None = None,
         *,
         deterministic: bool = True,
         store: Store | str | PathLike[str] | None = None,
@@ -262,11 +269,11 @@ class Graph(OwnNames):
     ) -> LocalRun: ...
 
     @overload
-    def run_to_end(self, config: Config | None = None, *, shards: int) -> ShardedRun: ...
+    def run_to_end(self, config: Config | str | PathLike[str] | None = None, *, shards: int) -> ShardedRun: ...
 
     def run_to_end(
         self,
-        config: Config | None = None,
+        config: Config | str | PathLike[str] | None = None,
         *,
         deterministic: bool = True,
         store: Store | str | PathLike[str] | None = None,

@@ -431,6 +431,10 @@ class Node(DeclaredPorts):
             node._arguments = args, kwargs
             return node
 
+    def _tunable_arguments(self) -> dict[str, float | None]:
+        """Return the arguments that `run.tune` can change, with their values on this node. Durations are seconds."""
+        return {"concurrency": self.concurrency, "timeout": self._call_timeout} if self.awaits else {}
+
     def _conflicts_with(self, nodes: Sequence[Node]) -> Iterable[str]:
         """Return the reasons why this node must not run together with the nodes of its graph."""
         return ()
@@ -537,6 +541,14 @@ class Sink(Node, Inlet[I_contra]):
 
         def __rshift__(self, target: object) -> object:
             raise GraphError(f"{self.name} is a sink: draw {target!r} from a node before it")
+
+
+def configure_node(node: Node, config: Config | None) -> None:
+    """Give a node a configuration, if there is one that has more than tuning. Use this instead of `node.configure`."""
+    from streamweave_lab.config.model import NoSettings  # pydantic is slow to import
+
+    if config is not None and not isinstance(config, NoSettings):
+        node.configure(config)
 
 
 __all__ = ["Node", "Sink", "Step"]

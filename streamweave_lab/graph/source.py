@@ -151,6 +151,13 @@ class Source(Node, Outlet[O_co]):
         """Continue from `position`. Raises: NotImplementedError if this source cannot go back."""
         raise NotImplementedError(f"{self.kind} cannot be replayed: it does not define seek(position)")
 
+    def _tunable_arguments(self) -> dict[str, float | None]:
+        if self.time is None:
+            return {}
+        return {"lag": self.lag, "idle_after": self.idle_after} | {
+            name: seconds for name, seconds in written_options(self).items() if name != "time"
+        }
+
     def _goes_back(self) -> bool:
         """Return whether a resumed run gets the items again that came after its checkpoint."""
         return type(self).seek is not Source.seek or type(self).snapshot is not Node.snapshot

@@ -10,10 +10,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal
 
 from streamweave_lab.engine.readings.read_losses import warn_of_losses
+from streamweave_lab.engine.reconfigure.fitting import config_for_start
 from streamweave_lab.engine.starting.given_store import given_store
 from streamweave_lab.launch.resume import find_resume
 
 if TYPE_CHECKING:
+    from os import PathLike
+
     from streamweave_lab.config.model import Config
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.launch.types import Checkpoint, Cluster, ClusterRun, LocalRun, ShardedRun
@@ -22,7 +25,7 @@ if TYPE_CHECKING:
 
 def start(
     graph: Graph,
-    config: Config | None,
+    config: Config | str | PathLike[str] | None,
     *,
     host: str,
     replace: str | None,
@@ -37,6 +40,7 @@ def start(
     record: bool | int | str,
 ) -> LocalRun | ClusterRun:
     """Start the graph, and return its run at once. `workers`, `cluster` or `shards` puts it on worker processes."""
+    config = config_for_start(graph, config)
     store = given_store(store)  # a path or URL becomes a store
     if workers is None and cluster is None and shards is None:
         from streamweave_lab.engine.starting.start import start as start_on_one_loop
@@ -74,7 +78,7 @@ def start(
 
 def run_to_end(
     graph: Graph,
-    config: Config | None,
+    config: Config | str | PathLike[str] | None,
     *,
     deterministic: bool,
     store: StoreOrPlace | None,
@@ -88,6 +92,7 @@ def run_to_end(
 
     With `shards`, so many shards are simulated in this process, without workers.
     """
+    config = config_for_start(graph, config)
     store = given_store(store)
     run: LocalRun | ShardedRun
     if shards is None:

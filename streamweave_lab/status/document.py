@@ -598,6 +598,9 @@ class Status(_Document):
     """Of a run on several shards: at most one for each node with a key."""
     previous_run: RunEnd | None = None
     """How the run before it in the same store ended; None if there is no record of one."""
+    tunable: dict[str, dict[str, int | float | None]] = {}
+    """By node: the arguments that `run.tune` can change, with their present values. Durations are in seconds, and an
+    infinite one is None. On workers they hold for each shard."""
 
     def __str__(self) -> str:
         return text_of(self)

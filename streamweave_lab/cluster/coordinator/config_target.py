@@ -44,7 +44,7 @@ class ShardsTarget:
         cluster = self._cluster
         number = proposal.version
         notes: list[str] = []
-        if reasons := tuple(why_not_now(cluster.config, cluster.lifecycle.state)):
+        if reasons := tuple(why_not_now(cluster.lifecycle.state)):
             return Refused(reasons)
         if not proposal.undoes_harm and (hangs := hanging_calls(cluster.status)):
             return Refused(hangs)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.plan.hot_keys import hot_shards
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.readings.build_status import config_status
+from streamweave_lab.engine.readings.build_status import config_status, tunable_status
 from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
 from streamweave_lab.status.document import ClusterStatus, ReasonCause, Status
 from streamweave_lab.status.shards.combined import combine
@@ -51,6 +51,7 @@ def live_status(
             "ended_at": None,
             "uptime": now - started_at,
             "config": config_status(cluster.config, cluster.reloads),
+            "tunable": tunable_status(plan.graph, cluster.config, cluster.reloads),
             "events": cluster.events.newest,
             "shards": tuple(shard.document() for shard in roster.shards.values()),
             "cluster": health,

@@ -16,9 +16,10 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.messages import Orders
 from streamweave_lab.cluster.shard.tables import ClusterRecord
 from streamweave_lab.config.history import Version, restore_version
-from streamweave_lab.config.model import Config
+from streamweave_lab.config.model import Config, NoSettings
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.reconfigure.changes import ConfigRequest
 
 ANSWER_SECONDS = 0.5
 """The longest time that a worker delays its answer to a heartbeat with a new configuration."""
@@ -110,7 +111,9 @@ class ShardConfig:
         """Switch the run to the version in `orders` after the `earlier` switches, and note the outcome."""
         await asyncio.gather(*earlier)  # else `run.config` may be about to change
         await _wait_for_commit(run)
-        report = None if config == run.config else await run.configure(config)
+        # Not `run.configure`, which would keep tuning that the ordered version takes back.
+        request = ConfigRequest(lambda _: config or NoSettings(), only_tunes=True)
+        report = None if config == run.config else await run.changes.carry_out(request, 0.0)
         if report is None or report.applied:
             self._fallback = None
             if orders.verify:  # the seconds for which the coordinator watches the new version

@@ -204,5 +204,4 @@ def _open(core: Opened, runner: NodeRunner) -> None:
 
 def _configure(core: Opened, runner: NodeRunner, config: Any) -> None:
     core.opening = runner.node.name
-    runner.config = config
-    runner.node.configure(config)
+    runner.take_config(config)

@@ -14,6 +14,7 @@ from math import inf
 from typing import NamedTuple
 
 from streamweave_lab.config.model import Config, live_fields_of
+from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.execution import Execution
@@ -27,6 +28,8 @@ from streamweave_lab.engine.readings.read_splits import read_splits
 from streamweave_lab.engine.readings.readiness import why_not_ready
 from streamweave_lab.engine.readings.summary import Summary
 from streamweave_lab.engine.readings.unvalidated import document
+from streamweave_lab.engine.reconfigure.fitting import tunable_arguments
+from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
 from streamweave_lab.status.diagnosis.in_flight import work_ahead
 from streamweave_lab.status.document import (
@@ -122,6 +125,7 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> _FirstStep:
         frontier_split=diagnosis.split,
         hot_shards=(),
         previous_run=None if run.recording is None else run.recording.previous,
+        tunable=tunable_status(run.graph, run.config, run.reloads),
     )
     summary = Summary(
         status,
@@ -156,6 +160,17 @@ def _uptime(run: Execution, now: float, *, has_ended: bool) -> float:
         return 0.0
     until = run.ended_now if has_ended and run.ended_now else now
     return until - run.started_now
+
+
+def tunable_status(graph: Graph, config: Config | None, reloads: Reloads) -> dict[str, Arguments]:
+    """Return by node the arguments that can be tuned. They are looked up once for each configuration."""
+    if reloads.tunable is None or reloads.tunable[0] is not config:
+        by_node = {
+            node: {name: None if value == inf else value for name, value in arguments.items()}  # JSON has no infinity
+            for node, arguments in tunable_arguments(graph, config).items()
+        }
+        reloads.tunable = (config, by_node)
+    return reloads.tunable[1]
 
 
 def config_status(config: Config | None, reloads: Reloads) -> ConfigStatus | None:

@@ -1,7 +1,7 @@
 """Change the configuration of a live run, watch whether the run does worse, and roll the change back if so.
 
-The run's verbs that configure, reload and roll back all end in `Changes`. Requests take turns, and each passes these
-steps on the run's event loop:
+The run's verbs that configure, tune, reload and roll back all end in `Changes`. Requests take turns, and each passes
+these steps on the run's event loop:
 
 1. Make the new configuration from the present one, and refuse it as a whole if it is invalid or needs a restart.
 2. Write it to the history as "proposed", and have a `ConfigTarget` bring it to the nodes, here or on workers.
@@ -10,6 +10,8 @@ steps on the run's event loop:
 A request that arrives during step 3 ends the watching early, unless it only repeats the change that is being watched.
 Each gets a `Reloaded` report. On workers, some may refuse a version that others have taken; the target lists that in
 `refusals()`, and the version is rolled back too.
+
+A run that was started without a configuration can be tuned too. Its history begins with that first change.
 
 An *epoch* is the number of the barrier (a mark between the items) from which a version holds in the whole graph.
 """
@@ -27,11 +29,13 @@ from streamweave_lab.actor import actor
 from streamweave_lab.clock import Clock, VirtualClock
 from streamweave_lab.config.diff import Change, Plan, plan_change
 from streamweave_lab.config.history import History, Outcome, Version, changed_secrets, restore_version
-from streamweave_lab.config.model import Config, files_of
+from streamweave_lab.config.model import Config, NoSettings, files_of, has_same_fields
 from streamweave_lab.config.secrets import Secrets
+from streamweave_lab.config.tuning import dotted, is_tuning, tuned_values
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.execution_parts import Reloads
 from streamweave_lab.engine.lifecycle import Lifecycle, State
+from streamweave_lab.engine.reconfigure.fitting import plan_for_graph
 from streamweave_lab.engine.reconfigure.target import ConfigTarget, Proposal, Refused, why_not_now
 from streamweave_lab.engine.reconfigure.unused_fields import describe_ineffective_changes
 from streamweave_lab.engine.reconfigure.verify import Health, Verdict, baseline, regressions
@@ -67,13 +71,15 @@ class ConfigRequest:
     """Whether it undoes a change that did harm."""
     is_reload: bool = False
     """Whether it reads the files again. A paused run postpones this: the sender of SIGHUP would not see a refusal."""
+    only_tunes: bool = False
+    """Whether it changes only arguments of nodes, which a run without a configuration can do too."""
 
 
 class _Before(NamedTuple):
     """The run before a change: how it usually did, and the version to which it returns if it does worse."""
 
     health: Health
-    config: Config | None
+    config: Config
     version: int
 
 
@@ -81,11 +87,30 @@ def request_change(config: Config | Mapping[str, Any] | None, changes: Mapping[s
     """Request a new configuration, or changes of the present one by field or dotted name. `changes` take precedence."""
 
     def changed(present: Config) -> Config:
-        base = config if isinstance(config, Config) else present
-        values = {**config, **changes} if isinstance(config, Mapping) else changes
+        base = _with_tuning_of(present, config) if isinstance(config, Config) else present
         return base.changed(**values) if values else base
 
-    return ConfigRequest(changed)
+    values = {**config, **changes} if isinstance(config, Mapping) else changes
+    only_tunes = bool(values) and all(is_tuning(NoSettings, str(name)) for name in values)
+    return ConfigRequest(changed, only_tunes=only_tunes and not isinstance(config, Config))
+
+
+def request_tuning(arguments_by_node: Mapping[str, Mapping[str, Any]]) -> ConfigRequest:
+    """Request other values for arguments of nodes."""
+    return ConfigRequest(lambda present: present.changed(**dotted(type(present), arguments_by_node)), only_tunes=True)
+
+
+def _with_tuning_of(present: Config, new: Config) -> Config:
+    """Return `new` with what was tuned during the run, so that a change of settings does not undo that in passing."""
+    if not tuned_values(present) or type(new) is not type(present):
+        return new
+    sources, tuned_anew = present.provenance(), tuned_values(new)
+    kept = {
+        name: value
+        for name, value in tuned_values(present).items()
+        if name not in tuned_anew and not sources[name].startswith(("file ", "environment "))
+    }
+    return new.changed(**kept) if kept else new
 
 
 def request_rollback(history: History, target: Version, present: Config) -> ConfigRequest:
@@ -126,8 +151,19 @@ class Changes:
         self._health_at_last_change = Health()
         self._previous: tuple[Config, int] | None = None
         """The version before the present one, with its number. None if the present one has undone a change itself."""
+        self._start = (clock.wall(), actor())
+        """When the run was started, and by whom."""
         if run.config is not None:
-            self.history.put(self._history_entry("started", run.config, version=1, epoch=0), run.config)
+            self.begin_history()
+
+    def begin_history(self) -> None:
+        """Enter the configuration with which the run was started as version 1, unless the history has it."""
+        if any(version.was_in_force for version in self.history) or self._run.reloads.version > 1:
+            return
+        at, author = self._start
+        config = self._present_config()
+        entry = self._history_entry("started", config, version=1, epoch=0)
+        self.history.put(replace(entry, at=at, who=author.who, why=author.why, request_id=author.request_id), config)
 
     async def carry_out(self, request: ConfigRequest, verify: float) -> Reloaded:
         """Apply a request or refuse it as a whole. Then watch the run for `verify` seconds."""
@@ -138,10 +174,10 @@ class Changes:
 
     def with_notes_on_unused_fields(self, planned: Plan) -> Plan:
         """Return a plan, which lists the changed fields, with a note on each that would not reach the nodes."""
-        if planned.refused or self._run.config is None:
+        if planned.refused:
             return planned
         fields = [change.field for change in planned.changes]
-        notes = describe_ineffective_changes(self._graph, self._run.config, fields)
+        notes = describe_ineffective_changes(self._graph, self._present_config(), fields)
         return replace(planned, notes=(*planned.notes, *notes))
 
     async def go_back(self, number: int | None, verify: float) -> Reloaded:
@@ -210,7 +246,7 @@ class Changes:
             report = await asyncio.shield(self._last_request)
             if not report.applied:
                 return report
-        new, _ = plan_change(request.make, self._present_config())
+        new, _ = self._plan(request, self._present_config())
         return await self._queue(request, new, verify)
 
     async def _queue(self, request: ConfigRequest, expected: Config, verify: float) -> Reloaded:
@@ -222,14 +258,19 @@ class Changes:
     def _forecast(self, request: ConfigRequest) -> tuple[Config, Plan]:
         """Plan a request. It is refused only if it fits neither the expected nor the present configuration."""
         present = self._present_config()
-        new, planned = plan_change(request.make, self._expected or present)
+        new, planned = self._plan(request, self._expected or present)
         if planned.refused:
-            return plan_change(request.make, present)
+            return self._plan(request, present)
         return new, planned
 
+    def _plan(self, request: ConfigRequest, present: Config) -> tuple[Config, Plan]:
+        """Return the configuration that a request leads to, and how it differs; `present` if it is refused."""
+        new, planned = plan_change(request.make, present)
+        planned = plan_for_graph(self._graph, new, planned)
+        return (present if planned.refused else new), planned
+
     def _present_config(self) -> Config:
-        assert self._run.config is not None  # noqa: S101 - `_reasons_against_now` refuses all requests without one
-        return self._run.config
+        return NoSettings() if self._run.config is None else self._run.config
 
     def _waits_for_resume(self, request: ConfigRequest) -> bool:
         """Return whether a request is a reload of files that has to wait until a pause ends."""
@@ -271,12 +312,12 @@ class Changes:
     async def _change_and_watch(self, request: ConfigRequest, verify: float) -> Reloaded:
         async with self._in_turn():
             usual = baseline(self._health_at_last_change, self._target.health())
-            before = _Before(usual, self._run.config, self._run.reloads.version)
+            before = _Before(usual, self._present_config(), self._run.reloads.version)
             if self._unjudged is not None and verify and request.restores is None:
                 before = self._unjudged  # judge both changes together, or the harm of the first would count as usual
             self._unjudged = None
             report = await self._change(request, verify)
-            if not report.applied or report.version == before.version or before.config is None:
+            if not report.applied or report.version == before.version:
                 return report  # nothing has changed, so there is nothing to watch
             verdict = await self._watch(before.health, verify)
             if verdict.cut_short and self._waiting:
@@ -288,12 +329,14 @@ class Changes:
         run = self._run
         if reasons := tuple(self._reasons_against_now(request)):
             return await self._refuse(reasons, is_wrong=False)
-        new, planned = plan_change(request.make, self._present_config())
+        present = self._present_config()
+        new, planned = self._plan(request, present)
         if not self._waiting:  # this is the last request, so its outcome replaces the forecast
             self._expected = new
         if planned.refused:
             return await self._refuse(planned.refused, planned.changes)
-        if new == run.config and request.restores is None:
+        self.begin_history()
+        if has_same_fields(new, present) and not planned.changes and request.restores is None:
             return self._record_unchanged(new, planned.notes)
         if not request.undoes_harm:
             planned = self.with_notes_on_unused_fields(planned)
@@ -321,7 +364,7 @@ class Changes:
     def _put_in_force(self, proposal: Proposal, version: Version) -> None:
         """Make a version that the nodes have the run's present one. It awaits nothing, so it is atomic."""
         run, reloads = self._run, self._run.reloads
-        self._previous = None if proposal.undoes_harm or run.config is None else (run.config, reloads.version)
+        self._previous = None if proposal.undoes_harm else (self._present_config(), reloads.version)
         run.config = proposal.config
         reloads.version = proposal.version
         reloads.epoch = version.epoch or 0
@@ -424,7 +467,10 @@ class Changes:
         """Return why the run takes no change at this moment, whatever its values are."""
         if request is not None and self._waits_for_resume(request):
             return ("the run is paused, and reads its configuration again when it is resumed",)
-        return why_not_now(self._run.config, self._run.lifecycle.state)
+        only_tunes = request is not None and request.only_tunes
+        if self._run.config is None and not only_tunes:
+            return ("it was started without a configuration; pass config= to start",)
+        return why_not_now(self._run.lifecycle.state)
 
     async def _refuse(
         self,

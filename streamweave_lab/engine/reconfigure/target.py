@@ -72,11 +72,9 @@ class ConfigTarget(Protocol):
         """Add an event to the run."""
 
 
-def why_not_now(config: Config | None, state: State) -> Iterator[str]:
+def why_not_now(state: State) -> Iterator[str]:
     """Yield why a run accepts no configuration at all now."""
-    if config is None:
-        yield "it was started without a configuration; pass config= to start"
-    elif state is State.PAUSED:
+    if state is State.PAUSED:
         yield "the run is paused, and takes no configuration meanwhile; resume it first, then ask again"
     elif state is not State.RUNNING:
         yield f"the run is {state.value}; a configuration is applied while it runs"
@@ -102,7 +100,7 @@ class BarrierTarget:
                 return Refused((hang.sentence,))
             # This makes the status say what the barrier is for.
             await held.enter_async_context(run.barrier_pending_for("configuration"))
-            if reasons := tuple(why_not_now(run.config, run.lifecycle.state)):
+            if reasons := tuple(why_not_now(run.lifecycle.state)):
                 return Refused(reasons)
             barrier = run.send_barrier(config=proposal.config)
             hang = await met_unless_hanging(run, held, barrier)

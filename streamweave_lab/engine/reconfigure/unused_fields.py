@@ -18,6 +18,7 @@ from types import CodeType, FunctionType
 
 from streamweave_lab.config.fields import leaves
 from streamweave_lab.config.model import Config
+from streamweave_lab.config.tuning import is_tuning
 from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.graph import Graph
@@ -33,7 +34,7 @@ _ATTRIBUTE_LOADS = ("LOAD_ATTR", "LOAD_METHOD")
 
 def describe_ineffective_changes(graph: Graph, config: Config, changed: Iterable[str]) -> tuple[str, ...]:
     """Return a sentence for each changed field that no node takes, or whose old value a part of the graph keeps."""
-    changed_fields = [field for field in changed if not _is_process_setting(config, field)]
+    changed_fields = [field for field in changed if _needs_a_taker(config, field)]
     is_shard = graph._whole is not None  # a worker has only some of the nodes, so it leaves this to the main process
     if not changed_fields or is_shard:
         return ()
@@ -70,11 +71,13 @@ def describe_ineffective_changes(graph: Graph, config: Config, changed: Iterable
     return tuple(notes)
 
 
-def _is_process_setting(config: Config, field: str) -> bool:
-    """Return whether a field is in a section that no node needs to take, such as that of the log."""
+def _needs_a_taker(config: Config, field: str) -> bool:
+    """Return whether a field has an effect only through a node's code. Tuning and the log's section need none."""
+    if is_tuning(type(config), field):
+        return False
     section = getattr(config, field.partition(".")[0])
     # Only the class of such a section has `goes_before`: the environment variable and the option that override it.
-    return hasattr(section, "goes_before")
+    return not hasattr(section, "goes_before")
 
 
 def _names_taken_by(node: Node) -> Iterable[str]:

@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import pairwise
+from os import PathLike
 from typing import Any
 
 from streamweave_lab.errors import GraphError
@@ -83,10 +84,10 @@ def check_start(graph: str, nodes: Iterable[Node], config: object) -> None:
     if isinstance(config, type) and issubclass(config, Config):
         name = config.__name__
         raise TypeError(f"graph {graph!r} needs an instance of {name}, not the class; pass {name}() or {name}.load()")
-    if config is not None and not isinstance(config, Config):
+    if config is not None and not isinstance(config, Config | str | PathLike):
         raise TypeError(
             f"graph {graph!r} needs an instance of a class derived from sw.Config, such as Settings(speed=60), "
-            f"not {config!r:.80}"
+            f"or the path of a file, not {config!r:.80}"
         )
     warn_of_old_code(graph, nodes)
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.snapshots.changed_keys import plain_copy
-from streamweave_lab.graph.node import Sink
+from streamweave_lab.graph.node import Sink, configure_node
 from streamweave_lab.operators.values.copies import copy_state
 
 if TYPE_CHECKING:
@@ -46,8 +46,7 @@ class Reopening:
             state.open = True
             if self._restart_state is not None:
                 node.restore(copy_state(self._restart_state))  # a copy, because the node may change it and then fail
-            if state.config is not None:
-                node.configure(state.config)
+            configure_node(node, state.config)
             last_step(self.kept)
         except BaseException:
             with suppress(Exception):  # the first error says more

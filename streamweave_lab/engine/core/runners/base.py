@@ -15,6 +15,7 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
 
+from streamweave_lab.config.model import Config, has_same_fields
 from streamweave_lab.engine.core.batch_size import TurnCost
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.event_time.watermarks import without_watermarks
@@ -27,13 +28,12 @@ from streamweave_lab.engine.core.interfaces import (
 from streamweave_lab.engine.core.long_work import LongWork
 from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
 from streamweave_lab.graph.batch import Batch, Failure
-from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.node import Node, configure_node
 from streamweave_lab.status.losses import (
     Loss,
 )
 
 if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
     from streamweave_lab.engine.core.data_warnings import DataWarnings
     from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge
     from streamweave_lab.engine.core.runners.gate import TurnGate
@@ -209,6 +209,13 @@ class RunnerBase:
         """The time spent idle, busy and blocked, indexed by `Activity`."""
         self.run_seconds = 0.0
         """The time in which the node's own code was working."""
+
+    def take_config(self, config: Config, *, is_open: bool = True) -> None:
+        """Work under `config` from now on. A node that is closed for a restart gets it when it opens again."""
+        before, self.config = self.config, config
+        only_tunes = before is not None and before != config and has_same_fields(before, config)
+        if is_open and not only_tunes:
+            configure_node(self.node, config)
 
     def has_room(self) -> bool:
         """Return whether every output has room for an item."""

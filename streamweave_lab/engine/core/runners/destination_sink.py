@@ -152,8 +152,7 @@ class DestinationRunner(SelectiveRunner):
             barrier = self.core.awaited
             self._met_epoch = barrier.epoch
             if barrier.config is not None:
-                self.config = barrier.config
-                self.node.configure(barrier.config)
+                self.take_config(barrier.config)
             super()._forward_barrier(barrier)
             self.marking = False
 

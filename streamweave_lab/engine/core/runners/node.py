@@ -228,8 +228,7 @@ class NodeRunner(RunnerBase):
             if not self.has_nothing_to_finish:
                 self.node.finished()
         elif barrier.config is not None:
-            self.config = barrier.config
-            self.node.configure(barrier.config)
+            self.take_config(barrier.config)
         if self.node._emitted:
             self.node.flush()
         self._forward_barrier(barrier)

@@ -366,9 +366,7 @@ class SourceRunner(NodeRunner):
             self._hold(None)
         else:
             if barrier.config is not None:
-                self.config = barrier.config
-                if self.reopening is None:
-                    self.node.configure(barrier.config)
+                self.take_config(barrier.config, is_open=self.reopening is None)
             if barrier.snapshot:
                 self.core.take_snapshot(self)
             self._mark_all(barrier)
