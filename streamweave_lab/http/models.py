@@ -101,6 +101,23 @@ class ConfigureBody(ReloadBody):
         return (dict(self.changes), self._verify_seconds(default_verify)), {}
 
 
+class TuneBody(ReloadBody):
+    """New values for arguments of nodes."""
+
+    example = {"nodes": {"tax": {"concurrency": 16}}, "why": "the API is slow"}
+
+    nodes: dict[str, Annotated[dict[str, Any], Field(min_length=1, max_length=20)]] = Field(
+        min_length=1,
+        max_length=1000,
+        description='New values by node and argument: `{"tax": {"concurrency": 16}, "rows": {"lag": "70s"}}`. '
+        "`tunable` in GET /status lists those that can change.",
+    )
+
+    def arguments(self, default_verify: float = 0.0) -> Arguments:
+        """Return the nodes as the one positional argument, and `verify`."""
+        return (dict(self.nodes),), {"verify": self._verify_seconds(default_verify)}
+
+
 class RollbackBody(ReloadBody):
     """The configuration version to go back to."""
 

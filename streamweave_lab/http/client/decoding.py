@@ -18,6 +18,7 @@ from pydantic import SecretBytes, SecretStr, TypeAdapter, ValidationError
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.form import Form
 from streamweave_lab.config.history import History, Version
+from streamweave_lab.engine.protocol import VERBS
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
@@ -38,6 +39,7 @@ _REPORT_TYPE_BY_VERB: dict[str, type] = {
     "stop": Stopped,
     "reload": Reloaded,
     "configure": Reloaded,
+    "tune": Reloaded,
     "rollback": Reloaded,
     "plan": Plan,
     "step": Stepped,
@@ -142,6 +144,11 @@ def error(refused: RefusedRequest, graph: str, verb: str) -> Exception:
             return ConfigError(source, problems or (message,))
         case "state":
             return StateError(message)
+        case "not-found" if verb in VERBS:  # the server has no route for it
+            return RemoteError(
+                f"run {graph!r} cannot {verb}, because its process has an older release; "
+                f"start it with streamweave_lab {VERSION} or later"
+            )
         case _ if refused.status == 422:  # the arguments were refused
             return ValueError("; ".join([message, *problems]))
     return RemoteError(f"run {graph!r} could not {verb}: {message}")

@@ -18,6 +18,7 @@ import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
+from math import isfinite
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -25,6 +26,7 @@ from streamweave_lab.actor import actor
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.history import History
+from streamweave_lab.config.tuning import arguments_by_node, checked_value
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.engine.base_run import BaseRun
@@ -41,6 +43,7 @@ from streamweave_lab.http.client.polling import HttpStatusSource, StatusPoller
 from streamweave_lab.http.client.remote_questions import RemoteInsight
 from streamweave_lab.http.client.remote_tables import RemoteNode, RemoteRows
 from streamweave_lab.http.client.verb_caller import VerbCaller
+from streamweave_lab.showing import show
 from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of
@@ -276,7 +279,7 @@ class RemoteRun(AnyRun):
         Raises: ValueError for an unknown verb.
         """
         check_verb(verb)
-        if args:  # a request needs names, so go through the verb's method, which calls this again with keywords
+        if args or verb == "tune":  # the verb's method gives these arguments the names that a request needs
             return asyncio.run_coroutine_threadsafe(getattr(self, verb)(*args, **kwargs), self.loop)
         # The keywords of `configure` are the names of settings, so its request wraps them.
         return self._send_verb(verb, {"changes": kwargs} if verb == "configure" else kwargs)
@@ -303,6 +306,19 @@ class RemoteRun(AnyRun):
         """
         body = {"changes": _merge_changes(config, changes), "verify": verify or None}  # None: the server's default
         return await self._await_report(Reloaded, self._send_verb("configure", body))
+
+    async def tune(
+        self, /, node: str | Mapping[str, Mapping[str, Any]], *, verify: Duration = 0.0, **arguments: Any
+    ) -> Reloaded:
+        """Change arguments of a node while it runs: `tune("tax", concurrency=16)`. `status().tunable` lists them.
+
+        Raises: TypeError if no argument is given; RemoteError if the process has a release that cannot tune.
+        """
+        nodes = {
+            name: {argument: _sendable(argument, value) for argument, value in each.items()}
+            for name, each in arguments_by_node(node, arguments).items()
+        }
+        return await self._await_report(Reloaded, self._send_verb("tune", {"nodes": nodes, "verify": verify or None}))
 
     async def reload(self, verify: Duration = 0.0) -> Reloaded:
         """Read the configuration's file and environment again, in the run's process. Apply all changes or none."""
@@ -430,6 +446,17 @@ def _request_body(arguments: dict[str, Any]) -> dict[str, Any]:
     """
     reason = {"why": actor().why} if actor().why else {}
     return reason | {name: decoding.unmasked(value) for name, value in arguments.items() if value is not None}
+
+
+def _sendable(argument: str, value: Any) -> Any:
+    """Return the value of a node's argument as JSON can carry it: a timedelta as seconds, for example.
+
+    A wrong value is sent too, if need be as text, so that the run refuses it and notes that in its history.
+    """
+    with suppress(ValueError):
+        value = checked_value(argument, value)
+    is_json = value is None or isinstance(value, str | int) or (isinstance(value, float) and isfinite(value))
+    return value if is_json else show(value, 80)
 
 
 def _merge_changes(config: Any, named: dict[str, Any]) -> dict[str, Any]:

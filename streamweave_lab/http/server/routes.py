@@ -54,6 +54,7 @@ from streamweave_lab.http.models import (
     TapBody,
     TimeoutBody,
     TopologyDocument,
+    TuneBody,
 )
 from streamweave_lab.http.problems import Problem, problem_of, problem_response, to_json
 from streamweave_lab.http.server import endpoints, question_endpoints, table_endpoints
@@ -253,6 +254,7 @@ TABLE: tuple[Endpoint, ...] = (
     _verb_row("stop", EmptyBody, "Stop now; items in flight are dropped and counted", Stopped),
     _verb_row("reload", ReloadBody, "Read the configuration's sources again, and apply the changes", Reloaded),
     _verb_row("configure", ConfigureBody, "Change values of the configuration, on a barrier", Reloaded),
+    _verb_row("tune", TuneBody, "Change arguments of nodes, such as a concurrency or a lag", Reloaded),
     _verb_row("rollback", RollbackBody, "Go back to an earlier configuration version", Reloaded),
     _verb_row("checkpoint", EmptyBody, "Save the state of the whole graph", Checkpointed),
     _verb_row("savepoint", SavepointBody, "Save the state of the whole graph under a name, and keep it", Savepoint),

@@ -228,12 +228,13 @@ def test_what_a_run_that_has_ended_is_asked_is_answered_at_once(client: httpx.Cl
         verb: client.post(f"/{verb}", params={"wait": 30}, json=body).status_code
         for verb, body in {
             "drain": {}, "suspend": {}, "stop": {}, "reload": {}, "configure": {"changes": {"limit": 11}},
+            "tune": {"nodes": {"a": {"lag": 1}}},
             "rollback": {}, "checkpoint": {}, "pause": {}, "resume": {}, "step": {}, "tap": {"pattern": "*"},
         }.items()
     }  # fmt: skip
     assert time.monotonic() - began < 30, "no one was waited for"
     assert answers == {
-        "drain": 200, "suspend": 409, "stop": 200, "reload": 200, "configure": 200, "rollback": 200,
+        "drain": 200, "suspend": 409, "stop": 200, "reload": 200, "configure": 200, "tune": 200, "rollback": 200,
         "checkpoint": 409, "pause": 409, "resume": 409, "step": 409, "tap": 200,
     }  # fmt: skip
 
