@@ -1,4 +1,4 @@
-"""The kernel's side of the console's panels: the drawer (the details of one node), the settings, and the shards.
+"""The kernel's side of the console's panels: the drawer (the details of one node), the settings, advice and shards.
 
 Read `drawer.py` first.
 """

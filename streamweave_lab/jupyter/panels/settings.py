@@ -8,19 +8,17 @@ Each change of a run's configuration is a numbered *version* in its history. Aft
 from __future__ import annotations
 
 import asyncio
-import getpass
-import os
-from collections import deque
 from dataclasses import asdict
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.actor import acting
 from streamweave_lab.config.form import Form, problems_by_field, read_entries
 from streamweave_lab.config.history import History, Version
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.jupyter.panels.answering import Result, answer_in_thread
+from streamweave_lab.jupyter.panels.changing import PageChanges
 from streamweave_lab.jupyter.panels.settings_reader import reader_of
-from streamweave_lab.showing import LONGEST_ERROR, show, show_error, show_text
+from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -29,9 +27,8 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.protocol import Run
     from streamweave_lab.engine.reports import Reloaded
 
-# The same limits as over HTTP.
-_MAX_REASON_CHARACTERS = 500
 _MAX_VERIFY_SECONDS = 600
+"""The same limit as over HTTP."""
 
 
 class Settings:
@@ -45,10 +42,7 @@ class Settings:
         """Reads the form and the history; for a run in another process, that blocks."""
         self._loop = loop
         self._send = send
-        self._handled_ids: deque[str] = deque(maxlen=256)
-        """The ids of the latest requests for a change."""
-        self._changing: set[asyncio.Task[None]] = set()
-        """Keeps the tasks alive while they run."""
+        self._changes = PageChanges(loop, send)
         self._announced: object = None
         """The fingerprint of the history that the pages know; None until one of them asks for the form."""
 
@@ -59,13 +53,8 @@ class Settings:
             if self._announced is None:
                 self._announced = self._history_fingerprint()
             answer_in_thread(request_id, self._form_answer, self._loop, self._send)
-        elif self._run is None or self._loop is None:
-            self._send({"answer": request_id, "stage": "refused", "reason": "the run has ended"})
-        elif request_id not in self._handled_ids:
-            self._handled_ids.append(request_id)
-            task = self._loop.create_task(self._answer_change(self._run, request_id, message))
-            self._changing.add(task)
-            task.add_done_callback(self._changing.discard)
+        else:
+            self._changes.begin(request_id, str(message.get("why", "")), partial(self._carry_out, self._run, message))
 
     def updates(self) -> dict[str, Any]:
         """Tell the pages when the history has changed. Those that show the form then ask for it again."""
@@ -77,6 +66,7 @@ class Settings:
     def end(self) -> None:
         """Keep the last settings, and drop the reference to the run."""
         self._reader.remember()
+        self._changes.end()
         self._run = None
 
     def _history_fingerprint(self) -> object:
@@ -99,43 +89,27 @@ class Settings:
         more = {"version": number, "before": _undo_target(read.versions, number), "history": history, "note": read.note}
         return {"form": asdict(read.form) | more}, []  # no binary buffers
 
-    async def _answer_change(self, run: Run, request_id: str, message: dict[str, Any]) -> None:
-        """Make the requested change, and send its outcome or why it was refused."""
+    async def _carry_out(self, run: Any, message: dict[str, Any]) -> dict[str, Any]:
+        """Make the requested change, and return its outcome or what is wrong with its values."""
         form = Form()
-        answer: dict[str, Any]
         try:
             form = (await asyncio.to_thread(self._reader.read)).form
-            answer = _outcome(form, await _change(run, form, message))
+            return _outcome(form, await _change(run, form, message))
         except ConfigError as error:
-            answer = {"stage": "refused", "problems": problems_by_field(form, error.problems)}
-        except Exception as error:
-            answer = {"stage": "refused", "reason": show_text(error, LONGEST_ERROR) or show_error(error)}
-        self._send({"answer": request_id, **answer})
+            return {"stage": "refused", "problems": problems_by_field(form, error.problems)}
 
 
 async def _change(run: Run, form: Form, message: dict[str, Any]) -> Reloaded:
     """Check a request, and apply its entries or restore its version. "seen" is the version that the page showed."""
-    why = str(message.get("why", "")).strip()
     verify = message.get("verify", 0)
     config = run.status().config
-    if len(why) > _MAX_REASON_CHARACTERS:
-        raise ValueError(f"the reason has {len(why)} characters; shorten it to {_MAX_REASON_CHARACTERS}")
     if not isinstance(verify, int | float) or not 0 <= verify <= _MAX_VERIFY_SECONDS:
         raise ValueError(f"the time to verify must be 0 to {_MAX_VERIFY_SECONDS} seconds, not {show(verify)}")
     if config is not None and message.get("seen") != config.version:
         raise ValueError(f"version {config.version} has come into force meanwhile; look at it, then try again")
-    with acting(_user(), why):  # the history records who and why
-        if message["do"] == "settings-restore":
-            return await run.rollback(int(message["version"]), verify=verify)
-        return await run.configure(read_entries(form, message["entered"]), verify)
-
-
-def _user() -> str:
-    """Return the owner of the kernel. A kernel cannot know who sits at a page."""
-    try:
-        return f"{os.environ.get('JUPYTERHUB_USER') or getpass.getuser()} in the console"
-    except (KeyError, OSError):  # in a container, a user may have no name
-        return "the console"
+    if message["do"] == "settings-restore":
+        return await run.rollback(int(message["version"]), verify=verify)
+    return await run.configure(read_entries(form, message["entered"]), verify)
 
 
 def _outcome(form: Form, report: Reloaded) -> dict[str, Any]:
