@@ -12,7 +12,7 @@ a new configuration through the graph. On several workers, each *shard* of the g
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import copy
 from inspect import Signature
 from sys import getrefcount
@@ -434,6 +434,11 @@ class Node(DeclaredPorts):
     def _tunable_arguments(self) -> dict[str, float | None]:
         """Return the arguments that `run.tune` can change, with their values on this node. Durations are seconds."""
         return {"concurrency": self.concurrency, "timeout": self._call_timeout} if self.awaits else {}
+
+    def _tune(self, changes: Mapping[str, float | None]) -> None:
+        """Take new values for some of the `_tunable_arguments`. Called on a run's copy, which may not be open yet."""
+        for name, value in changes.items():
+            setattr(self, "_call_timeout" if name == "timeout" else name, value)
 
     def _conflicts_with(self, nodes: Sequence[Node]) -> Iterable[str]:
         """Return the reasons why this node must not run together with the nodes of its graph."""

@@ -112,7 +112,7 @@ def open_nodes(core: Opened, config: Any, kept: Mapping[str, NodeSnapshot] | Non
     core.held_clock.go_on()  # the clock by which sources pace themselves; `open_early` may have stopped it
     _hold_turns(core)
     for runner in reversed(core.runners):
-        _open(core, runner)
+        _open(core, runner, config)
         if kept and runner.node.name in kept:
             restore(core, runner, kept[runner.node.name])
         if config is not None and runner.config is None:  # `open_early` may have configured it
@@ -121,18 +121,18 @@ def open_nodes(core: Opened, config: Any, kept: Mapping[str, NodeSnapshot] | Non
             runner.stay_ended()
 
 
-def open_early(core: Opened, config: Any) -> None:
+def open_early(core: Opened, config: Any, *, configures: bool) -> None:
     """Open sources and steps while the run waits for another one to end, to find out whether they can be opened.
 
-    Sinks stay closed, because the other run may still write their output. `open_nodes` opens the rest. Pass None as
-    `config` if the state has to be restored before the nodes are configured.
+    Sinks stay closed, because the other run may still write their output. `open_nodes` opens the rest. Without
+    `configures` the nodes get only the tuning of `config`, because their state has to be restored before the rest.
     """
     core.held_clock.hold()  # the wait must not count for sources that pace themselves
     _hold_turns(core)
     for runner in reversed(core.runners):
         if runner.index not in core.sinks:
-            _open(core, runner)
-            if config is not None:
+            _open(core, runner, config)
+            if configures and config is not None:
                 _configure(core, runner, config)
 
 
@@ -195,9 +195,11 @@ def _hold_turns(core: Opened) -> None:
     core.withheld = (1 << len(core.runners)) - 1
 
 
-def _open(core: Opened, runner: NodeRunner) -> None:
+def _open(core: Opened, runner: NodeRunner, config: Any) -> None:
     if not runner.open:
         core.opening = runner.node.name
+        if config is not None:
+            runner.take_tuning(config)  # first, because `opened` and `restore` may read the arguments
         runner.node.opened()
         runner.open = True
 

@@ -220,9 +220,8 @@ class Replacing:
     def _open_and_check_nodes(self, run: LocalRun) -> None:
         """Open the nodes that can be opened now, check the sinks, and show the results that the trial has found."""
         # A node that resumes must get its state before its configuration.
-        config = self.config if self.checkpointing.resume is False else None
         try:
-            open_early(run.core, config)
+            open_early(run.core, self.config, configures=self.checkpointing.resume is False)
         except user_failure() as error:
             if not may_be_in_use(error):
                 raise

@@ -36,6 +36,7 @@ from streamweave_lab.operators.map import Map, MapAsync
 from streamweave_lab.operators.sinks import ForEach
 
 if TYPE_CHECKING:
+    from streamweave_lab.config.tuning import Arguments
     from streamweave_lab.engine.core.channel import Channel
 
 _GRACE_SECONDS = 1.0
@@ -106,6 +107,8 @@ class AsyncRunner(NodeRunner):
         self._sleeping: deque[asyncio.Future[None]] = deque()
         """A future for each worker that waits for an item."""
         self.workers: list[asyncio.Task[None]] = []
+        self._worker_count = 0
+        """How many of `workers` take items. The others go on with a call that has timed out."""
         self.calls = CallWatch(core, self, self._calls_under_way, self._time_out)
         """Watches the calls for hangs and timeouts."""
 
@@ -213,15 +216,16 @@ class AsyncRunner(NodeRunner):
 
     def hand_out(self, port: str, batch: Batch) -> None:
         """Give the items to the workers."""
-        if not self.workers:
-            for _ in range(self.node.concurrency):
-                self._start_worker()
+        if not self.workers:  # a user's node may have set it in `opened` or `configure`
+            self._allow_calls(self.node.concurrency)
         times = batch.times or [None] * len(batch.items)  # type: ignore[list-item]  # None: no event time
         now = self.core.clock.now()
         slots = [_Slot(item, time, None, now) for item, time in zip(batch.items, times, strict=True)]
         self.slots.extend(slots)
         self.todo.extend(slots)
         self._wake(len(slots))
+        if self._worker_count < self.slot_count:
+            self._start_workers()
 
     def mark(self, channel: Channel, mark: Watermark | Barrier) -> None:
         """Pass a watermark or barrier on when everything before it has left."""
@@ -271,6 +275,23 @@ class AsyncRunner(NodeRunner):
         """Whether admission rations the node's input: batches adapt, and some input has no capacity of its own."""
         return self.core.batch_size is None and not all(channel.is_sized for channel in self.ins)
 
+    # Tuning
+
+    def tuned(self, changes: Arguments) -> None:
+        """Follow the node's new `concurrency`."""
+        self._allow_calls(self.node.concurrency)
+
+    def _allow_calls(self, concurrency: int) -> None:
+        """Have so many calls at once from now on. A worker that is not needed any more ends after its call."""
+        if concurrency == self.slot_count:
+            return
+        self.account_work(self.core.clock.now())
+        self.slot_count = concurrency
+        self._in_use = min(self._in_use, concurrency)
+        self.bound = 2 * concurrency
+        self._wake(len(self._sleeping))
+        self._start_workers()
+
     # The worker tasks
 
     def wake(self) -> None:
@@ -290,7 +311,13 @@ class AsyncRunner(NodeRunner):
         workers, self.workers = self.workers, []  # the traceback of an ended task's error keeps the run alive
         self.core.clean_ups.end(self.node.name, workers)
 
+    def _start_workers(self) -> None:
+        """Start a worker for each item that waits, as far as `concurrency` allows."""
+        for _ in range(min(self.slot_count - self._worker_count, len(self.todo))):
+            self._start_worker()
+
     def _start_worker(self) -> None:
+        self._worker_count += 1
         worker = start_task(self.core, self.node.name, self._work(), self.node.name)
         worker.add_done_callback(self._worker_ended)
         self.workers.append(worker)
@@ -302,11 +329,16 @@ class AsyncRunner(NodeRunner):
         worker: Any = asyncio.current_task()
         self.core.clean_ups.begin_task(self.node.name)
         while not self._cancelled:
+            if self._worker_count > self.slot_count:  # `concurrency` was lowered
+                self._worker_count -= 1
+                self.workers.remove(worker)
+                return
             # `reopening` is set while the node is closed for a restart.
-            while not todo or self.core.paused or self.reopening is not None:
+            if not todo or self.core.paused or self.reopening is not None:
                 sleeper = loop.create_future()
                 self._sleeping.append(sleeper)
                 await sleeper
+                continue
             slot = todo.popleft()
             self.in_flight += 1
             slot.began = now()
@@ -378,7 +410,8 @@ class AsyncRunner(NodeRunner):
             slot.error = self.node._timeout_error()
             slot.error.__cause__ = failure
             self._end_call(slot)
-            self._start_worker()
+            self._worker_count -= 1
+            self._start_workers()
 
     def _report_if_ended(self, error: BaseException) -> None:
         """Report the error of a cancelled call, whose item cannot leave by the port `error` any more."""

@@ -16,6 +16,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
 
 from streamweave_lab.config.model import Config, has_same_fields
+from streamweave_lab.config.tuning import Arguments, tuning_of
 from streamweave_lab.engine.core.batch_size import TurnCost
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.event_time.watermarks import without_watermarks
@@ -123,6 +124,9 @@ class RunnerBase:
     gauge: Gauge | None = None
     """Measures how late items come. Set if the node can find items late."""
 
+    _in_code: Arguments | None = None
+    """The arguments that can be tuned, as they were before the node was tuned for the first time."""
+
     _doubts: DataWarnings | None = None
     """Gives the warnings once an expression of the node has met an ambiguous value or an absent field."""
 
@@ -212,10 +216,27 @@ class RunnerBase:
 
     def take_config(self, config: Config, *, is_open: bool = True) -> None:
         """Work under `config` from now on. A node that is closed for a restart gets it when it opens again."""
+        self.take_tuning(config)
         before, self.config = self.config, config
         only_tunes = before is not None and before != config and has_same_fields(before, config)
         if is_open and not only_tunes:
             configure_node(self.node, config)
+
+    def take_tuning(self, config: Config) -> None:
+        """Give the node the arguments that `config` tunes. Any other argument has the value of the code again."""
+        tuned = tuning_of(config).get(self.node.name, {})
+        if self._in_code is None:
+            if not tuned:
+                return
+            self._in_code = self.node._tunable_arguments()
+        present = self.node._tunable_arguments()
+        wanted = self._in_code | tuned
+        if changes := {name: wanted[name] for name in present if name in wanted and wanted[name] != present[name]}:
+            self.node._tune(changes)
+            self.tuned(changes)
+
+    def tuned(self, changes: Arguments) -> None:
+        """A hook for subclasses: the node has got these new arguments. It may not be open yet."""
 
     def has_room(self) -> bool:
         """Return whether every output has room for an item."""
