@@ -7,16 +7,18 @@ checkpoint, reload or drain through the graph; it waits behind the items in flig
 
 from __future__ import annotations
 
+import re
 from math import ceil
 from typing import TYPE_CHECKING
 
+from streamweave_lab.config.tuning import AS_IN_THE_CODE
 from streamweave_lab.showing import duration, how_many
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.explain import explain
 from streamweave_lab.status.lag import is_behind, lag_sentence
 
 if TYPE_CHECKING:
-    from streamweave_lab.status.document import NodeStatus, Status, WorkAhead
+    from streamweave_lab.status.document import EventStatus, NodeStatus, Status, WorkAhead
 
 USUAL_TIMEOUT = 30.0
 """The seconds that a drain has unless it is given a limit."""
@@ -81,6 +83,16 @@ def marks(status: Status) -> dict[str, str]:
         silent = "silent" if standstill.split is None else "quiet split"
         found[standstill.source] = silent if standstill.cause == "silent source" else standstill.cause
     return found | {node.name: "server away" for node in status.nodes if node.is_away}
+
+
+def change_of(event: EventStatus) -> str | None:
+    """Return what an event has changed in the configuration, for a mark in a chart; None if it is no such change."""
+    if event.event not in ("config.applied", "config.rolled_back"):
+        return None
+    _, _, details = event.message.partition(": ")  # it begins with the version and its epoch
+    details = re.sub(r"(^|; )tune\.", r"\1", details)
+    details = details.replace(f": {AS_IN_THE_CODE!r} →", " →").replace(repr(AS_IN_THE_CODE), AS_IN_THE_CODE)
+    return details if event.event == "config.applied" else f"rollback, {details}"
 
 
 def slots_text(node: NodeStatus) -> str:

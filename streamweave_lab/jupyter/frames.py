@@ -18,7 +18,7 @@ from struct import Struct
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.readings.frame_numbers import NODE_STATES, Numbers, or_nan
-from streamweave_lab.jupyter.findings import enough_seconds
+from streamweave_lab.jupyter.findings import change_of, enough_seconds
 from streamweave_lab.showing import show
 from streamweave_lab.status.diagnosis.hot_shards import hot_shard_warnings
 from streamweave_lab.status.diagnosis.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
@@ -237,6 +237,8 @@ def events(newest_first: Iterable[EventStatus]) -> list[dict[str, Any]]:
             "asked": _who_and_why(e),
             "times": times,
         }
+        if (change := change_of(e)) is not None:
+            entries[entry_key]["change"] = change
     return list(entries.values())
 
 

@@ -1,15 +1,18 @@
 """What a report has, and what it must not have."""
 
 import asyncio
+import json
 import sys
 
 import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.jupyter.frames import frame
+from streamweave_lab.jupyter.frames import events, frame
+from streamweave_lab.jupyter.report.charts import charts
 from streamweave_lab.jupyter.report.series import series_of
-from tests.jupyter.runs import finished, sieve
+from streamweave_lab.testing import run_virtual
+from tests.jupyter.runs import HOSTILE, Limits, finished, sieve
 
 
 def test_rates_and_queues_are_read_from_the_frames():
@@ -24,6 +27,25 @@ def test_rates_and_queues_are_read_from_the_frames():
     assert series.rates == {"numbers": [200, 50], "check": [200, 50], "good": [180, 45], "bad": [20, 5]}
     assert series.refused["check"] == [20, 5]
     assert list(series.queued.values()) == [[200, 400], [201, 401], [202, 402]]
+
+
+def test_the_charts_of_console_and_report_mark_each_change_with_what_it_changed():
+    async def main():
+        call = sw.MapAsync("call", asyncio.sleep, concurrency=2)
+        run = sw.Graph("g", sw.Replay("ones", [1] * 1000) >> call >> sw.Count("count")).start(Limits())
+        frames = []
+        for change in (run.tune("call", concurrency=8), run.configure(place=HOSTILE), run.rollback(), run.drain()):
+            await asyncio.sleep(10)
+            frames.append(frame(run.status()))
+            await change
+        return run.status(), frames
+
+    status, frames = run_virtual(main())
+    changes = [entry["change"] for entry in events(status.events) if "change" in entry]  # the refused one is not
+    assert [change.partition(" ")[0] for change in changes] == ["rollback,", "call.concurrency"]
+    assert changes[1].endswith("→ 8")
+    _, (_, drawn) = charts(status, frames)
+    assert json.dumps(changes[::-1]) in drawn
 
 
 def test_the_report_of_a_failed_run_shows_only_what_redact_allows(tmp_path):

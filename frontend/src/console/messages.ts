@@ -95,6 +95,8 @@ export interface RunEvent {
   node: string | null;
   asked: string | null;
   times: number;
+  /** Of a change of the configuration: what has changed. */
+  change?: string;
   /** Whether it is of a run before the one that is shown. */
   earlier?: boolean;
 }

@@ -1,4 +1,4 @@
-// A small line that shows a rate over two minutes.
+// A small line that shows a rate over two minutes, and marks each change of the configuration.
 
 import { setAttribute, svg } from "./dom.js";
 import type { Store } from "./store.js";
@@ -10,6 +10,7 @@ const [WIDTH, HEIGHT] = [120, 22];
 
 export function sparkline(store: Store) {
   const [line, area] = [svg("path", { class: "sw-stroke" }), svg("path", { class: "sw-area" })];
+  const marks = svg("path", { class: "sw-spark-marks" });
   const element = svg(
     "svg",
     {
@@ -21,6 +22,7 @@ export function sparkline(store: Store) {
     },
     area,
     line,
+    marks,
   );
   let drawn = "";
   const update = (ports: number[]) => {
@@ -35,15 +37,18 @@ export function sparkline(store: Store) {
     );
     setAttribute(element, "data-quiet", !rates.some((rate) => rate > 0));
     setAttribute(line, "d", d);
-    setAttribute(area, "d", d && `${d}V${HEIGHT}H${x(times, 0)}z`);
+    setAttribute(area, "d", d && `${d}V${HEIGHT}H${x(times, times[0])}z`);
+    const clocks = moments.map(({ clock }) => clock);
+    const upright = store.marks(moments).map(({ clock }) => `M${x(clocks, clock)} 0V${HEIGHT}`);
+    setAttribute(marks, "d", upright.join(""));
   };
   return { element, update };
 }
 
-function x(times: number[], i: number): string {
+function x(times: number[], at: number): string {
   const now = times[times.length - 1];
   const shown = Math.min(MOST, Math.max(LEAST, now - times[0]));
-  return Math.max(0, WIDTH - ((now - times[i]) * WIDTH) / shown).toFixed(1);
+  return Math.max(0, WIDTH - ((now - at) * WIDTH) / shown).toFixed(1);
 }
 
 function path(times: number[], rates: number[]): string {
@@ -52,8 +57,8 @@ function path(times: number[], rates: number[]): string {
   let d = "";
   for (let i = 0; i < times.length; i += 1) {
     const y = (HEIGHT - 1.5 - (rates[i] / most) * (HEIGHT - 4)).toFixed(1);
-    if (i && times[i] - times[i - 1] > GAP) d += `L${x(times, i - 1)} ${y}`; // no frames were kept: show the average of that time
-    d += `${i ? "L" : "M"}${x(times, i)} ${y}`;
+    if (i && times[i] - times[i - 1] > GAP) d += `L${x(times, times[i - 1])} ${y}`; // no frames were kept: show the average of that time
+    d += `${i ? "L" : "M"}${x(times, times[i])} ${y}`;
   }
   return d;
 }

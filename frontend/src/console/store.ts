@@ -16,7 +16,18 @@ import type {
   Summary,
   Topology,
 } from "./messages.js";
-import { acrossRuns, growth, lastOf, type Moment, SECONDS_KEPT, SMOOTH, Timeline, withEvents } from "./timeline.js";
+import {
+  acrossRuns,
+  growth,
+  lastOf,
+  type Mark,
+  type Moment,
+  marksIn,
+  SECONDS_KEPT,
+  SMOOTH,
+  Timeline,
+  withEvents,
+} from "./timeline.js";
 
 const SHARE_WINDOW = 2.3; // seconds
 const RATE_WINDOW = 1.1;
@@ -262,6 +273,11 @@ export class Store {
   /** The moments that charts show. */
   charted(): Moment[] {
     return acrossRuns(this.seconds, this.span);
+  }
+
+  /** What charts mark among these moments, oldest first: changes of the configuration, and restarts. */
+  marks(moments: Moment[]): Mark[] {
+    return marksIn(moments, this.events);
   }
 
   capacity(edge: number): number {

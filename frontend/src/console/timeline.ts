@@ -100,6 +100,26 @@ export function growth(moments: Moment[], read: (moment: Moment) => number, smoo
   return seconds > 0 ? grown / seconds : 0;
 }
 
+/** Something that happened at a time of the `clock`. */
+export interface Mark {
+  clock: number;
+  text: string;
+  isRestart: boolean;
+}
+
+/** The restarts and the changes of the configuration between the first of these moments and the last, oldest first. */
+export function marksIn(moments: Moment[], events: RunEvent[]): Mark[] {
+  if (!moments.length) return [];
+  const [from, to] = [moments[0].clock, moments[moments.length - 1].clock];
+  const restarts = moments
+    .filter(({ run }, i) => i > 0 && run !== moments[i - 1].run)
+    .map(({ clock }) => ({ clock, text: "restart", isRestart: true }));
+  const changes = events.flatMap(({ at, change }) =>
+    change !== undefined && at >= from && at <= to ? [{ clock: at, text: change, isRestart: false }] : [],
+  );
+  return [...restarts, ...changes].sort((a, b) => a.clock - b.clock);
+}
+
 const EVENTS_KEPT = 200;
 const NEWEST_ALONE = "checkpoint.committed"; // as in a Status
 

@@ -6,11 +6,13 @@ import uPlot from "uplot";
 import { button, h, type Part, setAttribute, setText, setVisible, svg } from "../console/dom.js";
 import { clock, dated, rate } from "../console/format.js";
 import type { Store } from "../console/store.js";
-import type { Moment } from "../console/timeline.js";
+import type { Mark, Moment } from "../console/timeline.js";
 
 const DASHES = [[], [6, 3], [2, 3], [10, 3, 2, 3]];
 export const MOST_LINES = 2 * DASHES.length;
 const LEAST_SECONDS = 20;
+const NEAR = 8; // pixels
+const ABOVE = 16; // pixels above the lines, for the texts of marks
 const DAYS = Array.from({ length: 15 }, (_, power) => [1, 2, 5].map((days) => days * 10 ** power * 86_400)).flat();
 /** Round lengths of time, for the ticks of an axis. */
 const SECONDS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43_200, ...DAYS];
@@ -65,7 +67,7 @@ export class Chart implements Part {
   });
   private plot?: uPlot;
   private zoom: [number, number] | null = null;
-  private restarts: number[] = [];
+  private marks: Mark[] = [];
   private width = 0;
   private ink = "";
   private drawn = "";
@@ -107,14 +109,15 @@ export class Chart implements Part {
     this.drawn = state;
     const { moments, lines } = this.options.data();
     const times = moments.map((moment) => moment.clock);
-    this.restarts = moments.flatMap(({ run }, i) => (i > 0 && run !== moments[i - 1].run ? [times[i]] : []));
+    this.marks = this.store.marks(moments);
     this.plot ??= new uPlot(this.settings(), undefined, this.box);
     if (this.plot.width !== this.width) this.plot.setSize({ width: this.width, height: this.plot.height });
     this.plot.setData([times, ...lines.map((line) => line.map((value) => (Number.isFinite(value) ? value : null)))]);
     const span = times.length ? `from ${clock(times[0])} to ${clock(times[times.length - 1])}` : "without points";
-    setAttribute(this.box, "aria-label", `${this.options.label} ${span}`);
+    const marked = this.marks.map((mark) => `at ${clock(mark.clock)} ${mark.text}`);
+    setAttribute(this.box, "aria-label", [`${this.options.label} ${span}`, ...marked].join("; "));
     setAttribute(this.box, "data-points", times.length);
-    setAttribute(this.box, "data-restarts", this.restarts.length);
+    setAttribute(this.box, "data-restarts", this.marks.filter((mark) => mark.isRestart).length);
     this.showValues(this.plot);
   };
 
@@ -130,8 +133,12 @@ export class Chart implements Part {
     this.update();
   }
 
-  /** Show the values under the pointer, or else the newest. */
-  private showValues({ cursor, data }: uPlot): void {
+  /** Show the values under the pointer, or else the newest. A mark near the pointer has its whole text as a tooltip. */
+  private showValues(plot: uPlot): void {
+    const { cursor, data } = plot;
+    const pointer = cursor.left ?? -1;
+    const near = this.marks.filter((mark) => pointer >= 0 && Math.abs(plot.valToPos(mark.clock, "x") - pointer) < NEAR);
+    setAttribute(this.box, "title", near.map((mark) => `${clock(mark.clock)} ${mark.text}`).join("\n") || null);
     const at = cursor.idx ?? data[0].length - 1;
     setText(
       this.time,
@@ -143,22 +150,30 @@ export class Chart implements Part {
     }
   }
 
-  /** Draw an upright line where a run begins after another, with a word if there is room. */
-  private markRestarts(plot: uPlot): void {
+  /** Draw an upright line for each mark. Its text is above the chart, on the side that has room for it. */
+  private drawMarks(plot: uPlot): void {
     const { ctx, bbox } = plot;
     const [scale, end] = [devicePixelRatio, bbox.left + bbox.width];
-    const places = this.restarts.map((at) => plot.valToPos(at, "x", true)).filter((x) => x >= bbox.left && x <= end);
+    const placed = this.marks
+      .map(({ clock, text }) => ({ x: Math.round(plot.valToPos(clock, "x", true)), text }))
+      .filter(({ x }) => x >= bbox.left && x <= end);
+    const [gap, top] = [4 * scale, bbox.top - (ABOVE - 2) * scale];
     ctx.save();
     Object.assign(ctx, {
       fillStyle: this.ink,
       font: `${11 * scale}px system-ui`,
       textAlign: "left",
-      textBaseline: "bottom",
+      textBaseline: "top",
     });
-    for (const [i, x] of places.entries()) {
-      ctx.fillRect(x, bbox.top, scale, bbox.height);
-      if ((places[i + 1] ?? end) - x > 44 * scale)
-        ctx.fillText("restart", x + 4 * scale, bbox.top + bbox.height - 2 * scale);
+    let taken = bbox.left; // up to here there is text already
+    for (const [i, { x, text }] of placed.entries()) {
+      ctx.fillRect(x, top, scale, bbox.top + bbox.height - top);
+      const [before, after] = [x - taken - 2 * gap, (placed[i + 1]?.x ?? ctx.canvas.width) - x - 2 * gap];
+      const isAfter = after >= Math.min(before, ctx.measureText(text).width);
+      const shown = fitted(ctx, text, isAfter ? after : before);
+      const { width } = ctx.measureText(shown);
+      ctx.fillText(shown, isAfter ? x + gap : x - gap - width, top);
+      taken = isAfter ? x + gap + width : x;
     }
     ctx.restore();
   }
@@ -190,13 +205,13 @@ export class Chart implements Part {
     return {
       width: this.width,
       height,
-      padding: [8, 26, 0, 0],
+      padding: [ABOVE, 26, 0, 0],
       legend: { show: false },
       cursor: { y: false, points: { show: false }, drag: { setScale: false } },
       hooks: {
         setCursor: [(plot) => this.showValues(plot)],
         setSelect: [onSelect],
-        draw: [(plot) => this.markRestarts(plot)],
+        draw: [(plot) => this.drawMarks(plot)],
       },
       scales: { x: { range: timeRange }, y: { range: valueRange } },
       axes: [
@@ -232,6 +247,14 @@ export class Chart implements Part {
 /** Over more than half a day, a time of day needs its date. */
 function tickText(at: number, ticks: number[]): string {
   return ticks[ticks.length - 1] - ticks[0] > 43_200 ? dated(at).slice(5, 16) : clock(at);
+}
+
+/** The text, shortened to this width; "" if hardly anything of it fits. */
+function fitted(ctx: CanvasRenderingContext2D, text: string, width: number): string {
+  if (ctx.measureText(text).width <= width) return text;
+  let kept = text.slice(0, 200);
+  while (kept && ctx.measureText(`${kept}…`).width > width) kept = kept.slice(0, -1);
+  return kept.length < 6 ? "" : `${kept}…`;
 }
 
 function dashOf(line: number): number[] {

@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import json
 from importlib.resources import files
+from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 from bokeh.embed import json_item
-from bokeh.models import ColumnDataSource, DatetimeTickFormatter, HoverTool, NumeralTickFormatter
+from bokeh.models import ColumnDataSource, DatetimeTickFormatter, HoverTool, Label, NumeralTickFormatter, PlainText
 from bokeh.plotting import figure
 
+from streamweave_lab.jupyter.findings import change_of
 from streamweave_lab.jupyter.report.markup import Html, note, tag
 from streamweave_lab.jupyter.report.series import Series, items_of, joined, series_of
 
@@ -25,6 +27,10 @@ if TYPE_CHECKING:
 
 _COLOURS = ("#0072b2", "#009e73", "#7a68c9", "#56b4e9", "#cc79a7", "#5b6675")
 _DASHES = ("solid", "dashed", "dotted")
+_MARK_COLOUR = "#59636e"
+_CHARACTERS_ACROSS = 110
+"""About so many characters of a mark's text fit across a chart in a narrow window."""
+_FEWEST_CHARACTERS = 8
 _MOST_BARS = 15
 _PEAKS = "Peak of each queue, % of capacity"
 _NO_RATES = "There are no rates over time: they are recorded only once a console has shown the run for some seconds."
@@ -34,7 +40,8 @@ def charts(status: Status, frames: Sequence[bytes], earlier: Sequence[KeptRun] =
     """Return the HTML with an empty element for each chart, and the scripts that draw into these, BokehJS first."""
     # `last` is the final Status of an earlier run, and `history` has its frames.
     series = joined([*(series_of(run.last, tuple(run.history)) for run in earlier), series_of(status, frames)])
-    over_time = list(_over_time(status, series)) if len(series.times) > 1 else []
+    changes = _changes([*(run.last for run in earlier), status])
+    over_time = list(_over_time(series, changes)) if len(series.times) > 1 else []
     placeholders, bokeh_items = [], []
     for i, (title, chart) in enumerate([*over_time, *_totals(status)]):
         wide = "wide" if i < len(over_time) else ""
@@ -52,9 +59,14 @@ def charts(status: Status, frames: Sequence[bytes], earlier: Sequence[KeptRun] =
     return parts, [library, f"for (const item of {data}) Bokeh.embed.embed_item(item);"]
 
 
-def _over_time(status: Status, series: Series) -> Iterator[tuple[str, Any]]:
+def _changes(runs: Sequence[Status]) -> dict[float, str]:
+    """Return what was changed in the configuration, by wall time, oldest first."""
+    events = (event for status in runs for event in reversed(status.events))
+    return {event.at: change for event in events if (change := change_of(event)) is not None}
+
+
+def _over_time(series: Series, changes: Mapping[float, str]) -> Iterator[tuple[str, Any]]:
     """Yield the title and the figure of each line chart. Lines that are always 0 are left out, except for rates."""
-    changes = [event.at for event in status.events if event.event in ("config.applied", "config.rolled_back")]
     values_by_title = {
         "Items per second": series.rates,
         "Refused items per second": series.refused,
@@ -95,7 +107,7 @@ def _largest(values: Mapping[str, float], max_names: int) -> tuple[list[str], st
     return [name for name in values if name in chosen], title_suffix
 
 
-def _lines(times: list[float], lines: Mapping[str, list[float]], changes: list[float]) -> Any:
+def _lines(times: list[float], lines: Mapping[str, list[float]], changes: Mapping[float, str]) -> Any:
     """Return a line chart, with an upright line at each time in `changes`. Bokeh takes times in milliseconds."""
     chart = _figure(height=250, x_axis_type="datetime")
     for i, (name, values) in enumerate(lines.items()):
@@ -110,7 +122,7 @@ def _lines(times: list[float], lines: Mapping[str, list[float]], changes: list[f
         )
     tips = [("name", "$name"), ("time", "@x{%T}"), ("value", "@y{0,0.[0]}")]
     chart.add_tools(HoverTool(tooltips=tips, formatters={"@x": "datetime"}, renderers=[*chart.renderers]))
-    chart.vspan(x=[1000 * at for at in changes if at >= times[0]], line_color="#59636e")
+    _mark(chart, {at: change for at, change in changes.items() if at >= times[0]}, times)
     time_formats: dict[str, Any] = dict.fromkeys(("seconds", "minsec", "minutes", "hourmin", "hours"), "%T")
     chart.xaxis.formatter = DatetimeTickFormatter(milliseconds="%T.%1N", **time_formats)
     chart.yaxis.formatter = NumeralTickFormatter(format="0,0.[00]")
@@ -119,6 +131,22 @@ def _lines(times: list[float], lines: Mapping[str, list[float]], changes: list[f
     legend.update(click_policy="hide", location="left", ncols=3, border_line_alpha=0, margin=0, spacing=8, padding=2)
     chart.add_layout(legend, "below")
     return chart
+
+
+def _mark(chart: Any, changes: Mapping[float, str], times: list[float]) -> None:
+    """Draw an upright line for each change. Its text is shown on hover, and beside it as far as there is room."""
+    source = ColumnDataSource({"x": [1000 * at for at in changes], "change": [*changes.values()]})
+    spans = chart.vspan(x="x", source=source, line_color=_MARK_COLOUR)
+    tips = [("change", "@change"), ("time", "@x{%T}")]
+    chart.add_tools(HoverTool(tooltips=tips, formatters={"@x": "datetime"}, renderers=[spans]))
+    for at, until in pairwise([*changes, times[-1]]):
+        room = int(_CHARACTERS_ACROSS * (until - at) / (times[-1] - times[0]))
+        if room >= _FEWEST_CHARACTERS:
+            text = changes[at] if len(changes[at]) <= room else f"{changes[at][: room - 1]}…"
+            style: dict[str, Any] = {"text_font_size": "11px", "text_color": _MARK_COLOUR}
+            # PlainText, because Bokeh would take a user's "$$" for the start of a formula.
+            label = Label(x=1000 * at, y=4, x_offset=4, y_units="screen", text=PlainText(text=text), **style)
+            chart.add_layout(label)
 
 
 def _bars(values: Mapping[str, float]) -> Any:
