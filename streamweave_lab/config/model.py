@@ -216,6 +216,11 @@ def has_same_fields(one: Config, other: Config) -> bool:
     return type(one) is type(other) and one.__dict__ == other.__dict__
 
 
+def has_file(config: Config) -> bool:
+    """Return whether `config` was loaded from a file, so that it can be read again."""
+    return config._origin is not None and config._origin.path is not None
+
+
 def files_of(config: Config) -> tuple[Path, ...]:
     """Return the files that `config` was read from: its own, and those of secrets."""
     return config._origin.files if config._origin else ()

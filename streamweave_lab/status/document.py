@@ -289,6 +289,8 @@ class ConfigStatus(_Document):
     """Where each value comes from: "default", "file flights.toml", "environment STREAMWEAVE_…", "runtime"."""
     live: tuple[str, ...] = ()
     """The dotted names of the settings that can be changed during the run."""
+    has_file: bool | None = None
+    """Whether it was loaded from a file, which a reload reads again. None if an older release does not say."""
     reloads: dict[str, int]
     """How many changes were `applied`, `rejected`, `rolled_back`."""
     last_reload_successful: bool | None = None

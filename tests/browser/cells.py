@@ -100,6 +100,12 @@ def open_tab(console: Locator, name: str) -> Locator:
     return sheet
 
 
+def choose(console: Locator, verb: str) -> None:
+    """Choose a verb in the menu More."""
+    console.locator("button[data-do='more']").click()
+    console.locator(f"[role=menuitem][data-do='{verb}']").click()
+
+
 def number_of(text: str) -> int:
     return int(re.sub(r"\D", "", text))
 

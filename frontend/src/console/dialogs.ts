@@ -288,6 +288,28 @@ export class Dialogs {
     this.request("reload-plan", {}, ({ report }) => this.showPlan(report));
   }
 
+  // What Reload leads to in a run that has read no file.
+  explainNoFile(openSettings: () => void) {
+    const { dialog, close } = this.ask(
+      "This run has no file to reload",
+      h("p", {}, "The tab Settings changes its settings, and arguments such as concurrency and lag, while it runs."),
+      h(
+        "p",
+        {},
+        "To keep them in a file, start the graph with ",
+        h("code", {}, 'start("settings.toml")'),
+        ". Reload then shows what you have edited there, and applies it.",
+      ),
+    );
+    const go = () => {
+      close();
+      openSettings();
+    };
+    const settings = button("Open Settings", "open-settings", go, "sw-primary");
+    dialog.append(h("p", { class: "sw-row" }, settings, button("Close", "close", close)));
+    settings.focus();
+  }
+
   private showPlan({ changes, refused, notes = [] }: Plan, again = false) {
     const news = again
       ? h("p", { class: "sw-loud" }, "The file has changed since its changes were shown: nothing was applied.")

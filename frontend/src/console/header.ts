@@ -1,4 +1,4 @@
-// The first line of the strip, which says whether the run is well, and the notice that says why there is no news.
+// The first lines of the strip, which say whether the run is well, and the notice that says why there is no news.
 
 import { h, type Part, setAttribute, setText, setVisible } from "./dom.js";
 import { capital, duration } from "./format.js";
@@ -18,7 +18,7 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
   const ready = h("span", {});
   const pill = h("span", { class: "sw-pill", role: "status", "aria-live": "polite" }, stateIcon, ready);
   const [doing, rest] = [h("span", { role: "status", "aria-live": "polite" }), h("span", {})];
-  const facts = h("span", { class: "sw-facts sw-short" }, doing, rest);
+  const facts = h("p", { class: "sw-facts" }, doing, rest);
   const reasons = h("p", { class: "sw-reasons", tabindex: 0, role: "status", "aria-live": "polite" });
   const waits = h("p", { class: "sw-waiting", hidden: true }); // not announced, because it changes with every frame
   const past = h("span", { class: "sw-past", hidden: true });
@@ -31,10 +31,10 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
       pill,
       h("h2", { class: "sw-short", title: store.topology.graph }, store.topology.graph),
       past,
-      facts,
       outcome, // here its length cannot move the buttons
     ),
     buttons,
+    facts,
     reasons,
     waits,
   );
@@ -45,7 +45,6 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
     setText(ready, word);
     setText(doing, stateText(store));
     setText(rest, factsOf(store));
-    setAttribute(facts, "title", facts.textContent);
     setVisible(past, store.moment !== null);
     if (store.moment !== null && store.last) setText(past, `as at ${store.timeText(store.last.clock)}`);
     const { ending, kept, losses, waiting } = store.summary;

@@ -25,7 +25,7 @@ import { tiles } from "./tiles.js";
 
 function page(link: Link, selection: Selection, redraw: () => void) {
   const { store } = link;
-  const [controls, slider] = [buttons(link, store), timeSlider(store)];
+  const [controls, slider] = [buttons(link, store, () => below.show("Settings")), timeSlider(store)];
   const [head, news, runs, figures] = [
     header(store, controls.element, controls.outcome),
     notice(store),

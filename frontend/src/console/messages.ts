@@ -106,6 +106,8 @@ export interface Config {
   schema: number;
   epoch: number;
   sha256: string;
+  /** Whether Reload has a file to read. */
+  has_file: boolean;
   rows: [name: string, value: string, source: string][];
   reloads: Record<string, number>;
   successful: boolean | null;

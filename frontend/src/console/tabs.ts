@@ -11,7 +11,7 @@ export interface Tab {
   troubles?(): number;
 }
 
-export function tabs(given: Tab[], beside: Element, redraw: () => void): Part {
+export function tabs(given: Tab[], beside: Element, redraw: () => void): Part & { show(name: string): void } {
   const prefix = `sw-${Math.random().toString(36).slice(2)}`;
   const parts = new Map<number, Part>();
   let open = 0;
@@ -68,5 +68,12 @@ export function tabs(given: Tab[], beside: Element, redraw: () => void): Part {
   const close = () => {
     for (const part of parts.values()) part.close?.();
   };
-  return { element, update, close };
+  // Open a tab from elsewhere, and bring the user there.
+  const show = (name: string) => {
+    choose(given.findIndex((tab) => tab.name === name));
+    update();
+    all[open].handle.focus({ preventScroll: true });
+    all[open].handle.scrollIntoView({ block: "center" });
+  };
+  return { element, update, close, show };
 }

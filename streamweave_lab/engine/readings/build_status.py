@@ -13,7 +13,7 @@ from __future__ import annotations
 from math import inf
 from typing import NamedTuple
 
-from streamweave_lab.config.model import Config, live_fields_of
+from streamweave_lab.config.model import Config, has_file, live_fields_of
 from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.turns import Core
@@ -194,6 +194,7 @@ def config_status(config: Config | None, reloads: Reloads) -> ConfigStatus | Non
         values=config.public(),
         sources=config.provenance(),
         live=live_fields_of(config),
+        has_file=has_file(config),
         reloads=reloads.counts(),
         last_reload_successful=reloads.last_successful,
         last_reload_at=reloads.last_at,

@@ -58,5 +58,6 @@ def test_a_cluster_in_trouble_with_an_open_dialog_has_no_findings(browser: Brows
         page.open(seen(ready=False, reasons=("quorum lost",), causes=("quorum",), **broken))
         page.find("[data-do='drain']").click()
         page.tab("Shards").locator("tr[data-trouble]").wait_for()
+        page.find("[data-do='more']").click()
         page.screenshot(f"trouble-{theme}")
         assert findings(page.page) == []

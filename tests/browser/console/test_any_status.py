@@ -21,7 +21,7 @@ SAID = """all => all.flatMap(
     e => [e.getAttribute("title"), e.getAttribute("aria-label"), e.children.length ? "" : e.textContent]).join("\\n")"""
 """All that elements say, tips included."""
 TOO_WIDE = """all => all
-    .filter(e => e.getBoundingClientRect().right > innerWidth + 1 && !e.closest(".sw-scroll, .sw-paper, .sw-facts"))
+    .filter(e => e.getBoundingClientRect().right > innerWidth + 1 && !e.closest(".sw-scroll, .sw-paper"))
     .map(e => e.className)"""
 
 

@@ -8,7 +8,18 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.browser.cells import CONFIGURED, LAST_DRAWN, SLOW, STEADY, STILL, items_in, live, open_tab, wait_for_more
+from tests.browser.cells import (
+    CONFIGURED,
+    LAST_DRAWN,
+    SLOW,
+    STEADY,
+    STILL,
+    choose,
+    items_in,
+    live,
+    open_tab,
+    wait_for_more,
+)
 from tests.browser.traffic import Traffic
 
 if TYPE_CHECKING:
@@ -164,7 +175,7 @@ def test_a_run_with_a_store_is_checkpointed_stepped_suspended_and_reported_by_it
     book.run(0)
     console = live(book)
     wait_for_more(book, console, 20)
-    console.locator("button[data-do='checkpoint']").click()
+    choose(console, "checkpoint")
     console.get_by_text("Checkpoint 2 was written in ").wait_for()
     console.get_by_text("· checkpoint 2").wait_for()
     console.locator("button[data-do='pause']").click()
@@ -173,7 +184,7 @@ def test_a_run_with_a_store_is_checkpointed_stepped_suspended_and_reported_by_it
     console.locator("button[data-do='step']").click()
     wait_for_more(book, console, before)
     assert items_in(console) - before == 1
-    console.locator("button[data-do='savepoint']").click()
+    choose(console, "savepoint")
     console.get_by_label("Name", exact=True).fill("15")
     console.get_by_label("Name", exact=True).press("Enter")
     console.get_by_text("Not saved: '15' would be taken for the id of a checkpoint").wait_for()
@@ -181,7 +192,7 @@ def test_a_run_with_a_store_is_checkpointed_stepped_suspended_and_reported_by_it
     console.get_by_label("Name", exact=True).fill("before-1.5")
     console.locator("button[data-do='savepoint-now']").evaluate("button => { button.click(); button.click(); }")
     console.get_by_text("Savepoint before-1.5 is saved").wait_for()
-    console.locator("button[data-do='suspend']").click()
+    choose(console, "suspend")
     book.screenshot("console-suspend", of=console)
     console.locator("button[data-do='suspend-now']").click()
     console.get_by_text("Checkpoint 5 was written in ").wait_for()

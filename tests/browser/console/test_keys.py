@@ -53,7 +53,7 @@ def test_no_key_pressed_in_the_console_reaches_the_notebook(lab: Lab) -> None:
     for tag in ["select", "textarea"]:  # whichever part makes them
         console.evaluate("(console, tag) => console.appendChild(document.createElement(tag)).focus()", tag)
         press(book, [*SHORTCUTS, *PRESSING, "Escape"])
-    for button in ["pause", "drain"]:
+    for button in ["more", "pause", "drain"]:
         console.locator(f"button[data-do='{button}']").click()
         press(book, [key for key in SHORTCUTS if key != "Escape"])
     seconds = console.get_by_label("seconds")
@@ -81,7 +81,7 @@ def test_the_keys_of_the_console_work(lab: Lab) -> None:
     console.locator("button[data-do='pause']").focus()
     book.page.keyboard.press("Enter")
     console.get_by_text("paused · up").wait_for()
-    book.page.keyboard.press("Tab")
+    book.page.keyboard.press("Shift+Tab")
     assert book.page.evaluate("() => document.activeElement.dataset.do") == "step"
     console.locator("button[data-do='drain']").focus()
     book.page.keyboard.press("Space")
@@ -89,6 +89,18 @@ def test_the_keys_of_the_console_work(lab: Lab) -> None:
     book.page.keyboard.press("Escape")
     console.get_by_text("It cannot be resumed").wait_for(state="detached")
     assert book.page.evaluate("() => document.activeElement.dataset.do") == "drain"
+    menu = console.get_by_role("menu")
+    for keys, focused, is_open in [
+        (["Tab", "Enter"], "checkpoint", True),
+        (["ArrowUp"], "report-so-far", True),
+        (["s", "s", "Enter"], "suspend", True),  # it needs a store
+        (["Escape"], "more", False),
+        (["ArrowDown", "End", "ArrowDown"], "checkpoint", True),
+        (["Shift+Tab"], "drain", False),
+    ]:
+        for key in keys:
+            book.page.keyboard.press(key)
+        assert (book.page.evaluate("() => document.activeElement.dataset.do"), menu.is_visible()) == (focused, is_open)
     book.shut_down()
 
 

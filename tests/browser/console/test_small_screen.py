@@ -46,6 +46,33 @@ def test_the_answer_to_a_step_moves_no_button(bare, width):
     bare.screenshot("step")
 
 
+@pytest.mark.one_case_in(3)
+@pytest.mark.parametrize("width", [420, 600, 1000])
+def test_the_state_is_whole_and_no_state_moves_a_button(bare, width):
+    bare.page.set_viewport_size({"width": width, "height": 560})
+    status = windows().model_copy(update={"graph": "a_long_name_" * 9})
+    places = []
+    for state in ("running", "paused", "draining"):
+        bare.open(status.model_copy(update={"state": state}))
+        places.append([bare.find(f"[data-do='{verb}']").bounding_box() for verb in ("pause", "reload", "more")])
+        assert bare.find(".sw-header").evaluate("header => header.scrollWidth <= header.clientWidth")
+    assert places[0] == places[1] == places[2]
+    assert bare.find(".sw-buttons > button:visible").first.inner_text() == "Stop now"
+
+
+def test_the_menu_closes_at_a_click_elsewhere_and_reload_without_a_file_leads_to_the_settings(bare):
+    bare.open(windows().model_copy(update={"state": "running"}))
+    more, menu = bare.find("[data-do='more']"), bare.find("[role=menu]")
+    for elsewhere in (more, bare.find(".sw-pill")):
+        more.click()
+        expect(menu).to_be_in_viewport(ratio=1)
+        elsewhere.click()
+        assert (menu.is_visible(), more.get_attribute("aria-expanded")) == (False, "false")
+    bare.find("[data-do='reload']").click()
+    bare.find("[data-do='open-settings']").click()
+    expect(bare.find(".sw-settings")).to_be_in_viewport()
+
+
 def test_a_failed_node_is_seen_next_to_the_collapsed_equal_branches(bare):
     rows = sw.Replay("rows", [1])
     equal = [rows >> sw.Map(f"a{n}", abs) >> sw.Count(f"b{n}") for n in range(99)]
