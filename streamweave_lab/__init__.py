@@ -27,6 +27,7 @@ from streamweave_lab.config.model import Config, live
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.completion import complete_nodes as _complete_nodes
 from streamweave_lab.graph.fields.expressions import col
+from streamweave_lab.graph.fields.settings import setting
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, Step
 from streamweave_lab.graph.port import In, Out
@@ -224,6 +225,7 @@ __all__ = [
     "read_record",
     "rehearse",
     "runs",
+    "setting",
     "std",
     "sum",
     "testing",

@@ -13,11 +13,15 @@ from difflib import get_close_matches
 from os import PathLike
 from typing import TYPE_CHECKING, Any, Literal, overload
 
+from streamweave_lab.config.model import Config, NoSettings
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StreamweaveError
+from streamweave_lab.graph.checks.settings import declarations_in
 from streamweave_lab.graph.checks.structure import check_drawing, check_start, show_graph_warnings
 from streamweave_lab.graph.checks.user_functions import check_callback
 from streamweave_lab.graph.drawing.shape import plain_text, shape_of, size_text
+from streamweave_lab.graph.fields.declarations import why_name_is_taken
+from streamweave_lab.graph.fields.settings import defaults_of
 from streamweave_lab.graph.fields.tracing import field_uses
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item, show_item
 from streamweave_lab.graph.node import Node
@@ -28,7 +32,6 @@ from streamweave_lab.graph.supervision import Policy, Supervision, as_supervisio
 from streamweave_lab.tracebacks.frames import without_own_frames
 
 if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
     from streamweave_lab.graph.drawing.mermaid.export import Style
     from streamweave_lab.graph.drawing.mermaid.registry import Registry
     from streamweave_lab.launch.types import Checkpoint, Cluster, ClusterRun, LocalRun, ShardedRun, SpreadPlan, Store
@@ -103,7 +106,9 @@ class Graph(OwnNames):
         self.redact = redact
         self.drills = drills
         self.nodes, self.edges = check_drawing(name, paths)
-        self._field_uses = field_uses(self.nodes.values(), self.edges)  # tells a CSV source which columns to convert
+        self._declarations = declarations_in(self.nodes.values())  # of each `sw.setting`, by name
+        # This tells a CSV source which columns to convert.
+        self._field_uses = field_uses(self.nodes.values(), self.edges, defaults_of(self._declarations.values()))
         self.supervise = as_supervisions(name, self.nodes, supervise or {})
         self._quiet = as_quiet(name, self.nodes, quiet or {})
 
@@ -131,10 +136,20 @@ class Graph(OwnNames):
 
     @property
     def config_class(self) -> type[Config]:
-        """The Config class that the graph builds for itself. `start` reads a file with it, if it is given a path."""
-        from streamweave_lab.config.model import NoSettings
+        """The Config class that the graph builds for itself, with a live field for each `sw.setting` in it.
 
-        return NoSettings
+        `start` uses it unless it is given a configuration: `graph.start(graph.config_class(least=0))`. Equal settings
+        give the same class.
+
+        Raises: GraphError if a setting has a name that only a class of your own can have.
+        """
+        from streamweave_lab.graph.fields.built_class import class_for
+
+        declarations = (self._whole or self)._declarations
+        for name in declarations:
+            if problem := why_name_is_taken(name):
+                raise GraphError(f"graph {self.name!r}: {problem}")
+        return class_for(declarations.values()) if declarations else NoSettings
 
     # --- Run it ---
 

@@ -19,11 +19,13 @@ from sys import getrefcount
 from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK, Clock
+from streamweave_lab.config.model import Config, NoSettings
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import CallTimeoutError, GraphError, NotRunningError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.checks.user_functions import ignored_result_error
 from streamweave_lab.graph.declared_ports import DeclaredPorts, attribute_of
+from streamweave_lab.graph.fields.settings import give_settings
 from streamweave_lab.graph.items.copying import (
     CONTAINER_TYPES,
     IMMUTABLE_TYPES,
@@ -38,7 +40,6 @@ from streamweave_lab.graph.port import I_contra, In, Inlet, O_co, Out, Outlet
 from streamweave_lab.typehints import signature_of
 
 if TYPE_CHECKING:
-    from streamweave_lab.config.model import Config
     from streamweave_lab.graph.placement import Placement
 
 T = TypeVar("T")
@@ -549,9 +550,12 @@ class Sink(Node, Inlet[I_contra]):
 
 
 def configure_node(node: Node, config: Config | None) -> None:
-    """Give a node a configuration, if there is one that has more than tuning. Use this instead of `node.configure`."""
-    from streamweave_lab.config.model import NoSettings  # pydantic is slow to import
+    """Give the running copy of a node a configuration. Use this instead of `node.configure`.
 
+    Its expressions get the values of their settings; without a configuration, the defaults. Its method `configure` is
+    called only for a configuration that has more than tuning.
+    """
+    give_settings(node, config)
     if config is not None and not isinstance(config, NoSettings):
         node.configure(config)
 

@@ -3,7 +3,8 @@
 Map, Filter, Reduce, Retry and others derive from it. It keeps the user's function in three forms:
 
 - `_f` is the function as it was given.
-- `_logic` is what the node calls: `_f` with the run's current configuration bound to it, if it takes one.
+- `_logic` is what the node calls: `_f` with the run's current configuration bound to it, if it takes one. If `_f`
+  is an expression, `_logic` has the current values of its settings.
 - `_checked_logic` is `_logic` plus a check that the result is not a coroutine that nobody awaits.
 
 The functions at the end catch the same mistake, and generators, in key functions and other arguments.
@@ -11,14 +12,15 @@ The functions at the end catch the same mistake, and generators, in key function
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.errors import ConfigError, GraphError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import kind_of, not_awaited_error, wrong_kind_error
-from streamweave_lab.graph.fields.picking import is_named, picker
+from streamweave_lab.graph.fields.picking import is_named, live_picker
+from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound_function
 from streamweave_lab.graph.node import Node
 
 if TYPE_CHECKING:
@@ -33,7 +35,7 @@ NOT_VALUES: frozenset[object] = frozenset((CoroutineType, AsyncGeneratorType, Ge
 """Types that a function returns by mistake, because it should have been awaited or iterated."""
 
 
-class FunctionNode(Node):
+class FunctionNode(Node, TakesSettings):
     """A node with a function of the user's. If the function asks for it, it is given the current configuration."""
 
     config_type: type[Config] | None = None
@@ -52,6 +54,12 @@ class FunctionNode(Node):
         if self.config_type is not None:
             self._check_config(config)
             self._set_logic(self._bind(config))
+
+    def _live_expressions(self) -> Iterable[object]:
+        return (vars(self).get("_logic"),)  # a user's subclass need not have set a function
+
+    def _bind_settings(self, values: Values) -> None:
+        self._set_logic(bound_function(self._logic, values))
 
     def _check_config(self, config: Config | None) -> None:
         """Raise ConfigError if the function takes a configuration, and this one is not of its class."""
@@ -81,7 +89,7 @@ class FunctionNode(Node):
         self.config_type = config
         self._set_logic(f if config is None else _without_config(self.name, config))
 
-    def _set_picker(self, f: Any, config: type[Config] | None, read: Callable[..., Any] = picker) -> None:
+    def _set_picker(self, f: Any, config: type[Config] | None, read: Callable[..., Any] = live_picker) -> None:
         """Like `_set_function`, but `f` may also be a field name, a list of names or a `sw.col` expression.
 
         `read` turns these into a function of an item.

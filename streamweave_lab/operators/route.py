@@ -7,7 +7,7 @@ reject a coroutine as a result, because it would count as true although nobody h
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from inspect import Parameter
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic, overload
@@ -15,13 +15,14 @@ from typing import TYPE_CHECKING, Any, Generic, overload
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.fields.picking import is_named, predicate_of
+from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound_function
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import In, Inlet, Out, T, named_outputs
 from streamweave_lab.operators.function_base import NOT_VALUES, FunctionNode, check_value, refusing_coroutines
 from streamweave_lab.typehints import signature_of
 
 
-class Route(Node, Inlet[T], Generic[T]):
+class Route(Node, Inlet[T], TakesSettings, Generic[T]):
     """Sends each item, with its event time, by the port of the first predicate that is true for it.
 
         parity = sw.Route("parity", even=lambda n: n % 2 == 0)
@@ -66,6 +67,12 @@ class Route(Node, Inlet[T], Generic[T]):
     def functions(self) -> tuple[Callable[[Any], Any], ...]:
         """The predicates, in the order in which they are called."""
         return tuple(self._predicates.values())
+
+    def _live_expressions(self) -> Iterable[object]:
+        return self._predicates.values()
+
+    def _bind_settings(self, values: Values) -> None:
+        self._predicates = {port: bound_function(predicate, values) for port, predicate in self._predicates.items()}
 
     def _head(self) -> In[Any]:
         """Return the port to which `a >> route` connects."""
@@ -176,6 +183,14 @@ class Iterate(Step[T, T], FunctionNode):
         self._limit = limit
         self._rounds = _loop_for(until)
         """The function that makes all rounds of one item."""
+
+    def _live_expressions(self) -> Iterable[object]:
+        return self._logic, self._until
+
+    def _bind_settings(self, values: Values) -> None:
+        super()._bind_settings(values)
+        if self._until is not None:
+            self._until = bound_function(self._until, values)
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Repeat the function for each item."""

@@ -2,6 +2,7 @@
 
 The class of a configuration checks each value by itself. Only the graph knows whether its *tuning* (the arguments of
 nodes that it sets, such as `concurrency`) names nodes that exist, and arguments that they can change during a run.
+`settings.py` checks the fields that `sw.setting` names.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from streamweave_lab.config.tuning import (
     tuned_values,
     tuning_of,
 )
+from streamweave_lab.engine.reconfigure.settings import class_of_nodes, setting_problems
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.graph import Graph
 
@@ -33,7 +35,7 @@ def config_for_start(graph: Graph, given: Config | str | PathLike[str] | None) -
 
     Raises: ConfigError if the file is wrong, or the configuration does not fit the graph.
     """
-    config = graph.config_class.load(given) if isinstance(given, str | PathLike) else given
+    config = given if isinstance(given, Config) else _loaded(graph, given)
     if config is not None and (problems := misfits(graph, config)):
         raise ConfigError(f"graph {graph.name!r}", problems)
     return config
@@ -41,7 +43,8 @@ def config_for_start(graph: Graph, given: Config | str | PathLike[str] | None) -
 
 def misfits(graph: Graph, config: Config) -> tuple[str, ...]:
     """Return a sentence for each part of a configuration that `graph` cannot take."""
-    return tuple(_tuning_problems(graph._whole or graph, config))
+    whole = graph._whole or graph  # a shard has only some of the nodes
+    return (*setting_problems(whole, config), *_tuning_problems(whole, config))
 
 
 def plan_for_graph(graph: Graph, new: Config, planned: Plan) -> Plan:
@@ -69,6 +72,22 @@ def tunable_arguments(graph: Graph, config: Config | None) -> dict[str, Argument
     tuning = tuning_of(config)
     in_code = {node.name: node._tunable_arguments() for node in graph}
     return {name: arguments | tuning.get(name, {}) for name, arguments in in_code.items() if arguments}
+
+
+def _loaded(graph: Graph, path: str | PathLike[str] | None) -> Config | None:
+    """Return the configuration of a start that was given a file, or nothing."""
+    if path is None and not graph._declarations:
+        return None
+    if (named := class_of_nodes(graph)) is None:
+        return graph.config_class.load(path)
+    if path is None:
+        name = named.__name__
+        problem = (
+            f"its nodes take a {name}, so its settings ({', '.join(graph._declarations)}) must be fields of that "
+            f"class; start the graph with {name}() or the path of a file"
+        )
+        raise ConfigError(f"graph {graph.name!r}", (problem,))
+    return named.load(path)
 
 
 def _with_value_in_code(graph: Graph, change: Change) -> Change:

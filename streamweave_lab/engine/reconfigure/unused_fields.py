@@ -1,9 +1,9 @@
 """Warn when a field of the configuration changes during a run, but the new value will not reach the code that uses it.
 
-A node gets each new configuration through `configure`, and a user's function through its last argument. But code may
-also have read the field from a configuration in its closure or module, or when the graph was built, and then keeps the
-old value. To find both, this reads bytecode for chains of attributes on a configuration: `config.sink.path` gives the
-dotted name "sink.path". A name stands for a field, or for a section with all its fields.
+A node gets each new configuration through `configure` or a `sw.setting`, and a user's function through its last
+argument. But code may also have read the field from a configuration in its closure or module, or when the graph was
+built, and then keeps the old value. To find both, this reads bytecode for chains of attributes on a configuration:
+`config.sink.path` gives the dotted name "sink.path". A name stands for a field, or for a section with all its fields.
 
 Only what is certain is reported: code that passes a configuration on may read any field of it.
 """
@@ -21,6 +21,7 @@ from streamweave_lab.config.model import Config
 from streamweave_lab.config.tuning import is_tuning
 from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.code.origins import origin_of
+from streamweave_lab.graph.fields.settings import TakesSettings, settings_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.function_base import FunctionNode
@@ -59,9 +60,9 @@ def describe_ineffective_changes(graph: Graph, config: Config, changed: Iterable
     for field in changed_fields:
         takers = [node for node, names in taken_by_node.items() if _covers(names, field)]
         capturers = [node_name for node_name, names in captured_by_node.items() if _covers(names, field)]
-        # A FunctionNode wraps a user's function. A node of another class may be built with the first value and replace
-        # it in `configure`, so for such a node a value that was read while building need not be stale.
-        only_functions_take_it = all(isinstance(node, FunctionNode) for node in takers)
+        # A TakesSettings wraps functions or expressions. A node of another class may be built with the first value and
+        # replace it in `configure`, so for such a node a value that was read while building need not be stale.
+        only_functions_take_it = all(isinstance(node, TakesSettings) for node in takers)
         if not takers:
             notes.append(f"{field}: no node takes it, so the change has no effect before a restart; {remedy}")
         elif capturers:
@@ -82,6 +83,10 @@ def _needs_a_taker(config: Config, field: str) -> bool:
 
 def _names_taken_by(node: Node) -> Iterable[str]:
     """Return the dotted names that a node may read from each new configuration."""
+    return [*(each.name for each in settings_of(node)), *_names_read_by_configure(node)]
+
+
+def _names_read_by_configure(node: Node) -> Iterable[str]:
     configure = type(node).configure
     if configure is Node.configure:  # the default, which reads nothing
         return ()

@@ -18,6 +18,7 @@ from typing import Any
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.edge_types import type_problem
 from streamweave_lab.graph.checks.hooks import missing_logic, uncallable_hooks
+from streamweave_lab.graph.checks.settings import problems_of_settings
 from streamweave_lab.graph.checks.user_functions import kind_of
 from streamweave_lab.graph.code.edits import warn_of_old_code
 from streamweave_lab.graph.fields.times import not_plain_error
@@ -55,6 +56,7 @@ def check_drawing(graph: str, paths: tuple[Any, ...]) -> tuple[dict[str, Node], 
     problems += _unconnected_ports(nodes, edges)
     problems += [problem for edge in edges if (problem := type_problem(edge))]
     problems += _unusable_times(nodes)
+    problems += dict.fromkeys(problems_of_settings(nodes))
     problems += [problem for node in nodes for problem in uncallable_hooks(node)]
     if unordered:
         cycle = _find_cycle(unordered, edges)

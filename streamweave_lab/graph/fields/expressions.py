@@ -7,6 +7,9 @@ Operators on an Expression calculate nothing, but build a tree. `sw.col("temp") 
 Besides operators and the names of methods, a symbol may be "field" (read by name), "value" (a constant), "part" (a
 nested field) or "tuple" (a list of names, as in `key=["a", "b"]`). `function_of` turns the tree into a function of one
 item. The engine can also evaluate the same tree on whole columns.
+
+The symbol "setting" stands for a constant that is not known yet. `settings.py` turns it into a "value", whose second
+operand then says where that came from.
 """
 
 from __future__ import annotations
@@ -21,6 +24,9 @@ from streamweave_lab.graph.values.casting import TYPES
 from streamweave_lab.graph.values.comparing import member_of
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.showing import show
+
+if TYPE_CHECKING:
+    from streamweave_lab.graph.fields.declarations import Declaration
 
 Function = Callable[[Any], Any]
 
@@ -44,6 +50,12 @@ _MAX_DIGITS = 22
 """The most digits for `round`. Up to here, a float holds a power of ten exactly."""
 MAX_DEPTH = 100
 """How many operators may be nested in an expression. Each is a level of calls."""
+WHERE_SETTINGS_WORK = (
+    "sw.setting works in the expressions of Filter, Route, Map, FlatMap, Assign and Iterate, and of aggregates such as "
+    "sw.sum; a function of your own reads the configuration with config=, and a node of your own in configure(config)"
+)
+_MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<=", "==": "==", "!=": "!="}
+"""For each comparison, the one that means the same if its sides are swapped."""
 
 
 def col(name: str) -> Expression:
@@ -57,6 +69,7 @@ def col(name: str) -> Expression:
     - The bits of whole numbers: `(sw.col("status") & 4) == 4`.
     - Nested fields: `sw.col("place")["city"]`.
     - The methods `cast`, `fill_null`, `is_in`, `is_null` and `round`.
+    - Constants that can change during a run: `sw.col("temp") > sw.setting("least", -50)`.
 
     None, NaN and NaT are missing values, and so is a key that only some dicts have. As in SQL, a comparison or
     calculation with one is missing too, and so is its opposite; a Filter keeps only what is true. `missing | True` is
@@ -93,6 +106,9 @@ def _binary(symbol: str, *, reflected: bool = False) -> Callable[[Expression, ob
             if isinstance(other, list | set | frozenset) and symbol in ("==", "!="):
                 raise GraphError(f"{self} {symbol} … has several values; write {_bracketed(self)}.is_in(…)")
             other = _as_expression(other)
+        elif symbol in _MIRRORED and self._settings and not self.fields and other.fields:
+            # Only a constant on the right takes the type of its column. Python puts `5 < col` that way too.
+            return Expression(_MIRRORED[symbol], other, self)
         return Expression(symbol, *((other, self) if reflected else (self, other)))
 
     return method
@@ -105,7 +121,13 @@ class Expression:
 
     def __init__(self, symbol: str, *operands: Any) -> None:
         self.symbol, self.operands = symbol, operands
-        self._depth: int = 1 + max((each._depth for each in operands if isinstance(each, Expression)), default=0)
+        parts = [each for each in operands if isinstance(each, Expression)]
+        self._settings: tuple[Declaration, ...] = (
+            operands if symbol == "setting" else tuple(each for part in parts for each in part._settings)
+        )
+        """The declaration of each use of a setting in it, whether that has its value or not."""
+        self._lacks_values: bool = symbol == "setting" or (symbol != "value" and any(p._lacks_values for p in parts))
+        self._depth: int = 1 if symbol == "value" else 1 + max((part._depth for part in parts), default=0)
         if self._depth > MAX_DEPTH:
             raise GraphError(f"an expression may nest {MAX_DEPTH} operators; use is_in(…) or a function instead")
 
@@ -184,15 +206,25 @@ class Expression:
             )
         return Expression("round", self, digits)
 
-    def is_in(self, values: Iterable[Any]) -> Expression:
-        """Return whether the value is one of `values`. Raises: GraphError for a single text, or unhashable values."""
+    def is_in(self, values: Iterable[Any] | Expression) -> Expression:
+        """Return whether the value is one of `values`, which may be a `sw.setting` with a list.
+
+        Raises: GraphError for a single text, or unhashable values.
+        """
+        if isinstance(values, Expression) and values.symbol == "setting":
+            return Expression("is_in", self, values)
         try:
-            listed = None if isinstance(values, str | bytes) else frozenset(values)
+            listed = None if isinstance(values, str | bytes | Expression) else frozenset(values)
         except TypeError:
             listed = None
         if listed is None:
             raise GraphError(
                 f'{_bracketed(self)}.is_in() needs plain values, such as ["a", "b"], not {show(values, 80)}'
+            )
+        if any(isinstance(each, Expression) for each in listed):
+            raise GraphError(
+                f"{_bracketed(self)}.is_in() takes no expressions in its list; compare with == and |, or make the "
+                f'whole list a setting, as in sw.setting("sensors", ["a", "b"])'
             )
         if any(map(is_missing, listed)):
             raise GraphError(f"{_bracketed(self)}.is_in() finds no missing values; add | {_bracketed(self)}.is_null()")
@@ -203,6 +235,8 @@ class Expression:
         return Expression("is_null", self)
 
     def __bool__(self) -> NoReturn:
+        if self._settings and not self.fields:
+            raise self._no_value_error()
         raise GraphError(
             f"{self} is true or false only for an item; write (a) & (b) for `and`, (a) | (b) for `or`, ~(a) for `not` "
             f"and a.is_in(…) for `in`, with each comparison in brackets"
@@ -229,8 +263,14 @@ class Expression:
                 return f"col({name!r})"
             case "value", (value,):
                 return show(value)
+            case "value", (_, origin):  # not its value, so that checkpoints and warnings know it after a change
+                return repr(origin)
+            case "setting", (declaration,):
+                return f"setting({declaration.name!r})"
             case "tuple", parts:
                 return f"[{', '.join(map(repr, parts))}]"
+            case "is_in", (inner, Expression() as setting):
+                return f"{_bracketed(inner)}.is_in({setting})"
             case "is_in", (inner, values):
                 return f"{_bracketed(inner)}.is_in({show(sorted(values, key=repr))})"
             case "is_null", (inner,):
@@ -253,23 +293,46 @@ class Expression:
     @cached_property
     def function(self) -> Function:
         """A plain function that does the same, and is quicker to call. It has this expression as `expression`."""
-        return self._label_function(function_of(self))
+        return self._make_function(function_of)
 
     @cached_property
     def _condition(self) -> Function:
         """Like `function`, but it gives True, False or None (missing). A Filter calls this one."""
-        return self._label_function(condition_of(self))
+        return self._make_function(condition_of)
 
-    def _label_function(self, function: Function) -> Function:
-        """Attach this expression to its function, so that nodes can find it there, and name the function after it."""
-        vars(function)["expression"] = self
+    def _make_function(self, make: Callable[[Expression], Function]) -> Function:
+        """Return `make(self)`, named after this expression and with it attached, so that nodes can find it there."""
+
+        def refuse(_item: Any) -> NoReturn:  # the default would go on being used after a change
+            raise self._no_value_error()
+
+        function = refuse if self._lacks_values else make(self)
+        vars(function).update(expression=self, is_condition=make is condition_of)
         function.__name__ = function.__qualname__ = repr(self)
         return function
 
     @cached_property
     def _is_member(self) -> Callable[[Any], bool]:
         """The test of an `is_in`. It is built once, because each batch of columns needs it and a list may be long."""
-        return member_of(repr(self), self.operands[1])
+        return member_of(repr(self), self._choices)
+
+    @property
+    def _choices(self) -> frozenset[Any]:
+        """The constants of an `is_in`; none while they are a setting without its value."""
+        listed = self.operands[1]
+        if isinstance(listed, Expression):
+            listed = frozenset() if listed._lacks_values else listed.operands[0]
+        choices: frozenset[Any] = listed
+        return choices
+
+    @property
+    def _without_value(self) -> Expression:
+        """For a constant that has come from settings, the expression that it stands for; else this one."""
+        origin: Expression = self.operands[1] if self.symbol == "value" and self._settings else self
+        return origin
+
+    def _no_value_error(self) -> GraphError:
+        return GraphError(f"setting({self._settings[0].name!r}) has no value here; {WHERE_SETTINGS_WORK}")
 
     def _fields(self) -> Iterator[str]:
         if self.symbol == "field":
@@ -281,7 +344,7 @@ class Expression:
 
 def _bracketed(expression: Expression) -> str:
     """Return the text of an expression for use inside another: in brackets if it is an operator."""
-    is_operator = expression.symbol not in ("field", "value", "part", "abs", *_METHODS)
+    is_operator = expression._without_value.symbol not in ("field", "value", "setting", "part", "abs", *_METHODS)
     return f"({expression})" if is_operator else repr(expression)
 
 

@@ -121,7 +121,7 @@ def of_one_value(expression: Expression) -> Function:
     The value must not be missing.
     """
     owner = repr(expression)
-    argument = expression.operands[-1]  # the type of `cast`, the digits of `round`, or the constants of `is_in`
+    argument = expression.operands[-1]  # the type of `cast`, or the digits of `round`
     if expression.symbol == "cast":
         return partial(_cast, owner, argument)
     if expression.symbol == "~":
@@ -139,7 +139,7 @@ def of_one_value(expression: Expression) -> Function:
             return apply(value)
         except TypeError as error:
             # One of the constants is enough to show whether they are text.
-            other = next(iter(argument), None) if expression.symbol == "is_in" else None
+            other = next(iter(expression._choices), None) if expression.symbol == "is_in" else None
             raise _type_error(owner, value, other, error) from None
 
     return checked

@@ -8,7 +8,7 @@ ask which fields a node reads. `owner` and `argument` name the node and its para
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, overload
+from typing import Any, cast, overload
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_function
@@ -33,8 +33,23 @@ def picker(owner: object, argument: str, pick: Any, *, needed: bool = False) -> 
 
     A function is checked and returned as it is. None is returned as it is too, unless the argument is `needed`.
 
-    Raises: GraphError that names the owner, the argument and the remedy.
+    Raises: GraphError that names the owner, the argument and the remedy; also for an expression with a `sw.setting`.
     """
+    expression = expression_of(pick)
+    if expression is not None and expression._settings:
+        raise GraphError(
+            f"{owner}: {argument}= cannot follow the setting {expression._settings[0].name!r}; calculate a column "
+            f"with it in an Assign before this node, and name that column here"
+        )
+    return _function_for(owner, argument, pick, needed=needed)
+
+
+def live_picker(owner: object, argument: str, pick: Callable[..., Any] | Names) -> Callable[[Any], Any]:
+    """Like `picker` for an argument that is needed, and that may have settings, because its node binds them."""
+    return cast("Callable[[Any], Any]", _function_for(owner, argument, pick, needed=True))
+
+
+def _function_for(owner: object, argument: str, pick: Any, *, needed: bool) -> Callable[[Any], Any] | None:
     if isinstance(pick, str):
         return col(pick).function
     if isinstance(pick, Expression):
@@ -49,13 +64,16 @@ def picker(owner: object, argument: str, pick: Any, *, needed: bool = False) -> 
 
 
 def predicate_of(owner: object, argument: str, pick: Callable[..., Any] | str) -> Callable[[Any], Any]:
-    """Return the function for an argument that says yes or no. Raises: GraphError, also for a list of names."""
+    """Return the function for an argument that says yes or no. As for `live_picker`, its node must bind settings.
+
+    Raises: GraphError, also for a list of names.
+    """
     if isinstance(pick, list | tuple):
         raise GraphError(
             f"{owner}: {argument}= needs a function, one field name or a condition, not {show(pick)}; "
             f'join conditions as in sw.col("a") & sw.col("b")'
         )
-    function = picker(owner, argument, pick, needed=True)
+    function = live_picker(owner, argument, pick)
     expression = expression_of(function)
     return function if expression is None else expression._condition  # its form that gives True, False or None
 

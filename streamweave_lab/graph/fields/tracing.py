@@ -24,12 +24,13 @@ from itertools import islice
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, get_args
 
-from streamweave_lab.errors import NoSuchFieldError
+from streamweave_lab.errors import ConfigError, NoSuchFieldError
 from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.code.origins import MODULE_PREFIX, is_package_module
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import ARITHMETIC, COMPARISONS
 from streamweave_lab.graph.fields.picking import expression_of, names_of
+from streamweave_lab.graph.fields.settings import Values, bound
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.fields.uses import FieldUses, GivesTexts, Use
 from streamweave_lab.graph.items.event_time import from_iso
@@ -65,15 +66,18 @@ It is None once another node may have changed the item, so that names no longer 
 """
 
 
-def field_uses(nodes: Iterable[Node], edges: Sequence[Edge]) -> dict[str, FieldUses]:
-    """Return the uses for each source of texts, by its name. The edges must have no cycle."""
+def field_uses(nodes: Iterable[Node], edges: Sequence[Edge], settings: Values) -> dict[str, FieldUses]:
+    """Return the uses for each source of texts, by its name. The edges must have no cycle.
+
+    `settings` has the values that each `sw.setting` stands for, as far as they are known.
+    """
     sources = [node for node in nodes if isinstance(node, Source)]
     if not any(isinstance(source, GivesTexts) for source in sources):
         return {}
     edges_by_sender: dict[str, list[Edge]] = defaultdict(list)
     for edge in edges:
         edges_by_sender[edge.source.node.name].append(edge)
-    traces = [_Trace(source, edges_by_sender) for source in sources]
+    traces = [_Trace(source, edges_by_sender, settings) for source in sources]
     # If one side of a join has numbers or dates in its key, the other side must convert its texts to match them.
     typed_keys = [(trace, slot) for trace in traces for slot, name in trace.join_keys if trace.may_have_values(name)]
     for trace in traces:
@@ -86,8 +90,9 @@ def field_uses(nodes: Iterable[Node], edges: Sequence[Edge]) -> dict[str, FieldU
 class _Trace:
     """What happens to the items of one source."""
 
-    def __init__(self, source: Source[Any], edges_by_sender: Mapping[str, list[Edge]]) -> None:
+    def __init__(self, source: Source[Any], edges_by_sender: Mapping[str, list[Edge]], settings: Values) -> None:
         self.source = source
+        self._settings = settings
         self.by_name: dict[str, Use] = defaultdict(lambda: Use.NONE)
         self.join_keys: list[tuple[tuple[str, int], str]] = []
         """The fields that are keys of joins, as (slot, field). A slot is the name of a join and an index in its key."""
@@ -188,6 +193,8 @@ class _Trace:
             readers = list(_keys_of_lookup(node))
         for use, reader in readers:
             if (expression := expression_of(reader)) is not None:
+                with suppress(ConfigError):  # a start refuses such values, or asks again with the right ones
+                    expression = bound(expression, self._settings)
                 self._note_expression(expression, use, route)
 
     def _note_function(self, function: object) -> None:
@@ -222,7 +229,7 @@ def _use_of_operands(expression: Expression, parts: list[Expression], use: Use) 
     if symbol == "tuple":
         return use
     if symbol == "is_in":
-        return _use_beside(expression.operands[1])
+        return _use_beside(expression._choices)
     if symbol == "is_null":
         return Use.TESTS_MISSING
     if symbol == "fill_null":

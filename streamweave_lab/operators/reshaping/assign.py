@@ -7,18 +7,22 @@ The second way is faster, but needs `sw.col` expressions, because a user's funct
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound, bound_function
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.reshaping.base import Row, RowStep, has_keys, row_of
 
+_Steps = list[tuple[str, Callable[[Any], Any]]]
 
-class Assign(RowStep):
+
+class Assign(RowStep, TakesSettings):
     """Sends every item as a new dict with more columns, or with other values in some.
 
         sw.Assign("worth", total=sw.col("qty") * sw.col("price"), tax=sw.col("total") * 0.19, currency="EUR")
@@ -39,7 +43,7 @@ class Assign(RowStep):
         self._columns = columns
         self._expressions = {column: self._expression(column, value) for column, value in columns.items()}
         """The expression of each column, in their order. A constant is one too; None stands for a user's function."""
-        self._steps: list[tuple[str, Callable[[Any], Any]]] = []
+        self._steps: _Steps = []
         """Each column, with the function that calculates its value from the row so far."""
         for column, expression in self._expressions.items():
             calculate = _guarded(self, column, columns[column]) if expression is None else expression.function
@@ -64,10 +68,19 @@ class Assign(RowStep):
             value = value.item()
         return Expression("value", value)
 
-    def _new_row(self, item: Any) -> Row:
+    def _live_expressions(self) -> Iterable[object]:
+        return self._expressions.values()
+
+    def _bind_settings(self, values: Values) -> None:
+        self._expressions = {
+            column: None if each is None else bound(each, values) for column, each in self._expressions.items()
+        }
+        self._steps = [(column, bound_function(calculate, values)) for column, calculate in self._steps]
+
+    def _new_row(self, item: Any, steps: _Steps | None = None) -> Row:
         row = row_of(item)  # a new dict with the item's fields
         row_so_far = row if type(item) is dict or has_keys(item) else _WithColumns(item, row)
-        for column, calculate in self._steps:
+        for column, calculate in steps or self._steps:
             row[column] = calculate(row_so_far)
         return row
 
@@ -90,7 +103,8 @@ class Assign(RowStep):
         from streamweave_lab.columns.derived import assigned
 
         expressions: Any = self._expressions  # all are set, or `_fields_needed` would have asked for rows
-        return assigned(columns, expressions, self._new_row)
+        # A later node makes the rows when it needs them, and this one may have other settings by then.
+        return assigned(columns, expressions, partial(self._new_row, steps=self._steps))
 
 
 def _guarded(node: Assign, column: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:
