@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable
 from typing import TYPE_CHECKING
 
+from streamweave_lab.engine.questions.advising import Advising
 from streamweave_lab.engine.questions.asking import Asking
 from streamweave_lab.recording.past import Past
 
@@ -17,8 +18,8 @@ if TYPE_CHECKING:
     from streamweave_lab.status.document import Status
 
 
-class AnyRun(Asking):
-    """The base of every kind of run in this package. Asking adds the public questions, such as `state_of`."""
+class AnyRun(Asking, Advising):
+    """The base of every kind of run in this package. Its own bases add public methods, such as `state_of`."""
 
     def _tell(self, event: str, message: str, level: str = "info") -> None:
         """Add an event, if this is a run of this process. Any thread may call this."""

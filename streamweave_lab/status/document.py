@@ -26,6 +26,7 @@ from pydantic import BaseModel, ConfigDict, computed_field
 
 from streamweave_lab.graph.split_facts import SplitState
 from streamweave_lab.showing import how_many, printable, raised_where
+from streamweave_lab.status.full_slots import FullSlots
 from streamweave_lab.status.lateness.figures import LateFigures
 from streamweave_lab.status.losses import Loss, losses_of_node
 from streamweave_lab.status.outside import Delivery, ServerStatus, SplitLag
@@ -238,6 +239,10 @@ class NodeStatus(_Document):
     """A sentence if a function or class that it uses was defined again with other code, as in a notebook's cell."""
     hangs_after: float | None = None
     """At which `oldest_seconds` a call counts as hanging: 30, or more if slow calls are usual or it has a timeout."""
+    full_slots: FullSlots | None = None
+    """Of a node that awaits: how its calls have gone since its slots became full; None while they have room."""
+    still_seconds: float | None = None
+    """Of a source whose event time waits for a quiet split: for how long it has not advanced."""
 
     @property
     def is_away(self) -> bool:

@@ -11,10 +11,12 @@ from math import inf
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, IDLE, Turns
+from streamweave_lab.engine.core.slot_watch import SlotWatch
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.channel import Channel
     from streamweave_lab.engine.core.runners.node import NodeRunner
+    from streamweave_lab.status.full_slots import FullSlots
 
 _RECENT_SECONDS = 2.0
 _SECONDS_BETWEEN_READINGS = 0.5
@@ -51,11 +53,15 @@ class Recent:
         """Replaced as a whole, because any thread may ask for a Status."""
         self._watermarks: dict[int, tuple[float, float]] = {}
         """By index of a source: its watermark, and the `seconds` of the first reading that saw that watermark."""
+        self._slot_watches: dict[int, SlotWatch] = {}
+        """By index of a node that awaits calls."""
         self.due = inf
         """When the scheduler should call `note` next."""
 
     def begin(self) -> None:
         """Take the first reading. A deterministic run takes no others, because nobody watches it."""
+        awaiting = (runner for runner in self._core.runners if runner.node.awaits)
+        self._slot_watches = {runner.index: SlotWatch(self._core, runner) for runner in awaiting}
         self.note(self._core.clock.now())
         if self._core.batch_size is not None:  # a fixed size of batches marks a deterministic run
             self.due = inf
@@ -66,12 +72,25 @@ class Recent:
         readings = (*self._readings, reading)
         self._readings = readings[_first_needed(readings, reading) :]
         self.due = now + _SECONDS_BETWEEN_READINGS
+        self._tell_slot_watches(self._readings[0], reading)
         for runner in self._core.runners:
             if runner.ins:  # not a source
                 continue
             watermark, _ = self._watermarks.get(runner.index, (None, 0.0))
             if watermark != runner.promised:  # the last watermark that the source has sent
                 self._watermarks[runner.index] = runner.promised, reading.seconds
+
+    def _tell_slot_watches(self, first: Reading, last: Reading) -> None:
+        if (seconds := last.seconds - first.seconds) <= 0:
+            return
+        for index, watch in self._slot_watches.items():
+            worked, occupied = last.worked[index] - first.worked[index], last.occupied[index] - first.occupied[index]
+            watch.note(worked / seconds, occupied / seconds)
+
+    def full_slots(self, runner: NodeRunner) -> FullSlots | None:
+        """Return the figures of a node whose slots have been full for some seconds, or None. From any thread."""
+        watch = self._slot_watches.get(runner.index)
+        return None if watch is None else watch.figures
 
     def seconds_without_progress(self, source: NodeRunner) -> float:
         """Return for at least how long the event time of a source has not advanced, without pauses. From any thread."""

@@ -89,13 +89,15 @@ class NodeReader:
         usage = self._diagnosis.nodes[runner.index] if self._diagnosis.nodes else None
 
         # These apply only to sources.
-        position = backlog = total = expected = backlog_growth = quiet_seconds = None
+        position = backlog = total = expected = backlog_growth = quiet_seconds = still_seconds = None
         if isinstance(runner, SourceRunner):
             position, backlog, total = [read_count(runner.source, name) for name in ("position", "backlog", "total")]
             expected = run.progress.expected(runner)
             backlog_growth = runner.backlog_growth(backlog)
             if self._is_live and not runner.ended:
                 quiet_seconds = max(0.0, now - runner.quiet_since)
+                if splits is not None and splits.holder is not None and splits.holder.state == "quiet":
+                    still_seconds = run.core.recent.seconds_without_progress(runner)
 
         # These apply only to other nodes, and need the counters of the last seconds.
         seconds_per_item, owed = None, 0
@@ -168,6 +170,8 @@ class NodeReader:
             lateness=None if runner.gauge is None else runner.gauge.figures(),
             edited=edited_nodes(run.lifecycle).get(node.name, ""),
             hangs_after=hangs_after,
+            full_slots=run.core.recent.full_slots(runner) if self._is_live else None,
+            still_seconds=still_seconds,
         )
 
     def _state(self, runner: NodeRunner) -> NodeState:

@@ -34,6 +34,7 @@ from streamweave_lab.status.document import (
     Status,
 )
 from streamweave_lab.status.ending import how_ended
+from streamweave_lab.status.full_slots import longest_of
 from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.lateness.figures import merged_figures
 from streamweave_lab.status.losses import LOSS_WARNINGS
@@ -256,6 +257,7 @@ def _combine_node(
         measured = list(parts)
     item_seconds = [each.seconds_each for each in measured if each.seconds_each is not None]
     splits = combined_splits(each.splits for each in parts)
+    holding = [each for each in parts if splits and each.splits and each.splits.holder == splits.holder]
     return NodeStatus(
         name=node.name,
         kind=node.kind,
@@ -289,6 +291,8 @@ def _combine_node(
         backlog_seconds=longest_wait(splits.lags) if splits else None,
         server=_combine_servers(parts),
         delivery=delivery,
+        full_slots=longest_of(each.full_slots for each in parts),
+        still_seconds=_max_known(each.still_seconds for each in holding),
         **counts,
     )
 

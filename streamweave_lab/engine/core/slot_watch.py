@@ -1,0 +1,180 @@
+"""SlotWatch: follow for how long the slots of one node have been full, and how its calls went meanwhile.
+
+A slot is room for one concurrent call. `Recent` tells the watch about twice a second how full they are. A *stretch* is
+a time in which they are full without a break. It is measured in *legs*, which grow from 2 to 15 seconds, and the end of
+each leg renews the `FullSlots` that the Status shows. A runner drives one node, and a channel is the queue of an edge.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from streamweave_lab.errors import user_failure
+from streamweave_lab.status.full_slots import Calls, FullSlots
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.core.interfaces import Turns
+    from streamweave_lab.engine.core.runners.node import NodeRunner
+
+_FULL = 0.9
+"""Slots are full if this share of them is in use, as for the bottleneck."""
+_SHORTEST_LEG_SECONDS = 2.0
+_LONGEST_LEG_SECONDS = 15.0
+_ROUNDS = 3
+_FEWEST_CALLS = 6
+"""A leg goes on until each slot has had `_ROUNDS` calls, and the node this many."""
+_REMEMBER_SECONDS = 600.0
+"""For so long after a change of the concurrency, a new stretch is compared with the calls before that change."""
+_PROBE_SECONDS = 0.037
+"""After this time a timer measures how far the event loop is behind. It is odd, so that it keeps step with no call."""
+
+
+class _Counts(NamedTuple):
+    """The totals of the node, and of the sources before it, at one moment."""
+
+    at: float
+    """The time on a clock that stands still during pauses."""
+    worked: float
+    calls: int
+    failed: int
+    waited: float
+    """Seconds in which senders have waited for the node."""
+    read: int
+    """Items of the sources that know their backlog."""
+    backlog: int | None
+
+
+class SlotWatch:
+    """Watches one node that has slots."""
+
+    def __init__(self, core: Turns, runner: NodeRunner) -> None:
+        self._core = core
+        self._runner = runner
+        self._sources = _sources_before(core, runner)
+        self.figures: FullSlots | None = None
+        """None unless a stretch has completed a leg. Replaced as a whole, because any thread may read it."""
+        self._slots = runner.slot_count
+        self._tuned = self._count()
+        """The totals when the node got its present number of slots."""
+        self._before_tuning: Calls | None = None
+        self._stretch: _Counts | None = None
+        """The totals at the beginning of the stretch; None while the slots have room."""
+        self._leg = self._tuned
+        self._last_full_at = 0.0
+        self._longest_burst = 0.0
+        self._loop_delays: list[float] = []
+
+    def note(self, load: float, occupied: float) -> None:
+        """Note the share of its slots that the node has lately used, and that of the time in which it was not idle."""
+        if self._runner.slot_count != self._slots:
+            self._begin_anew()
+        elif load < _FULL or self._runner.finished:
+            self._end_stretch(has_caught_up=occupied < _FULL or not any(channel.queued for channel in self._runner.ins))
+        elif self._stretch is None:
+            self._begin_stretch()
+        else:
+            self._continue_stretch(self._stretch)
+
+    def _begin_anew(self) -> None:
+        """Keep how the calls went until the concurrency was changed, and forget the rest."""
+        counts = self._count()
+        has_failures = counts.failed > self._leg.failed  # these may have begun after the last leg
+        if self.figures is not None and not has_failures:
+            self._before_tuning = self.figures.lately
+        else:
+            self._before_tuning = self._calls_between(self._tuned, counts)
+        self._slots = self._runner.slot_count
+        self._tuned = self._leg = counts
+        self._stretch = self.figures = None
+        self._longest_burst = 0.0
+
+    def _begin_stretch(self) -> None:
+        self._stretch = self._leg = self._count()
+        self._last_full_at = self._stretch.at
+        self._loop_delays.clear()
+        if self._stretch.at - self._tuned.at > _REMEMBER_SECONDS:
+            self._before_tuning = None
+
+    def _end_stretch(self, *, has_caught_up: bool) -> None:
+        if self._stretch is not None and has_caught_up:
+            self._longest_burst = max(self._longest_burst, self._last_full_at - self._stretch.at)
+        self._stretch = self.figures = None
+
+    def _continue_stretch(self, began: _Counts) -> None:
+        self._last_full_at = self._core.held_clock.now()
+        self._probe_loop()
+        leg = self._leg
+        leg_seconds = min(max(_SHORTEST_LEG_SECONDS, (leg.at - began.at) / 2), _LONGEST_LEG_SECONDS)
+        has_calls = self._runner.done - leg.calls >= max(_FEWEST_CALLS, _ROUNDS * self._slots)
+        if has_calls and self._last_full_at - leg.at >= leg_seconds:
+            self._leg = self._count()
+            self.figures = self._figures_of(began, leg, self._leg)
+            self._loop_delays.clear()
+
+    def _figures_of(self, began: _Counts, first: _Counts, last: _Counts) -> FullSlots | None:
+        """Return the figures of the stretch since `began`, whose newest leg is from `first` to `last`."""
+        if (lately := self._calls_between(first, last)) is None:
+            return None
+        seconds, read = last.at - first.at, last.read - first.read
+        backlog_seconds = demand = None
+        peak_demand = self.figures.peak_demand if self.figures else None
+        if first.backlog is not None and last.backlog is not None and read > 0:
+            backlog_seconds = last.backlog / read * seconds
+            demand = 1 + (last.backlog - first.backlog) / read
+            peak_demand = max(demand, peak_demand or 0.0)
+        return FullSlots(
+            seconds=last.at - began.at,
+            calls=last.calls - began.calls,
+            lately=lately,
+            waited=min(1.0, (last.waited - first.waited) / seconds),
+            loop_delay=sum(self._loop_delays) / max(1, len(self._loop_delays)),
+            backlog_seconds=backlog_seconds,
+            demand=demand,
+            peak_demand=peak_demand,
+            longest_burst=self._longest_burst,
+            before_tuning=self._before_tuning,
+        )
+
+    def _calls_between(self, first: _Counts, last: _Counts) -> Calls | None:
+        seconds, calls = last.at - first.at, last.calls - first.calls
+        if seconds <= 0 or calls <= 0:
+            return None
+        load = min(1.0, (last.worked - first.worked) / seconds)
+        return Calls(self._slots, calls / seconds, load, failed=min(1.0, (last.failed - first.failed) / calls))
+
+    def _count(self) -> _Counts:
+        runner, now = self._runner, self._core.clock.now()
+        backlogs = [(source, _backlog_of(source)) for source in self._sources]
+        known = [(sum(source.items_out.values()), backlog) for source, backlog in backlogs if backlog is not None]
+        return _Counts(
+            at=self._core.held_clock.now(),
+            worked=runner.seconds_run(now),
+            calls=runner.done,
+            failed=runner.errors,
+            waited=sum(channel.seconds_blocked(now) for channel in runner.ins),
+            read=sum(read for read, _ in known),
+            backlog=sum(backlog for _, backlog in known) if known else None,
+        )
+
+    def _probe_loop(self) -> None:
+        """Measure how late a timer comes. Calls that block the loop keep their slots too, and more would not help."""
+        due = self._core.clock.now() + _PROBE_SECONDS
+        delays, clock = self._loop_delays, self._core.clock  # the timer must not keep an ended run alive
+        self._core.host.call_at(due, lambda: delays.append(max(0.0, clock.now() - due)))
+
+
+def _sources_before(core: Any, runner: NodeRunner) -> list[NodeRunner]:
+    """Return the runners of the sources whose items reach a node. `core.runners` is in topological order."""
+    reached = {runner.index}
+    for each in reversed(core.runners):
+        if each.index in reached:
+            reached.update(channel.sender for channel in each.ins)
+    return [source for source in core.sources if source.index in reached]
+
+
+def _backlog_of(source: Any) -> int | None:
+    try:
+        backlog = source.node.backlog
+    except user_failure():  # the Status warns of a property that raises
+        return None
+    return backlog if type(backlog) is int else None

@@ -1,0 +1,97 @@
+"""The methods `advice` and `try_advice`, which every kind of run inherits from `Advising`.
+
+They need only the run's `status` and `tune`. What is offered, and how its effect is judged, is in `status/advice/`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.actor import acting, actor
+from streamweave_lab.durations import Duration, as_seconds
+from streamweave_lab.engine.verb_decorators import awaiting
+from streamweave_lab.errors import ConfigError, IllegalMoveError
+from streamweave_lab.showing import show
+
+if TYPE_CHECKING:
+    from streamweave_lab.status.advice import Advice, Effect
+    from streamweave_lab.status.document import Status
+
+_SECONDS_BETWEEN_LOOKS = 0.5
+
+
+class Advising:
+    """The changes that a run suggests for itself: in this process, on workers, or in another process."""
+
+    if TYPE_CHECKING:
+
+        def status(self) -> Status:
+            """Return the run as it is now."""
+
+    def advice(self) -> tuple[Advice, ...]:
+        """Return the changes that should cure what the run suffers from now, each with its price. Nothing changes.
+
+        - More `concurrency` for a node whose slots have all been in use for some seconds, unless that was a burst.
+        - The `lag` that `lateness()` advises, while more than a few items come late.
+        - `idle_after` for a source or split that has long been silent, while others wait for its event time.
+
+        A healthy run has none, and neither has one that is not running.
+        """
+        from streamweave_lab.status.advice import advice_in
+
+        return advice_in(self.status())
+
+    @awaiting
+    async def try_advice(self, advice: Advice, timeout: Duration = 300.0) -> Effect:
+        """Make the change of an `Advice`, measure what it brings, and return the figure before and after.
+
+            effect = await run.try_advice(run.advice()[0])
+
+        The change is an ordinary `tune`, whose reason in `history` is the diagnosis, unless `sw.acting` gives one.
+        It stays whatever the verdict is, and `rollback()` undoes it. Measuring takes about five seconds for quick
+        calls. After a greater lag it takes that lag and a window of event time. If too little was seen after `timeout`
+        seconds, or when the run ends, the verdict is "unknown".
+
+        Raises: TypeError for anything but one Advice; ValueError if the run has its values, or greater ones, already;
+        ConfigError if the change is refused; IllegalMoveError if the run has ended.
+        """
+        from streamweave_lab.status.advice import Trial
+
+        seconds = as_seconds("try_advice", "timeout", timeout)
+        before = self.status()
+        _check(advice, before)
+        trial = Trial(advice, before)
+        await _tune(self, advice)
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + seconds
+        while not trial.observe(self.status()).is_final:
+            if loop.time() >= deadline:
+                return trial.give_up(f"the timeout of {seconds:g} s was over")
+            await asyncio.sleep(_SECONDS_BETWEEN_LOOKS)
+        return trial.effect
+
+
+def _check(advice: Advice, status: Status) -> None:
+    """Raise the errors of `try_advice` that can be known before the change."""
+    from streamweave_lab.status.advice import Advice
+
+    if not isinstance(advice, Advice):
+        raise TypeError(
+            f"try_advice needs one of the offers of run.advice(), as in run.advice()[0], not {show(advice)}"
+        )
+    if status.state in ("stopped", "failed"):
+        raise IllegalMoveError(status.graph, "tune", status.state)
+    for node, arguments in advice.tuning.items():
+        for argument, value in arguments.items():
+            present = status.tunable.get(node, {}).get(argument)
+            if present is not None and present >= value:
+                raise ValueError(f"{node} has {argument}={present} already; run.advice() has the present offers")
+
+
+async def _tune(run: Any, advice: Advice) -> None:
+    asking = actor()
+    with acting(asking.who, asking.why or advice.diagnosis, asking.request_id):
+        report = await run.tune(advice.tuning)
+    if not report.applied:
+        raise ConfigError("try_advice", report.refused)

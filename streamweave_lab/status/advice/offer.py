@@ -1,0 +1,91 @@
+"""Advice: one change that `run.tune` could make, with its reason, its price, and the lines that would keep it."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass
+from typing import Literal
+
+from streamweave_lab.showing import printable
+from streamweave_lab.status.document import Status
+from streamweave_lab.status.lateness.answer import number_text
+
+Cause = Literal["slots", "late", "silent"]
+Tuning = dict[str, dict[str, float]]
+
+
+@dataclass(frozen=True, repr=False)
+class Advice:
+    """A change that should cure a diagnosis. `await run.try_advice(advice)` makes it, and measures its effect."""
+
+    cause: Cause
+    """All slots of a node are in use, items come late, or a silent source or split holds event time back."""
+    node: str
+    """The node of the diagnosis. For late items it is the window or join, while the change is to its sources."""
+    diagnosis: str
+    tuning: Tuning
+    """The new arguments by node, as `run.tune` takes them. Durations are in seconds."""
+    label: str
+    """The change in a few words, such as "Raise concurrency to 16"."""
+    price: str
+    """What it costs, such as "four times as many calls at once"."""
+    code: str
+    """What to write in the program to keep the change, a line for each node."""
+    file: str
+    """The lines that keep it in a configuration file."""
+    key: str
+    """Names the diagnosis, such as "slots:tax". It stays the same if the advised value changes."""
+
+    def __hash__(self) -> int:
+        return hash((self.key, self.file))
+
+    @property
+    def call(self) -> str:
+        """The call that makes the change, such as `run.tune("tax", concurrency=16)`."""
+        if len(self.tuning) > 1:
+            return f"run.tune({json.dumps(self.tuning, ensure_ascii=False)})"
+        ((node, arguments),) = self.tuning.items()
+        return f"run.tune({_quoted(node)}, {_keywords(arguments)})"
+
+    def __str__(self) -> str:
+        return printable(f"{self.diagnosis}\n  change  await {self.call}\n  price   {self.price}")
+
+    __repr__ = __str__
+
+
+def offer(status: Status, cause: Cause, node: str, *, diagnosis: str, tuning: Tuning, label: str, price: str) -> Advice:
+    """Return an Advice, with the lines for the program and for the file."""
+    tuning = {name: {key: _plain(value) for key, value in each.items()} for name, each in tuning.items()}
+    code = [f"{status.node(name).kind}({_quoted(name)}, ..., {_keywords(each)})" for name, each in tuning.items()]
+    tables = [_table(_section(status), name, each) for name, each in tuning.items()]
+    return Advice(cause, node, diagnosis, tuning, label, price, "\n".join(code), "\n\n".join(tables), f"{cause}:{node}")
+
+
+def _plain(value: float) -> float:
+    return int(value) if value == int(value) else value
+
+
+def _quoted(name: str) -> str:
+    """Return a name as a string of Python, which is also one of TOML."""
+    return json.dumps(name, ensure_ascii=False)
+
+
+def _keywords(arguments: dict[str, float]) -> str:
+    return ", ".join(f"{name}={number_text(value)}" for name, value in arguments.items())
+
+
+def _table(section: str, node: str, arguments: dict[str, float]) -> str:
+    key = node if re.fullmatch(r"[A-Za-z0-9_-]+", node) else _quoted(node)
+    return "\n".join([f"[{section}.{key}]", *(f"{name} = {number_text(value)}" for name, value in arguments.items())])
+
+
+def _section(status: Status) -> str:
+    """Return the name of the tables for tuning: "tune", or "tune_" if the configuration has a field of that name."""
+    names = set(status.config.sources) if status.config else set()
+    section = "tune"
+    while True:
+        tuned = {f"{section}.{node}.{argument}" for node, each in status.tunable.items() for argument in each}
+        if all(name.partition(".")[0] != section for name in names - tuned):
+            return section
+        section += "_"

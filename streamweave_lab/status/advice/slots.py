@@ -1,0 +1,266 @@
+"""Offer more `concurrency` to a node whose slots are all in use, and measure what that has brought.
+
+A slot is room for one concurrent call. Full slots alone are no trouble: a burst fills them too, and then passes. So
+the offer waits until the node is overloaded, by the steady figures in `NodeStatus.full_slots`. It is withheld where
+more calls cannot help. A source's backlog is the items that wait outside the graph.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from math import sqrt
+
+from streamweave_lab.showing import how_many
+from streamweave_lab.status.advice.effect import Finding, items_taken
+from streamweave_lab.status.advice.offer import Advice, offer
+from streamweave_lab.status.diagnosis.causes import trouble_of
+from streamweave_lab.status.document import NodeStatus, Status
+from streamweave_lab.status.full_slots import FullSlots
+
+_FACTORS = {2: "twice", 4: "four times", 8: "eight times", 16: "16 times"}
+_USUAL_FACTOR = 4
+_HEADROOM = 1.5
+"""The new slots are to manage so many times the items that arrive, so that the backlog shrinks."""
+_MOST_SLOTS = 2048
+"""No more are offered. Beyond this, sockets and the event loop are the usual limits."""
+
+_FULL = 0.9
+_NO_ROOM = 0.95
+_MOSTLY = 0.75
+"""Shares of slots, or of time."""
+_FAILING = 0.05
+"""If this share of the calls fails, the server may be overloaded already."""
+_GAIN = 1.2
+"""A change has helped if so many times as many items come through."""
+_SLOWER = 1.4
+"""If more calls at once made each take so many times as long, the limit is on the other side."""
+
+_BACKLOG_SECONDS = 4.0
+_UNKNOWN_SECONDS = 8.0
+"""For how long the slots must have been full: with a backlog that shows an overload, and without."""
+_UNKNOWN_CALLS = 150
+_PATIENCE_SECONDS = 60.0
+"""Without a backlog it also takes `_UNKNOWN_CALLS` calls, or this long. Random arrivals fill the slots for fewer."""
+_CATCH_UP_SECONDS = 30.0
+"""Work that will be done within this time was a burst."""
+
+
+def slot_offers(status: Status) -> Iterator[Advice]:
+    """Yield an offer for each node that more concurrency should speed up."""
+    for node in status.nodes:
+        concurrency, full = status.tunable.get(node.name, {}).get("concurrency"), node.full_slots
+        if full is None or concurrency != full.lately.slots:  # just after a change the figures are the old ones
+            continue
+        if _is_overloaded(status, node, full) and _more_calls_can_help(status, node, full):
+            yield from _offer(status, node, full)
+
+
+def _is_overloaded(status: Status, node: NodeStatus, full: FullSlots) -> bool:
+    """Return whether the node gets more items than it manages, and not just for a moment."""
+    if (node.load or 0.0) < _MOSTLY or full.lately.load < _FULL or full.waited < _MOSTLY:
+        return False
+    if _is_read_flat_out(status, node):
+        return True
+    if full.seconds < min(2 * full.longest_burst, 2 * _PATIENCE_SECONDS) or _catches_up_soon(full):
+        return False
+    if _has_large_backlog(full):
+        return full.seconds >= _BACKLOG_SECONDS
+    has_lasted = full.seconds >= _UNKNOWN_SECONDS and full.calls >= _UNKNOWN_CALLS
+    return full.lately.load >= _NO_ROOM and (has_lasted or full.seconds >= _PATIENCE_SECONDS)
+
+
+def _is_read_flat_out(status: Status, node: NodeStatus) -> bool:
+    """Return whether a source before the node has all its items ready, as a table has, and keeps no pace."""
+    return any(
+        source.expected is not None and not {"speed", "every"} & status.tunable.get(source.name, {}).keys()
+        for source in _sources_before(status, node)
+    )
+
+
+def _sources_before(status: Status, node: NodeStatus) -> list[NodeStatus]:
+    """Return the running sources whose items reach a node."""
+    senders: dict[str, list[str]] = {}
+    for edge in status.edges:
+        senders.setdefault(edge.target.rpartition(".")[0], []).append(edge.source.rpartition(".")[0])
+    reached = {node.name}
+    for each in reversed(status.nodes):  # they are in topological order
+        if each.name in reached:
+            reached.update(senders.get(each.name, ()))
+    return [each for each in status.nodes if each.name in reached and each.role == "source" and each.state != "ended"]
+
+
+def _catches_up_soon(full: FullSlots) -> bool:
+    if full.backlog_seconds is None or full.demand is None:
+        return False
+    return full.backlog_seconds < (1 - full.demand) * _CATCH_UP_SECONDS
+
+
+def _has_large_backlog(full: FullSlots) -> bool:
+    """Return whether seconds of work wait outside, and more calls than random arrivals would pile up."""
+    if full.backlog_seconds is None or full.backlog_seconds < 2:
+        return False
+    return full.backlog_seconds * full.lately.rate >= 5 * sqrt(min(full.calls, 400))
+
+
+def _more_calls_can_help(status: Status, node: NodeStatus, full: FullSlots) -> bool:
+    if trouble_of(node) is not None or full.lately.failed >= _FAILING:
+        return False
+    return not _is_loop_the_limit(status, full) and not _has_been_tried(full)
+
+
+def _is_loop_the_limit(status: Status, full: FullSlots) -> bool:
+    """Return whether the calls mostly wait for the event loop: other nodes keep it busy, or they block it."""
+    if status.bottleneck_node is not None and status.node(status.bottleneck_node).slots is None:
+        return True
+    return full.loop_delay >= max(0.003, full.lately.seconds_each / 4)
+
+
+def _has_been_tried(full: FullSlots) -> bool:
+    """Return whether the last change of the concurrency has shown that more does not help."""
+    now, before = full.lately, full.before_tuning
+    if before is None:
+        return False
+    if before.slots < now.slots:
+        return now.seconds_each >= _SLOWER * before.seconds_each
+    # It was lowered, as by an undo.
+    return before.failed >= _FAILING or before.slots / before.seconds_each < _GAIN * now.rate
+
+
+def _offer(status: Status, node: NodeStatus, full: FullSlots) -> Iterator[Advice]:
+    present = full.lately.slots
+    factor = max((each for each in _FACTORS if each <= _factor(full) and each * present <= _MOST_SLOTS), default=None)
+    if factor is None:
+        return
+    slots, new = node.slots or present, factor * present
+    price = f"{_FACTORS[factor]} as many calls at once"
+    if (shards := slots // present) > 1:
+        price += f": up to {new * shards:,} on {shards} shards"
+    elif present == 1:
+        price = f"{new} calls at once, no longer one after the other"
+    in_use = "its only slot is in use" if slots == 1 else f"its {slots:,} slots are in use"
+    yield offer(
+        status,
+        "slots",
+        node.name,
+        diagnosis=f"{node.name} is the bottleneck: {in_use}",
+        tuning={node.name: {"concurrency": new}},
+        label=f"Raise concurrency to {new:,}",
+        price=price,
+    )
+
+
+def _factor(full: FullSlots) -> int:
+    """Return by how much to multiply the slots: by what arrives if the backlog shows that, else by four."""
+    if full.peak_demand is None or full.peak_demand < 1.1:  # a full buffer hides how much would arrive
+        return _USUAL_FACTOR
+    return next((each for each in _FACTORS if each >= _HEADROOM * full.peak_demand), max(_FACTORS))
+
+
+class Throughput:
+    """Measures how many items a second come through a node after it has got more slots."""
+
+    figure = "items a second"
+
+    def __init__(self, advice: Advice, before: Status) -> None:
+        self._name = advice.node
+        node = before.node(self._name)
+        self._failed_before = node.full_slots.lately.failed if node.full_slots else 0.0
+        self._call_seconds = _call_seconds(node)
+        self.before = _rate_of(node)
+        self._was_falling_behind = bool(node.full_slots and (node.full_slots.demand or 0.0) > 1)
+        self._changed: Status | None = None
+        """The first Status with the change, or after a pause."""
+        self._first: Status | None = None
+        """The first Status after the queues have filled again."""
+        self._last: Status | None = None
+
+    def text_of(self, value: float) -> str:
+        """Return a rate in about three digits."""
+        return f"{value:,.0f}" if value >= 20 else f"{value:.2g}"
+
+    def interrupt(self) -> None:
+        """Begin again."""
+        self._changed = self._first = self._last = None
+
+    def observe(self, status: Status) -> Finding:
+        """Wait for a few rounds of calls, and then count for some more."""
+        self._changed = self._changed or status
+        if self._first is None:
+            if status.uptime - self._changed.uptime >= max(1.5, 2 * self._call_seconds):
+                self._first = status
+            return Finding("measuring", f"the new slots of {self._name} are filling")
+        self._last = status
+        seconds, calls = self._span(self._first, status)
+        has_rounds = seconds >= max(3.0, 4 * self._call_seconds) and calls >= max(20, 3 * self._slots_used(status))
+        if has_rounds or seconds >= max(60.0, 30 * self._call_seconds):
+            return self._judge(self._first, status)
+        return Finding("measuring", f"counting the items that come through {self._name}")
+
+    def conclude(self, status: Status) -> Finding | None:
+        """Blame the change if the node has failed the run. Else judge by what was counted while it was running."""
+        if status.node(self._name).state == "failed":
+            return Finding("worse", f"{self._name} has failed since it makes more calls at once, and so has the run")
+        if self._first is None or self._last is None:
+            return None
+        seconds, calls = self._span(self._first, self._last)
+        is_enough = seconds >= max(1.0, 2 * self._call_seconds) and calls >= max(20, 2 * self._slots_used(self._last))
+        return self._judge(self._first, self._last) if is_enough else None
+
+    def _slots_used(self, status: Status) -> float:
+        node = status.node(self._name)
+        return (node.slots or 1) * (node.load or 0.0)
+
+    def _span(self, first: Status, last: Status) -> tuple[float, int]:
+        """Return the seconds and the calls between two Statuses."""
+        return last.uptime - first.uptime, items_taken(last.node(self._name)) - items_taken(first.node(self._name))
+
+    def _judge(self, first: Status, last: Status) -> Finding:
+        name, node = self._name, last.node(self._name)
+        seconds, calls = self._span(first, last)
+        failed = node.errors - first.node(name).errors
+        after = max(0, calls - failed) / seconds
+        if self.before is None:
+            return Finding(
+                "unknown", f"{name} finishes {self.text_of(after)} items a second, and was idle before", after
+            )
+        figures = f"{name} finishes {self.text_of(after)} items a second, and did {self.text_of(self.before)} before"
+        if failed >= 3 and failed >= calls * (_FAILING + 2 * self._failed_before):
+            share = f"{failed:,} of {how_many(max(calls, failed), 'call')}"
+            return Finding("worse", f"{share} have failed, so the other side may not take so many; {figures}", after)
+        if (trouble := trouble_of(node)) is not None:
+            return Finding("did not help", f"{figures}; it {trouble.text}", after)
+        gain = after / self.before
+        other = None if last.bottleneck_node == name else last.bottleneck_node
+        has_room = (node.load or 0.0) < _FULL
+        if has_room and other is None and not self._calls_are_slower(node, gain):
+            return Finding("cured", f"{figures}; it keeps up now", after)
+        if gain < _GAIN:
+            why = f"{other} is just as slow" if other else "each call takes longer, so the limit is not in its slots"
+            return Finding("worse" if gain < 1 / _GAIN else "did not help", f"{figures}; {why}", after)
+        if self._was_falling_behind and _backlog(last, node) < _backlog(first, node):
+            return Finding("cured", f"{figures}; the backlog shrinks now", after)
+        if other is not None:
+            return Finding("moved", f"{figures}; now {other} is the bottleneck", after)
+        return Finding("better", f"{figures}; its slots are still all in use", after)
+
+    def _calls_are_slower(self, node: NodeStatus, gain: float) -> bool:
+        return gain < _GAIN and _call_seconds(node) >= 2 * self._call_seconds
+
+
+def _call_seconds(node: NodeStatus) -> float:
+    """Return about how long a call of a node takes."""
+    if node.full_slots is not None:
+        return node.full_slots.lately.seconds_each
+    return (node.seconds_each or 0.0) * (node.slots or 1)
+
+
+def _rate_of(node: NodeStatus) -> float | None:
+    """Return how many items a second a node has lately finished without an error; None if it was idle."""
+    full = node.full_slots
+    if full is not None and full.lately.slots == node.slots:  # on several shards it has the calls of only one
+        return full.lately.rate * (1 - full.lately.failed) or None
+    return node.load / node.seconds_each if node.load and node.seconds_each else None
+
+
+def _backlog(status: Status, node: NodeStatus) -> int:
+    return sum(source.backlog or 0 for source in _sources_before(status, node))
