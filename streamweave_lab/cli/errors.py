@@ -43,6 +43,8 @@ CLI_OPTIONS = {
     r"pass config= to start": "start it with --config FILE",
     r"load it with \w+\.load\(path\) to reload it": "start it with --config FILE to reload it",
     r"start it with a configuration from Config\.load\(path\)": "start it with --config FILE",
+    r"name that, as in Settings\.load\(path\)": "say --config-class NAME",
+    r"call start\(resume=True\)": "restart it with the same --checkpoint",
     r" with graph=": " with --graph NAME",
     r"started with record=False": "started with --record off",
     r"with verify=": "with --ca FILE",

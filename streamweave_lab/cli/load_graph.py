@@ -4,7 +4,7 @@ The name may be that of a Graph, or of a function that returns one and may take 
 three steps:
 
     target = load("plant.py:graph")        # imports the user's code
-    config_class = target.config_class()   # the class with which to read the settings, or None
+    config_class = target.config_class()   # the class with which to read the settings
     graph = target.graph(config)
 
 Whatever goes wrong, also in the user's code, becomes a LoadError with a one-line message and, if possible, a hint.
@@ -28,13 +28,12 @@ from typing import Any
 
 from streamweave_lab.cli.errors import LoadError, suggest
 from streamweave_lab.cli.find_config_class import (
-    annotated_class,
-    class_of_module,
-    class_of_nodes,
+    class_of_graph,
     classes_in,
     required_class,
 )
 from streamweave_lab.cli.service.early_signals import EndedBySignal
+from streamweave_lab.config.asked_class import annotated_class
 from streamweave_lab.config.model import Config
 from streamweave_lab.connector_base.checks import skipping_file_checks
 from streamweave_lab.errors import StreamweaveError
@@ -106,12 +105,12 @@ class Target:
         """Whether it is a function that takes the configuration."""
         return not isinstance(self.value, Graph) and _config_parameter(self.value) is not None
 
-    def config_class(self, named: str | None = None, *, file: Path | None = None) -> type[Config] | None:
-        """Return the Config class with which to read the settings, or None if the graph needs none.
+    def config_class(self, named: str | None = None, *, file: Path | None = None) -> type[Config]:
+        """Return the Config class with which to read the settings.
 
         That is the class called `named`, or else the one that the function or the graph's nodes ask for. Failing that,
         the module's only Config class is taken. It needs a `file` to read or defaults for all its settings, unless the
-        function takes the configuration.
+        function takes the configuration. The last resort is the class that the graph builds itself.
 
         Raises: LoadError if there are several, or none called `named`.
         """
@@ -120,7 +119,7 @@ class Target:
         parameter = None if isinstance(self.value, Graph) else _config_parameter(self.value)
         if parameter is not None:
             return annotated_class(self.value, parameter.name) or required_class(self.module, str(self.spec))
-        return class_of_nodes(self.graph()) or class_of_module(self.module, file)
+        return class_of_graph(self.graph(), self.module, file)
 
 
 def load(text: str, config_class: str | None = None) -> Target:

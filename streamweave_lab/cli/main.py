@@ -109,6 +109,7 @@ COMMANDS = {
     "pause": Entry(f"{PACKAGE}.remote:pause", "Pause a run."),
     "resume": Entry(f"{PACKAGE}.remote:resume", "Resume a paused run."),
     "reload": Entry(f"{PACKAGE}.remote:reload", "Reload the configuration of a run."),
+    "tune": Entry(f"{PACKAGE}.tune:tune", "Change a concurrency, a lag or a pace while a graph runs."),
     "checkpoint": Entry(f"{PACKAGE}.remote:checkpoint", "Save a checkpoint of a run now."),
     "savepoint": Entry(f"{PACKAGE}.remote:savepoint", "Save the state of a run under a name, to go back to."),
     "checkpoints": Entry(
@@ -116,7 +117,7 @@ COMMANDS = {
     ),
     "report": Entry(f"{PACKAGE}.report:report", "Say how the runs in a store ended, and write their report."),
     "cluster": Entry(f"{PACKAGE}.cluster:cluster", "Look at a graph on several workers while none of them answers."),
-    "config": Entry(f"{PACKAGE}.config:config", "Show, compare and roll back configurations."),
+    "config": Entry(f"{PACKAGE}.config:config", "Show, set, compare and roll back configurations."),
     "runbook": Entry(f"{PACKAGE}.runbook:runbook", "List the runbooks, or open the one for an alert."),
     "deploy": Entry(f"{PACKAGE}.deploy:deploy", "Write files for Kubernetes, systemd or Prometheus."),
 }

@@ -9,7 +9,7 @@ Imports inside functions keep the start of a command, and its `--help`, quick.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -77,6 +77,16 @@ def _to_seconds(value: Any, param: click.Parameter | None, ctx: click.Context | 
         return str(parse_duration(value))
     except ValueError as error:
         raise click.BadParameter(f"{value!r} is not a duration; {error}", ctx, param) from None
+
+
+def assignment(word: str, example: str, given: Container[str]) -> tuple[str, str]:
+    """Split NAME=VALUE. Raises: UsageError for any other word, and for a name that was `given` already."""
+    name, equals_sign, text = word.partition("=")
+    if not name or not equals_sign:
+        raise click.UsageError(f"{word!r:.80} is not a name with a value; write it as in {example}, without spaces")
+    if name in given:
+        raise click.UsageError(f"{name!r:.80} is given twice; give one value")
+    return name, text
 
 
 def graph_argument(command: F) -> F:
@@ -224,6 +234,7 @@ __all__ = [
     "SPEC",
     "F",
     "address_option",
+    "assignment",
     "chosen_on_term",
     "config_options",
     "get_json",

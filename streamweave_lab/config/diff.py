@@ -17,9 +17,9 @@ from streamweave_lab.config.aliases import fields_of
 from streamweave_lab.config.fields import Leaf, is_live
 from streamweave_lab.config.layers import where_from
 from streamweave_lab.config.messages import short
-from streamweave_lab.config.model import Config, overridden_in, removed_settings
+from streamweave_lab.config.model import Config, NoSettings, overridden_in, removed_settings
 from streamweave_lab.config.secrets import MASK, mask_secrets, same_value
-from streamweave_lab.config.tuning import AS_IN_THE_CODE, tuned_values
+from streamweave_lab.config.tuning import AS_IN_THE_CODE, is_tuning, tuned_values
 from streamweave_lab.errors import ConfigError
 
 
@@ -70,7 +70,8 @@ def plan(old: BaseModel, new: BaseModel) -> Plan:
         removed = removed_settings(old, new)
         override_notes = overridden_in(new)  # a sentence for each value that has no effect
     removal_notes = tuple(
-        f"{name} is no longer set {where_from(source)}, so its default is used" for name, source in removed.items()
+        f"{name} is no longer set {where_from(source)}, so {_fallback(new, name)} is used"
+        for name, source in removed.items()
     )
     refused = tuple(_refusal(change, removed) for change in changes if not change.live)
     return Plan(changes, refused, (*removal_notes, *override_notes))
@@ -88,9 +89,8 @@ def plan_change(make: Callable[[Config], Config], present: Config) -> tuple[Conf
         return present, Plan(refused=error.problems)
     if not isinstance(new, type(present)):
         new_class, old_class = type(new).__name__, type(present).__name__
-        return present, Plan(
-            refused=(f"the run was started with a {old_class}, not a {new_class}; start it again to change this",)
-        )
+        had = "without settings, not with" if isinstance(present, NoSettings) else f"with a {old_class}, not"
+        return present, Plan(refused=(f"the run was started {had} a {new_class}; start it again to change this",))
     planned = plan(present, new)
     if planned.refused:
         return present, planned
@@ -127,6 +127,10 @@ def _differences(old: BaseModel, new: BaseModel, prefix: str, in_live_section: b
             yield from _differences(before, after, f"{prefix}{name}.", can_change)
         elif not same_value(before, after):
             yield _masked_change(Leaf(prefix + name, info, can_change), before, after)
+
+
+def _fallback(config: BaseModel, name: str) -> str:
+    return "the value in the code" if is_tuning(type(config), name) else "its default"
 
 
 def _tuning_differences(old: BaseModel, new: BaseModel) -> Iterator[Change]:

@@ -11,6 +11,7 @@ compares flat dicts. `flatten` and `unflatten` convert between the two shapes. T
 from __future__ import annotations
 
 import re
+from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -20,7 +21,7 @@ from pydantic import BaseModel, SecretBytes, SecretStr
 from pydantic.fields import FieldInfo
 
 from streamweave_lab.config.aliases import alternatives, by_name, fields_of, spellings
-from streamweave_lab.config.tuning import is_tuning, tuned_values
+from streamweave_lab.config.tuning import is_argument, is_tuning, tuned_values
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.typehints import annotations_of, as_written
 
@@ -147,9 +148,11 @@ def values_of(config: BaseModel) -> dict[str, Any]:
 def _flatten_table(name: str, table: Mapping[str, Any]) -> dict[str, Any]:
     """Return the values of nested dicts, for which there is no model, by dotted names that begin with `name`."""
     flat: dict[str, Any] = {}
-    todo = [(name, table)]
+    todo = deque([(name, table)])
     while todo:
-        prefix, inner = todo.pop(0)
+        prefix, inner = todo.popleft()
+        if not inner and prefix.count(".") > 1 and is_argument(prefix):
+            flat[prefix] = inner  # a wrong value, which must be refused and not overlooked
         for key, value in inner.items():
             if isinstance(value, Mapping):
                 todo.append((f"{prefix}.{key}", value))

@@ -198,7 +198,7 @@ def restore_version(present: Config, version: Version, old_config: Config | None
     layers = Layers(model)  # validates the values, with the same messages as for a file
     layers.add(Layer(values, places), f"in version {number}")
     built: Config = layers.build(f"version {number}")
-    built._origin = _restored_origin(present, version, values, layers.merged.places)
+    built._origin = _restored_origin(present, _set_at_run_time(version, old_config), values, layers.merged.places)
     old_values_with_secrets = old_values if old_config is not None else None
     return built, tuple(_notes_on_secrets(present_values, old_values_with_secrets, secret_fields, number))
 
@@ -213,10 +213,11 @@ def changed_secrets(old: Config, new: Config) -> list[str]:
 def _values_from_journal(model: type[Config], version: Version) -> dict[str, Any]:
     """Return the values of a version of an earlier process by dotted name: without secrets, and migrated."""
     secret_fields = {leaf.name for leaf in leaves(model) if leaf.holds_secret}
-    values = {name: value for name, value in flatten(model, version.values).items() if name not in secret_fields}
+    written = dict(version.values)
+    tuning = take_table(model, written)
+    values = {name: value for name, value in flatten(model, written).items() if name not in secret_fields}
     # Give the values the shape of a configuration file, which is what `migrate` takes.
     content = {**unflatten(values), "schema_version": version.schema_version}
-    tuning = take_table(model, content)
     try:
         migrated = migrate(content, model, model.schema_version, model.migrations, Path("the history"))
     except ConfigError as error:
@@ -233,16 +234,22 @@ def _is_inside_set_section(name: str, values: dict[str, Any]) -> bool:
     return False
 
 
-def _restored_origin(present: Config, version: Version, values: dict[str, Any], places: dict[str, str]) -> Origin:
+def _set_at_run_time(version: Version, old_config: Config | None) -> set[str]:
+    """Return the names of the values that overrode file and environment in a version."""
+    names = {name for name, source in version.sources.items() if source == "runtime"}
+    if old_config is not None and old_config._origin is not None:
+        names.update(old_config._origin.runtime)  # after a rollback, their source is the version that was restored
+    return names
+
+
+def _restored_origin(present: Config, run_time: set[str], values: dict[str, Any], places: dict[str, str]) -> Origin:
     """Return the record of where a restored configuration comes from, which a later reload uses.
 
     The record names the same file and environment as `present`. It also has the values that were set at run time, which
-    override both: those of `version`, and for secrets those of `present`.
+    override both: those named in `run_time`, and for secrets those of `present`.
     """
     present_origin = present._origin or Origin()
-    runtime_changes = {
-        name: values[name] for name, source in version.sources.items() if source == "runtime" and name in values
-    }
+    runtime_changes = {name: value for name, value in values.items() if name in run_time}
     secret_fields = {leaf.name for leaf in leaves(type(present)) if leaf.holds_secret}
     runtime_changes |= {name: value for name, value in present_origin.runtime.items() if name in secret_fields}
     return Origin(present_origin.path, present_origin.environ, runtime_changes, places, present_origin.files)

@@ -11,7 +11,7 @@ Problems are collected as sentences, so that one ConfigError names all of them. 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
@@ -42,10 +42,19 @@ from streamweave_lab.config.sources import (
     in_environment,
     in_file,
     parse_file,
+    split_environment,
     tuning_in_environment,
     variable_of,
 )
-from streamweave_lab.config.tuning import checked_value, is_tuning, node_and_argument, set_tuned_values, take_table
+from streamweave_lab.config.tuning import (
+    checked_value,
+    is_argument,
+    is_tuning,
+    node_and_argument,
+    section_of,
+    set_tuned_values,
+    take_table,
+)
 from streamweave_lab.errors import ConfigError, user_failure
 from streamweave_lab.showing import show_error
 
@@ -77,12 +86,12 @@ class Origin:
 
 
 def read_config(
-    model: type[M], origin: Origin, schema_version: int, migrations: Mapping[int, Migration]
+    model: type[M], origin: Origin, schema_version: int, migrations: Mapping[int, Migration], nodes: Collection[str]
 ) -> tuple[M, Origin]:
     """Read all sources that `origin` names, and validate them together.
 
     Return the configuration, and a copy of `origin` with what the reading has found. `migrations` convert a file of an
-    older version to `schema_version`.
+    older version to `schema_version`. `nodes` are the names that the environment may tune, if they are known.
 
     Raises: ConfigError with every problem that was found.
     """
@@ -98,8 +107,9 @@ def read_config(
         file_layer = in_file(flatten(model, content), layers.leaves, layers.aliases, origin.path)
         layers.add(file_layer, f"in {origin.path.name}")
     environ = os.environ if origin.environ is None else origin.environ
-    layers.add(in_environment(environ, layers.leaves, layers.aliases), "in the environment")
-    layers.add(tuning_in_environment(environ, model), "in the environment")
+    for_tuning, for_fields = split_environment(environ, model)
+    layers.add(in_environment(for_fields, layers.leaves, layers.aliases), "in the environment")
+    layers.add(tuning_in_environment(for_tuning, model, nodes), "in the environment")
     title = str(origin.path) if origin.path else "environment"  # names the source in a ConfigError
     # Keep what file and environment alone give, to report the values that changes at run time override.
     without_runtime = _try_to_build(layers, title) if origin.runtime else None
@@ -120,6 +130,8 @@ def where_from(place: str) -> str:
     kind, _, which = place.partition(" ")
     if kind in ("file", "environment"):
         return f"in {which}"
+    if kind == "version":
+        return f"in {place}"
     return "given at run time" if kind == "runtime" else f"from the {place}"
 
 
@@ -146,11 +158,19 @@ class Layers:
                 twice = f"{printable(name)}: is another name of {self.aliases[name]}, which is set as well, {where}"
                 merged.problems.append(f"{twice}; use only one of them")
                 continue
-            if name not in self.leaves and name not in self._sections and not is_tuning(self.model, name):
-                merged.problems.append(unknown_key(name, list(self.leaves), where))
+            if name in self.leaves or name in self._sections:
+                self._drop_values_replaced_by(name)
+            elif not is_tuning(self.model, name):
+                merged.problems.append(self._unknown_name_problem(name, where))
                 continue
-            self._drop_values_replaced_by(name)
             merged.put(name, value, layer.places[name])
+
+    def _unknown_name_problem(self, name: str, where: str) -> str:
+        problem = unknown_key(name, list(self.leaves), where)
+        if not is_argument(name):
+            return problem
+        argument = name.rpartition(".")[2]
+        return f"{problem}; the {argument} of a node is called {section_of(self.model)}.NODE.{argument}"
 
     def _drop_values_replaced_by(self, name: str) -> None:
         """Drop what conflicts with setting `name`: the fields inside it, and a None for a section around it."""

@@ -13,7 +13,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from math import isfinite
 from pathlib import Path
 from typing import Any, ClassVar, Self
@@ -27,15 +27,15 @@ from streamweave_lab.config.fields import (
     leaves,
     live_fields,
     refuse_shadows,
-    unflatten,
     values_of,
     without_effect,
 )
 from streamweave_lab.config.layers import Layers, Origin, read_config
+from streamweave_lab.config.messages import printable
 from streamweave_lab.config.migrations import Migration
 from streamweave_lab.config.secrets import mask_secrets
-from streamweave_lab.config.sources import Layer
-from streamweave_lab.config.tuning import tuned_values
+from streamweave_lab.config.sources import Layer, parse_file
+from streamweave_lab.config.tuning import is_tuning, node_and_argument, set_tuned_values, tuned_values, tuning_table
 from streamweave_lab.errors import ConfigError, user_failure
 from streamweave_lab.showing import show
 
@@ -181,7 +181,7 @@ class Config(BaseModel):
     def public(self) -> dict[str, Any]:
         """Return all values, ready for JSON, with "**********" instead of each secret."""
         shown: dict[str, Any] = to_jsonable_python(mask_secrets(self), fallback=_as_text)
-        return shown | unflatten(tuned_values(self))
+        return shown | tuning_table(self)
 
     def fingerprint(self) -> str:
         """Return the sha256 of the values without secrets, in hexadecimal. Equal settings have equal fingerprints."""
@@ -196,19 +196,48 @@ class Config(BaseModel):
         return isinstance(other, Config) and has_same_fields(self, other) and tuned_values(self) == tuned_values(other)
 
     def __repr_args__(self) -> Iterable[tuple[str | None, Any]]:
-        return (*super().__repr_args__(), *unflatten(tuned_values(self)).items())
+        return (*super().__repr_args__(), *tuning_table(self).items())
 
     __hash__ = BaseModel.__hash__  # defining __eq__ would otherwise set it to None
 
     @classmethod
-    def _read(cls, origin: Origin) -> Self:
-        built, full_origin = read_config(cls, origin, cls.schema_version, cls.migrations)
+    def _read(cls, origin: Origin, nodes: Collection[str] = ()) -> Self:
+        built, full_origin = read_config(cls, origin, cls.schema_version, cls.migrations, nodes)
         built._origin = full_origin
         return built
 
 
 class NoSettings(Config):
     """The configuration of a graph that has no settings. It carries only tuning, and no node's `configure` gets it."""
+
+    @classmethod
+    def _read(cls, origin: Origin, nodes: Collection[str] = ()) -> Self:
+        """Read as any class does, but first refuse a file that has settings: it must be meant for another class."""
+        content = parse_file(origin.path) if origin.path else {}
+        settings = [name for name in content if name != "schema_version" and not is_tuning(cls, name)]
+        if origin.path and settings:
+            problem = (
+                f"{printable(', '.join(settings))}: the graph has no settings, so {origin.path.name} can have only "
+                f"tables such as [tune.NODE]; if it is for a Config class, name that, as in Settings.load(path)"
+            )
+            raise ConfigError(str(origin.path), (problem,))
+        return super()._read(origin, nodes)
+
+
+def respelt(config: Config, nodes: Collection[str]) -> Config:
+    """Return `config` with the names of `nodes` in the tuning that it has from the environment.
+
+    The name of a variable has neither lower case, dots nor dashes, and `load` does not know the graph.
+    """
+    origin = config._origin
+    unknown = [name for name in tuned_values(config) if node_and_argument(name)[0] not in nodes]
+    if origin is None or not any(origin.places.get(name, "").startswith("environment ") for name in unknown):
+        return config
+    read_again = config._read(origin, nodes)
+    copy = config.model_copy()
+    copy._origin = read_again._origin
+    set_tuned_values(copy, tuned_values(read_again))
+    return copy
 
 
 def has_same_fields(one: Config, other: Config) -> bool:
@@ -242,12 +271,13 @@ def removed_settings(old: Config, new: Config) -> dict[str, str]:
     old_places = {
         name: place for name, place in old.provenance().items() if place not in ("default", "code", "runtime")
     }
+    new_places = dict.fromkeys(tuned_values(old), "default") | new_places  # an argument that is not tuned has no place
     return {name: place for name, place in old_places.items() if new_places.get(name) == "default"}
 
 
 def live_fields_of(config: Config) -> tuple[str, ...]:
     """Return the dotted names of the fields whose change has an effect while a graph runs."""
-    return live_fields(type(config), _environ(config._origin))
+    return (*live_fields(type(config), _environ(config._origin)), *tuned_values(config))
 
 
 def _as_text(value: object) -> str:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from difflib import get_close_matches
 from pathlib import Path
@@ -24,7 +24,7 @@ from streamweave_lab.config.fields import Leaf, leaves
 from streamweave_lab.config.hints import syntax_hint
 from streamweave_lab.config.messages import ExternalProblem, nearest, printable, short
 from streamweave_lab.config.text import clean_environ, decode_text, read_secret, read_text, reason_of, strip_secret
-from streamweave_lab.config.tuning import section_of
+from streamweave_lab.config.tuning import node_and_argument, section_of
 from streamweave_lab.errors import ConfigError
 
 PREFIX = "STREAMWEAVE_"
@@ -179,15 +179,24 @@ def in_environment(environ: Mapping[str, str], leaf_by_name: dict[str, Leaf], al
     return layer
 
 
-def tuning_in_environment(environ: Mapping[str, str], model: type[BaseModel]) -> Layer:
-    """Return the arguments of nodes in variables such as STREAMWEAVE_TUNE__TAX__CONCURRENCY, in lower case."""
+def split_environment(environ: Mapping[str, str], model: type[BaseModel]) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the variables that tune nodes, such as STREAMWEAVE_TUNE__TAX__CONCURRENCY, and all others."""
+    start = f"{variable_of(section_of(model))}__"
+    for_tuning = {variable: text for variable, text in clean_environ(environ).items() if variable.startswith(start)}
+    return for_tuning, {variable: text for variable, text in environ.items() if variable not in for_tuning}
+
+
+def tuning_in_environment(variables: Mapping[str, str], model: type[BaseModel], nodes: Collection[str]) -> Layer:
+    """Return the arguments in variables that tune nodes. A node that is not among `nodes` is named in lower case."""
     layer = Layer()
     section = section_of(model)
-    start = f"{variable_of(section)}__"
-    for variable, text in clean_environ(environ).items():
-        if variable.startswith(start):
-            name = variable.removeprefix(start).lower().replace("__", ".")
-            layer.put(f"{section}.{name}", text, f"environment {variable}")
+    node_by_variable = {variable_of(f"{section}.{node}"): node for node in nodes}
+    for variable, text in variables.items():
+        name = section + "." + variable.removeprefix(f"{variable_of(section)}__").lower().replace("__", ".")
+        start, _, argument = variable.rpartition("__")
+        if start in node_by_variable and node_and_argument(name)[0] not in nodes:
+            name = f"{section}.{node_by_variable[start]}.{argument.lower()}"
+        layer.put(name, text, f"environment {variable}")
     return layer
 
 

@@ -102,6 +102,16 @@ def tuning_of(config: BaseModel | None) -> dict[str, Arguments]:
     return by_node
 
 
+def tuning_table(config: BaseModel) -> dict[str, dict[str, Arguments]]:
+    """Return the tuning as a file has it, such as `{"tune": {"tax": {"concurrency": 16}}}`; `{}` if there is none."""
+    return {section_of(type(config)): tuning_of(config)} if tuned_values(config) else {}
+
+
+def is_argument(name: str) -> bool:
+    """Return whether a dotted name ends in an argument that some kind of node can change, as "tax.lag" does."""
+    return name.rpartition(".")[2] in _CHECKS
+
+
 def take_table(model: type[BaseModel], content: dict[str, Any]) -> dict[str, Any]:
     """Remove the tuning from the content of a file, and return it. A user's migration must not get or lose it."""
     section = section_of(model)
@@ -110,13 +120,13 @@ def take_table(model: type[BaseModel], content: dict[str, Any]) -> dict[str, Any
     return {section: content.pop(section)} if is_table_of_nodes else {}
 
 
-def checked_value(argument: str, value: Any) -> Any:
+def checked_value(argument: str, value: Any) -> float | None:
     """Return the value of an argument as a plain number or None. Raises: ValueError, whose message is the rule.
 
-    The value of an unknown argument is returned as it is: the run refuses that, and names those that the node has.
+    An unknown argument gets None, because its value may be anything. The run refuses it, and names those that it has.
     """
     check = _CHECKS.get(argument)
-    return value if check is None else check(_from_text(value))
+    return None if check is None else check(_from_text(value))
 
 
 def _from_text(value: Any) -> Any:
@@ -156,9 +166,8 @@ def _speed(value: Any) -> float:
 def _seconds(value: Any) -> float:
     try:
         return _plain(as_seconds("", "", value))
-    except ValueError as error:
-        remedy = str(error).rpartition("; ")[2]
-        raise ValueError(f"must be a duration ({remedy})") from None
+    except ValueError:
+        raise ValueError('must be a number of seconds, or a duration such as "500ms", "5min" or "2 days"') from None
 
 
 def _seconds_from_zero(value: Any) -> float:

@@ -18,7 +18,7 @@ from os import PathLike
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from streamweave_lab.config.diff import Plan, plan
+from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.tuning import arguments_by_node
@@ -27,11 +27,11 @@ from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.engine.ended_run import EndedRun, without_frames
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.read_losses import has_no_viewer, warn_of_losses
-from streamweave_lab.engine.reconfigure.changes import Changes, ConfigRequest, RunParts, request_change, request_tuning
-from streamweave_lab.engine.reconfigure.fitting import plan_for_graph
+from streamweave_lab.engine.reconfigure.changes import Changes, RunParts
+from streamweave_lab.engine.reconfigure.requests import request_change, request_reload, request_tuning
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.engine.verb_decorators import awaiting, on_own_loop
-from streamweave_lab.errors import ConfigError, IllegalMoveError, RunFailedError
+from streamweave_lab.errors import IllegalMoveError, RunFailedError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.recording.past import Past, recent_past_in
 from streamweave_lab.status.document import EventStatus, Status
@@ -266,8 +266,7 @@ class BaseRun(AnyRun, Run):
         `rollback` can restore any of them. Secrets are never written. A damaged journal is repaired, and the event
         config.journal_mended says how.
 
-        Raises: StateError if the file is not a journal, belongs to another graph, or cannot be written; ConfigError if
-        the run was started without a configuration.
+        Raises: StateError if the file is not a journal, belongs to another graph, or cannot be written.
         """
         from streamweave_lab.launch.services import keep_history
 
@@ -291,11 +290,7 @@ class BaseRun(AnyRun, Run):
 
     def plan_reload(self) -> Plan:
         """Return what `reload` would change now, and change nothing. Raises: ConfigError."""
-        present = self._require_config()
-        new = present.reread()
-        planned = plan_for_graph(self.graph, new, plan(present, new))
-        # This adds a note on each change that would not reach the nodes.
-        return self.changes.with_notes_on_unused_fields(planned)
+        return self.changes.plan_reload()
 
     @on_own_loop
     async def plan(self) -> Plan:
@@ -360,7 +355,7 @@ class BaseRun(AnyRun, Run):
         """
         verify = seconds_if_duration("reload", "verify", verify)
         await self._until_started()
-        return await self.changes.carry_out(ConfigRequest(lambda present: present.reread(), is_reload=True), verify)
+        return await self.changes.carry_out(request_reload(), verify)
 
     @on_own_loop
     async def rollback(self, version: int | None = None, *, verify: Duration = 0.0) -> Reloaded:
@@ -458,8 +453,3 @@ class BaseRun(AnyRun, Run):
 
     def _read_past(self) -> Past:
         return recent_past_in(None if self._recording is None else self._recording.past())
-
-    def _require_config(self) -> Config:
-        if self.config is None:
-            raise ConfigError(f"run {self.name!r}", ("it was started without a configuration; pass config= to start",))
-        return self.config

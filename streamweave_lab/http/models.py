@@ -108,7 +108,7 @@ class TuneBody(ReloadBody):
 
     nodes: dict[str, Annotated[dict[str, Any], Field(min_length=1, max_length=20)]] = Field(
         min_length=1,
-        max_length=1000,
+        max_length=200,
         description='New values by node and argument: `{"tax": {"concurrency": 16}, "rows": {"lag": "70s"}}`. '
         "`tunable` in GET /status lists those that can change.",
     )

@@ -58,6 +58,7 @@ class WeaveMagics(Magics):
             %weave checkpoint [name]              save the state of the whole graph, and continue
             %weave savepoint [name] LABEL         save it as the savepoint LABEL, to go back to with resume=
             %weave reload [name]                  read the configuration again and apply it
+            %weave tune [name] NODE lag=70s       change arguments of a node, such as its concurrency or lag
             %weave stop   [name]                  end now; items in flight are dropped and counted
 
         You can leave out the name if there is only one run. A run in another process, to which `sw.attach` has
@@ -87,6 +88,8 @@ def _carry_out(command: Command) -> Asked | Explained | Table:
     options: dict[str, Any] = {} if command.timeout is None else {"timeout": command.timeout}
     if command.savepoint is not None:
         options["name"] = check_name(command.savepoint)
+    if command.tuning is not None:
+        options["node"] = command.tuning
     warning = drain_warning(run.status(), options.get("timeout", USUAL_TIMEOUT)) if command.verb == "drain" else None
     with acting("magic"):  # the run's events say who has asked
         future = run.ask(command.verb, **options)  # type: ignore[arg-type]  # `parse` has checked the verb
@@ -132,7 +135,7 @@ def _reason_to_refuse(verb: str, run: LocalRun | AttachedRun) -> str | None:
 
 # --- Parse and complete a line ---
 
-VERBS = ("runs", "status", "explain", "drain", "suspend", "checkpoint", "savepoint", "reload", "stop")
+VERBS = ("runs", "status", "explain", "drain", "suspend", "checkpoint", "savepoint", "reload", "tune", "stop")
 
 _VERBS_WITH_TIMEOUT = ("drain", "suspend")
 """The verbs that take --timeout."""
@@ -152,6 +155,8 @@ class Command:
     name: str | None = None
     timeout: float | None = None
     savepoint: str | None = None
+    tuning: dict[str, dict[str, str]] | None = None
+    """For `tune`: the texts of the new values, by node and argument."""
 
 
 def parse(line: str) -> Command:
@@ -167,11 +172,23 @@ def parse(line: str) -> Command:
     if verb == "savepoint" and not names:
         raise NotUnderstoodError("%weave savepoint needs a name for the savepoint, as in %weave savepoint before-1.5")
     savepoint = names.pop() if verb == "savepoint" else None
+    names, tuning = _split_off_tuning(names) if verb == "tune" else (names, None)
     max_names = 0 if verb == "runs" else 1
     if len(names) > max_names:
         takes = "the name of one run" if max_names else "no name"
         raise NotUnderstoodError(f"%weave {verb} takes {takes}, not {' '.join(names)!r}")
-    return Command(verb, names[0] if names else None, timeout, savepoint)
+    return Command(verb, names[0] if names else None, timeout, savepoint, tuning)
+
+
+def _split_off_tuning(words: list[str]) -> tuple[list[str], dict[str, dict[str, str]]]:
+    """Split the words after `tune` into the name of a run, if there is one, and the node with its new values."""
+    names = [word for word in words if "=" not in word]
+    values = dict(word.split("=", 1) for word in words[len(names) :] if "=" in word)
+    if not names or not values or len(names) + len(values) != len(words):
+        raise NotUnderstoodError(
+            "%weave tune needs a node, and then each new value once, as in %weave tune tax concurrency=16"
+        )
+    return names[:-1], {names[-1]: values}
 
 
 def _names_and_timeout(verb: str, words: list[str]) -> tuple[list[str], float | None]:

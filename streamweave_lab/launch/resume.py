@@ -55,11 +55,13 @@ def rehearse(
 ) -> Rehearsal:
     """Check whether `graph` can resume from a state, without changing anything. `sw.rehearse` describes the arguments.
 
-    Raises: StateError if there is no such state, or it is damaged.
+    Raises: StateError if there is no such state, or it is damaged; ConfigError if `config` does not fit the graph.
     """
     from streamweave_lab.cluster.resuming.finding import find_existing
+    from streamweave_lab.engine.reconfigure.fitting import config_for_start
     from streamweave_lab.engine.resuming.rehearsal import rehearse_in_place
 
+    config = config_for_start(graph, config)
     is_in_store = store is not None and isinstance(checkpoint, str | None)
     if not is_in_store and not isinstance(checkpoint, Checkpoint):
         hint = "; for the name of a savepoint, add store=" if isinstance(checkpoint, str) else ""

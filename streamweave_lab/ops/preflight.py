@@ -23,14 +23,16 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.messages import ExternalProblem, TransientProblem, all_transient
-from streamweave_lab.config.model import Config, overridden_in
+from streamweave_lab.config.model import Config, NoSettings, overridden_in
 from streamweave_lab.config.sources import only_in_files
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
+from streamweave_lab.engine.reconfigure.fitting import config_class_of, misfits, with_node_names
 from streamweave_lab.engine.starting.given_store import given_store
 from streamweave_lab.errors import ConfigError, NotRunningError, StateError, user_failure
+from streamweave_lab.graph.node import configure_node
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.find_store import StoreOrPlace
 from streamweave_lab.state.outages import impatiently, is_locked_or_away
@@ -67,7 +69,7 @@ class Validation:
     correct: tuple[str, ...] = ()
     """The problems of correctness: the configuration cannot be parsed, or has unknown keys or invalid values."""
     topology: tuple[str, ...] = ()
-    """Graph and configuration do not fit: a node refuses the configuration, or needs another class."""
+    """Graph and configuration do not fit: a node refuses it, needs another class, or cannot be tuned so."""
     environment: tuple[str, ...] = ()
     """Files, folders, secrets or ports are missing, or cannot be read, written or taken."""
     notes: tuple[str, ...] = ()
@@ -127,10 +129,10 @@ def validate(
     """Return everything that would keep `graph` from running, without starting or changing anything.
 
     `config` is a configuration, or its class, to be read from the file `path` and the environment (`environ`, by
-    default that of the process). Without it, the class is the one that the graph's nodes ask for. `store` is the store
-    of the run, and `listen` is the host and port that the run would be served at. `resume` says where the run would
-    begin: False at the beginning, True at the newest checkpoint, an int at that checkpoint, a str at that savepoint
-    (a checkpoint with a name).
+    default that of the process). Without it, the class is the one that the nodes ask for, or the graph's own. `store`
+    is the run's store, and `listen` is the host and port that the run would be served at. `resume` says where the run
+    would begin: False at the beginning, True at the newest checkpoint, an int at that checkpoint, a str at that
+    savepoint (a checkpoint with a name).
 
     A node of your own can define `check_outside()`, which returns a sentence for everything that the node would miss
     outside the graph. It must not open or change anything.
@@ -171,45 +173,23 @@ def validate(
     )
 
 
-def config_class(graph: Graph) -> type[Config] | None:
-    """Return the class of configuration that the nodes of `graph` ask for; None if none does.
-
-    Raises: ConfigError if they ask for several classes and none of these is derived from all others.
-    """
-    class_by_node: dict[str, type[Config]] = {}
-    for name, node in graph.nodes.items():
-        if config_type := getattr(node, "config_type", None):
-            class_by_node[name] = config_type
-    if not class_by_node:
-        return None
-    for candidate in class_by_node.values():
-        if all(issubclass(candidate, other) for other in class_by_node.values()):
-            return candidate
-    takers = ", ".join(f"{name} takes a {config_type.__name__}" for name, config_type in class_by_node.items())
-    raise ConfigError(f"graph {graph.name!r}", (f"its nodes need different classes of configuration: {takers}",))
-
-
 def _load_config(
     graph: Graph,
     config: Config | type[Config] | None,
     path: str | PathLike[str] | None,
     environ: Mapping[str, str] | None,
 ) -> Config | None:
-    """Return the given configuration, or else load it; None if the graph takes none. Raises: ConfigError."""
+    """Return the given configuration, or else load it; None without settings, tuning and file. Raises: ConfigError."""
     if isinstance(config, Config):
-        return config
-    config_type = config or config_class(graph)
-    if config_type is None and path is not None:
-        problem = f"no node of graph {graph.name!r} takes a configuration; give the class to read the file with"
-        raise ConfigError(str(path), (problem,))
-    if config_type is None:
-        return None
-    return config_type.load(path) if environ is None else config_type.load(path, environ=environ)
+        return with_node_names(graph, config)
+    loaded = (config or config_class_of(graph)).load(path, environ=os.environ if environ is None else environ)
+    is_empty = path is None and loaded == NoSettings()
+    return None if is_empty else with_node_names(graph, loaded)
 
 
 def _check_topology(graph: Graph, config: Config) -> tuple[list[str], list[str]]:
     """Offer the configuration to every node. Return the problems, and notes on what could not be checked."""
-    problems: list[str] = []
+    problems = list(misfits(graph, config))
     notes: list[str] = []
     for node in graph:
         node_problems, node_notes = _try_to_configure(node, config)
@@ -223,7 +203,7 @@ def _try_to_configure(original: Node, config: Config) -> tuple[Iterable[str], It
     node = copy.copy(original)
     node.clock = VirtualClock()
     try:
-        node.configure(config)
+        configure_node(node, config)
     except NotRunningError:
         return (), (f"{node.name}: configure() needs a run, so it was not checked",)
     except AttributeError as error:
@@ -393,4 +373,4 @@ def _reason(error: Exception) -> str:
     return getattr(error, "strerror", None) or str(error)
 
 
-__all__ = ["BAD_CONFIG", "OK", "Validation", "config_class", "validate"]
+__all__ = ["BAD_CONFIG", "OK", "Validation", "validate"]

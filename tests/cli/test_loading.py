@@ -153,7 +153,7 @@ def test_a_class_that_no_node_asks_for_is_taken_if_it_needs_no_file_or_there_is_
     (folder / "needs.py").write_text(dedent(code.format(default="")))
     free, needs = load("free:graph"), load("needs:graph")
     assert free.config_class() is free.module.Settings
-    assert needs.config_class() is None
+    assert needs.config_class() is needs.graph().config_class
     assert needs.config_class(file=Path("x.toml")) is needs.module.Settings
 
 

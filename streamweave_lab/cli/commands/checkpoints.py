@@ -194,14 +194,12 @@ def rehearse(
     POSITION is where each source would continue. For a savepoint, this also says what happens to the output since
     then. Exit codes: 0 it can resume, 70 it cannot.
     """
-    from streamweave_lab.cli.commands.run import config_class_of
     from streamweave_lab.cli.load_graph import load
     from streamweave_lab.launch.resume import rehearse as rehearsal
 
     # `target` is the user's graph, or a function that builds it.
     target = load(spec, config_class)
-    config_type = config_class_of(target, config_class, file)
-    config = config_type.load(file) if config_type else None
+    config = target.config_class(config_class, file=file).load(file)
     graph = target.graph(config)
     with _opened(path) as store:
         checkpoint, label = _to_rehearse(store, path, graph.name, number)

@@ -1,4 +1,4 @@
-"""The commands `streamweave-lab config`: show, diff, history and rollback.
+"""The commands `streamweave-lab config`: show, set, diff, history and rollback.
 
 Most work in two ways. Given a GRAPH or a FILE, they read files on this machine. Otherwise they ask the run at --url
 over HTTP. Settings have dotted names, such as "sink.path", and only "live" ones can change during a run. `Exit.DRAINED`
@@ -8,7 +8,9 @@ is 0, the code for success.
 from __future__ import annotations
 
 import asyncio
+import json
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +19,7 @@ import click
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import LazyGroup
 from streamweave_lab.cli.options import (
+    assignment,
     config_options,
     get_json,
     json_option,
@@ -31,13 +34,14 @@ from streamweave_lab.errors import ConfigError
 if TYPE_CHECKING:
     from streamweave_lab.config.diff import Plan
     from streamweave_lab.config.model import Config
+    from streamweave_lab.graph.graph import Graph
 
 _optional_graph = click.argument("spec", metavar="[GRAPH]", required=False)
 
 
 @click.group(cls=LazyGroup)
 def config() -> None:
-    """Show, compare and roll back configurations.
+    """Show, set, compare and roll back configurations.
 
     `show` and `diff` take a GRAPH (module:name, file.py:name or notebook.ipynb:name) with --config, or the --url of a
     run.
@@ -73,7 +77,7 @@ def show(
         from streamweave_lab.config.model import live_fields_of, overridden_in
         from streamweave_lab.config.sources import only_in_files
 
-        loaded = _load_config(spec, file, config_class)
+        _, loaded = _load(spec, file, config_class)
         values = settings(loaded.public())  # with secrets masked
         sources = loaded.provenance()  # where each value came from
         notes = [*only_in_files(type(loaded)), *overridden_in(loaded)]
@@ -89,9 +93,45 @@ def show(
         put_json(document)
         return
     rows = [(name, value, _source_of(name, sources), "live" if name in live else "") for name, value in values]
+    if not rows:
+        say("there are no settings, and nothing is tuned")
+        return
     put_table(("setting", "value", "from", ""), rows)
     for note in notes:
         say(f"note: {note}")
+
+
+@config.command("set")
+@click.argument("words", metavar="NAME=VALUE...", nargs=-1, required=True)
+@process_options
+@why_option
+@verify_option
+@json_option
+def set_values(
+    words: tuple[str, ...],
+    url: str | None,
+    token_file: Path | None,
+    ca: Path | None,
+    why: str,
+    verify: float | None,
+    as_json: bool,
+) -> None:
+    """Change live settings of a run, as in `config set least=0`. It applies all changes or none.
+
+    Lists and tables are JSON. No file is written, so the values last until the run ends. Exit codes: 0 applied, 78
+    refused.
+    """
+    from streamweave_lab.cli.commands.remote import reload_result, request
+
+    texts: dict[str, str] = {}
+    for word in words:
+        name, text = assignment(word, "least=0", given=texts)
+        texts[name] = text
+    run = remote_run(url, token_file, ca)
+    in_force = run.status().config
+    present = {name: json.loads(value) for name, value in settings(in_force.values if in_force else {})}
+    changes = {name: _value_of(name, text, present.get(name)) for name, text in texts.items()}
+    request(run, "configure", as_json, reload_result, changes=changes, why=why, verify=verify)
 
 
 @config.command()
@@ -126,11 +166,15 @@ def diff(
         plan: Plan = run.ask("plan").result()  # what a reload would change
     else:
         from streamweave_lab.config.diff import plan as compare
+        from streamweave_lab.engine.reconfigure.fitting import plan_for_graph, with_node_names
 
-        new = _load_config(spec, file, config_class)
+        graph, new = _load(spec, file, config_class)
         # Without a file and with an empty environment, `load` returns the defaults.
         old = type(new).load(against) if against else type(new).load(environ={})
-        plan = compare(old, new)
+        if graph is None:
+            plan = compare(old, new)
+        else:
+            plan = plan_for_graph(graph, new, compare(with_node_names(graph, old), new))
     if as_json:
         put_json({"changes": plan.changes, "refused": plan.refused, "notes": plan.notes})
     else:
@@ -155,7 +199,11 @@ def history(journal: Path | None, url: str | None, token_file: Path | None, ca: 
         put_json(versions)
         return
     if not versions:
-        say("no versions: the run has no configuration" if journal is None else "no versions yet")
+        say(
+            "no versions: the run has no configuration, and has not been tuned"
+            if journal is None
+            else "no versions yet"
+        )
         return
     rows = [
         (each["version"] or "-", when(each["at"]), each["outcome"].replace("_", " "), each["who"], _summary(each))
@@ -191,16 +239,40 @@ def rollback(
     )
 
 
-def _load_config(spec: str, file: Path | None, config_class: str | None) -> Config:
-    """Return the configuration that a run of the graph `spec` would get from `file` and the environment."""
+def _load(spec: str, file: Path | None, config_class: str | None) -> tuple[Graph | None, Config]:
+    """Return the graph `spec`, and the configuration that a run of it would get from `file` and the environment.
+
+    The graph is None if it is not needed to check tuning: a function that builds it may work only where it is deployed.
+    """
     from streamweave_lab.cli.load_graph import load
+    from streamweave_lab.config.tuning import tuned_values
+    from streamweave_lab.engine.reconfigure.fitting import misfits, with_node_names
 
     target = load(spec, config_class)
     # Without a `file`, this would overlook a class that has required settings. It never reads the file, so any will do.
-    config_type = target.config_class(config_class, file=file or Path())
-    if config_type is None:
-        raise ConfigError(spec, ("its nodes do not ask for a configuration; if it takes one, say --config-class NAME",))
-    return config_type.load(file)
+    loaded = target.config_class(config_class, file=file or Path()).load(file)
+    if target.takes_config and not tuned_values(loaded):
+        return None, loaded
+    graph = target.graph(loaded)
+    loaded = with_node_names(graph, loaded)
+    if problems := misfits(graph, loaded):
+        raise ConfigError(str(file or spec), problems)
+    return graph, loaded
+
+
+def _value_of(name: str, text: str, present: object) -> Any:
+    """Return what `text` means for a setting whose value is `present`. Raises: UsageError for a secret."""
+    from streamweave_lab.config.secrets import MASK
+
+    if present == MASK:
+        raise click.UsageError(
+            f"{name} is a secret, and other users can read a command line; change its file and reload"
+        )
+    if isinstance(present, str) or (present is None and not text.startswith(("[", "{", '"'))):
+        return None if present is None and text == "null" else text  # the run converts it if it must be a number
+    with suppress(ValueError, RecursionError):
+        return json.loads(text, parse_constant=str)  # JSON cannot carry NaN; as a text it gets the run's refusal
+    return text
 
 
 def _saved_versions(path: Path) -> list[dict[str, Any]]:

@@ -26,6 +26,8 @@ from streamweave_lab.cli.load_graph import load
 from streamweave_lab.cli.options import Seconds, WholeSeconds, chosen_on_term, on_term_option
 from streamweave_lab.cli.output import say
 from streamweave_lab.config.model import Config
+from streamweave_lab.engine.reconfigure.fitting import misfits
+from streamweave_lab.errors import ConfigError
 from streamweave_lab.ops.deploy.config_file import placeholder_secrets, read_config_file
 from streamweave_lab.ops.deploy.deployment import PORT, Deployment, deployment_of
 from streamweave_lab.ops.deploy.folder import other_files, write_files
@@ -311,9 +313,13 @@ def _load_deployment(target: str, options: Mapping[str, Any], *, pre_stop: int) 
     path = remaining.pop("settings")  # the option --config
     class_name = remaining.pop("config_class")
     loaded = load(target, class_name)
-    config_type = loaded.config_class(class_name)
+    config_type = loaded.config_class(class_name, file=path)
     config = None if path is None else read_config_file(path, config_type)
     graph = loaded.graph(_with_placeholders(config_type, path)) if loaded.takes_config else loaded.graph()
+    if path is not None and (
+        problems := misfits(graph, config_type.load(path, environ=placeholder_secrets(config_type)))
+    ):
+        raise ConfigError(str(path), problems)
     deployment = deployment_of(
         graph,
         target,

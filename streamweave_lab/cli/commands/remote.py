@@ -162,9 +162,9 @@ def savepoint(name: str, url: str | None, token_file: Path | None, ca: Path | No
 
 
 def request(run: RemoteRun, verb: Verb, as_json: bool, result: Result, **arguments: Any) -> None:
-    """Send a request, wait, print its result, and exit with the code for it. Empty `arguments` are not sent."""
+    """Send a request, wait, print its result, and exit with the code for it. `arguments` are its body, if not empty."""
     given = {name: value for name, value in arguments.items() if value not in ("", None)}
-    report = _wait_for(run, run.ask(verb, **given))
+    report = _wait_for(run, run._send_verb(verb, given))
     sentence, code = result(report)
     if as_json:
         put_json(report)
@@ -210,7 +210,7 @@ def _waiting_reason(status: Status, waited_seconds: float) -> tuple[str | None, 
 
 
 def reload_result(report: Reloaded) -> tuple[str, Exit]:
-    """Return the sentence and the exit code for a reload or a rollback."""
+    """Return the sentence and the exit code for any change of the configuration."""
     changes, reasons, notes = (_indented(lines) for lines in (report.changes, report.refused, report.notes))
     if report.rolled_back:
         sentence = f"rolled back after {report.verified:.1f} s; version {report.version} has the previous settings"

@@ -37,7 +37,6 @@ if TYPE_CHECKING:
 
     from streamweave_lab.cli.load_graph import Target
     from streamweave_lab.cli.service.serving import Serving
-    from streamweave_lab.config.model import Config
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.ops.logs.logs import Log
     from streamweave_lab.ops.preflight import Validation
@@ -45,19 +44,6 @@ if TYPE_CHECKING:
 
 
 # --- Loading and checking the graph ---
-
-
-def config_class_of(target: Target, named: str | None, file: Path | None) -> type[Config] | None:
-    """Return the Config class of a graph, if it has one. `named` is the value of --config-class.
-
-    Raises: LoadError; ConfigError if there is a `file` but no class to read it with.
-    """
-    config_class = target.config_class(named, file=file)
-    if config_class is None and file is not None:
-        raise ConfigError(
-            str(file), (f"nothing in {target.spec} says which Config class it is for; say --config-class NAME",)
-        )
-    return config_class
 
 
 def load_and_validate(
@@ -71,16 +57,16 @@ def load_and_validate(
     """Return the graph and what is wrong with it, its configuration and its surroundings.
 
     `target` is the user's graph, or a function that builds it. The returned graph is None if that function takes the
-    configuration, and the configuration is wrong. Raises: as `config_class_of`.
+    configuration, and the configuration is wrong. Raises: LoadError.
     """
     from streamweave_lab.ops.preflight import Validation, validate
 
-    config_type = config_class_of(target, config_class, file)
+    config_type = target.config_class(config_class, file=file)
     if not target.takes_config:
         graph = target.graph()
         return graph, validate(graph, config_type, file, store=store, resume=resume, listen=listen)
     try:
-        config = config_type.load(file) if config_type else None
+        config = config_type.load(file)
     except ConfigError as error:
         return None, Validation(correct=error.problems)  # the field `correct` lists the configuration's problems
     graph = target.graph(config)
@@ -229,4 +215,4 @@ def _console(log: Log | None) -> Console:
     return Console(stderr=True, quiet=logs_to_stderr)
 
 
-__all__ = ["config_class_of", "load_and_validate", "run"]
+__all__ = ["load_and_validate", "run"]

@@ -59,7 +59,7 @@ def validate(spec: str, file: Path | None, config_class: str | None, as_json: bo
         layers = ("correct", "topology", "environment", "notes", "unchecked")
         put_json({"ok": validation.ok, **{layer: list(getattr(validation, layer)) for layer in layers}})
     else:
-        say(str(validation))
+        say(as_cli_options(str(validation)))
     sys.exit(Exit(validation.exit_code))
 
 
@@ -158,7 +158,7 @@ def _problems_of_options(
     checks = (
         _token_problems(name or spec, options),
         _certificate_problems(options),
-        _history_problems(name, validation, options),
+        _history_problems(name, options),
         _log_problems(validation),
     )
     for check in checks:
@@ -198,7 +198,7 @@ def _certificate_problems(options: dict[str, Any]) -> Iterator[str]:
     yield from ()  # a generator like the other checks, although this one only raises
 
 
-def _history_problems(name: str | None, validation: Validation, options: dict[str, Any]) -> Iterator[str]:
+def _history_problems(name: str | None, options: dict[str, Any]) -> Iterator[str]:
     path: Path | None = options["history"]
     if path is None:
         return
@@ -207,8 +207,6 @@ def _history_problems(name: str | None, validation: Validation, options: dict[st
 
     # `made`: the folder may be missing, because `run` creates it.
     yield from (f"--history {path}: {problem}" for problem in writable(path, made=True))
-    if validation.ok and validation.config is None:
-        yield "--history: the run would have no configuration to save; give one with --config FILE"
     if path.is_file():
         Journal(path, graph=name).check()  # raises if a run could not continue the file
 

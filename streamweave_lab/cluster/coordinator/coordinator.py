@@ -265,7 +265,7 @@ class Coordinator:
         for event, message, level, node in beginning.warnings():
             self.events.add(event, message, level=level, node=node)
         await self._call_store(beginning.begin, self.plan, self.run_number, self.reloads.version)
-        if differs := await self._call_store(beginning.differs, self.config):
+        if differs := await self._call_store(beginning.differs, self.plan.graph, self.config):
             self.events.add("config.differs", differs, level="warning")
         if self.recording is not None:
             self.publish()

@@ -26,8 +26,9 @@ from streamweave_lab.cluster.resuming.trial import try_nodes
 from streamweave_lab.cluster.resuming.upgrade import check_nodes, prepare_upgrade, take_over_state
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
+from streamweave_lab.engine.resuming.changed_config import config_differs
 from streamweave_lab.engine.resuming.going_back import Effect, WayBack
-from streamweave_lab.engine.resuming.resume import ResumeChoice, config_differs
+from streamweave_lab.engine.resuming.resume import ResumeChoice
 from streamweave_lab.engine.starting.begin_sinks import fresh_start_warning
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.state.savepoint_returns import note_return
@@ -156,10 +157,10 @@ class Beginning:
         if way_back is not None and not way_back.is_noted:  # the store keeps a list of the returns to savepoints
             note_return(self.log.store, way_back.name, way_back.savepoint, SYSTEM_CLOCK.wall())
 
-    def differs(self, config: Config | None) -> str:
+    def differs(self, graph: Graph, config: Config | None) -> str:
         """Return how the configuration differs from that of the state; "" if it does not. Call this after `begin`."""
         last_commit = self.log.description()  # a checkpoint without the state of its nodes
-        return "" if last_commit is None else config_differs(last_commit, config)
+        return "" if last_commit is None else config_differs(last_commit, graph, config)
 
     def clean_up(self) -> None:
         """Remove the state that a start has staged before it failed."""

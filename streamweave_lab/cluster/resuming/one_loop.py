@@ -11,7 +11,8 @@ from dataclasses import replace
 from streamweave_lab.cluster.resuming.upgrade import prepare_upgrade, take_over_state
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.execution_parts import Resume
-from streamweave_lab.engine.resuming.resume import CheckpointOptions, config_differs, make_resume
+from streamweave_lab.engine.resuming.changed_config import config_differs
+from streamweave_lab.engine.resuming.resume import CheckpointOptions, make_resume
 from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.graph.graph import Graph
 
@@ -34,7 +35,7 @@ def resume_after_move(
     return replace(
         make_resume(upgrade.before, graph, snapshots, upgrade.description),
         # All shards have saved the configuration, so the checkpoint of the first will do.
-        differs=config_differs(upgrade.before.first, config),
+        differs=config_differs(upgrade.before.first, graph, config),
         way_back=upgrade.way_back,  # set if the run goes back to a savepoint
         effects=upgrade.effects,  # what happens to the output that was written after the state
     )

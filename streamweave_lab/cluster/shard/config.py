@@ -19,7 +19,7 @@ from streamweave_lab.config.history import Version, restore_version
 from streamweave_lab.config.model import Config, NoSettings
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.engine.reconfigure.changes import ConfigRequest
+from streamweave_lab.engine.reconfigure.requests import ConfigRequest
 
 ANSWER_SECONDS = 0.5
 """The longest time that a worker delays its answer to a heartbeat with a new configuration."""

@@ -1,7 +1,7 @@
 """Change the configuration of a live run, watch whether the run does worse, and roll the change back if so.
 
-The run's verbs that configure, tune, reload and roll back all end in `Changes`. Requests take turns, and each passes
-these steps on the run's event loop:
+The run's verbs that configure, tune, reload and roll back all end in `Changes`. Their requests take turns, and each
+passes these steps on the run's event loop:
 
 1. Make the new configuration from the present one, and refuse it as a whole if it is invalid or needs a restart.
 2. Write it to the history as "proposed", and have a `ConfigTarget` bring it to the nodes, here or on workers.
@@ -11,7 +11,7 @@ A request that arrives during step 3 ends the watching early, unless it only rep
 Each gets a `Reloaded` report. On workers, some may refuse a version that others have taken; the target lists that in
 `refusals()`, and the version is rolled back too.
 
-A run that was started without a configuration can be tuned too. Its history begins with that first change.
+A run that was started without a configuration can be tuned too. Its history is empty until the first request.
 
 An *epoch* is the number of the barrier (a mark between the items) from which a version holds in the whole graph.
 """
@@ -19,23 +19,23 @@ An *epoch* is the number of the barrier (a mark between the items) from which a 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from contextvars import copy_context
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any, NamedTuple, Protocol
 
 from streamweave_lab.actor import actor
 from streamweave_lab.clock import Clock, VirtualClock
-from streamweave_lab.config.diff import Change, Plan, plan_change
-from streamweave_lab.config.history import History, Outcome, Version, changed_secrets, restore_version
+from streamweave_lab.config.diff import Change, Plan, plan, plan_change
+from streamweave_lab.config.history import History, Outcome, Version, changed_secrets
 from streamweave_lab.config.model import Config, NoSettings, files_of, has_same_fields
 from streamweave_lab.config.secrets import Secrets
-from streamweave_lab.config.tuning import dotted, is_tuning, tuned_values
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.execution_parts import Reloads
 from streamweave_lab.engine.lifecycle import Lifecycle, State
-from streamweave_lab.engine.reconfigure.fitting import plan_for_graph
+from streamweave_lab.engine.reconfigure.fitting import plan_for_graph, with_node_names
+from streamweave_lab.engine.reconfigure.requests import ConfigRequest, request_rollback
 from streamweave_lab.engine.reconfigure.target import ConfigTarget, Proposal, Refused, why_not_now
 from streamweave_lab.engine.reconfigure.unused_fields import describe_ineffective_changes
 from streamweave_lab.engine.reconfigure.verify import Health, Verdict, baseline, regressions
@@ -46,6 +46,7 @@ from streamweave_lab.showing import show_error
 from streamweave_lab.status.document import EventStatus
 
 _POLL_SECONDS = 0.25
+_NO_CONFIGURATION = "it was started without a configuration; pass config= to start"
 
 
 class RunParts(Protocol):
@@ -59,70 +60,12 @@ class RunParts(Protocol):
     secrets: Secrets
 
 
-@dataclass(frozen=True)
-class ConfigRequest:
-    """A requested change. The new configuration is made from the present one when the request has its turn."""
-
-    make: Callable[[Config], Config]
-    restores: int | None = None
-    """The number of the earlier version whose values it brings back, if it does."""
-    notes: tuple[str, ...] = ()
-    undoes_harm: bool = False
-    """Whether it undoes a change that did harm."""
-    is_reload: bool = False
-    """Whether it reads the files again. A paused run postpones this: the sender of SIGHUP would not see a refusal."""
-    only_tunes: bool = False
-    """Whether it changes only arguments of nodes, which a run without a configuration can do too."""
-
-
 class _Before(NamedTuple):
     """The run before a change: how it usually did, and the version to which it returns if it does worse."""
 
     health: Health
     config: Config
     version: int
-
-
-def request_change(config: Config | Mapping[str, Any] | None, changes: Mapping[str, Any]) -> ConfigRequest:
-    """Request a new configuration, or changes of the present one by field or dotted name. `changes` take precedence."""
-
-    def changed(present: Config) -> Config:
-        base = _with_tuning_of(present, config) if isinstance(config, Config) else present
-        return base.changed(**values) if values else base
-
-    values = {**config, **changes} if isinstance(config, Mapping) else changes
-    only_tunes = bool(values) and all(is_tuning(NoSettings, str(name)) for name in values)
-    return ConfigRequest(changed, only_tunes=only_tunes and not isinstance(config, Config))
-
-
-def request_tuning(arguments_by_node: Mapping[str, Mapping[str, Any]]) -> ConfigRequest:
-    """Request other values for arguments of nodes."""
-    return ConfigRequest(lambda present: present.changed(**dotted(type(present), arguments_by_node)), only_tunes=True)
-
-
-def _with_tuning_of(present: Config, new: Config) -> Config:
-    """Return `new` with what was tuned during the run, so that a change of settings does not undo that in passing."""
-    if not tuned_values(present) or type(new) is not type(present):
-        return new
-    sources, tuned_anew = present.provenance(), tuned_values(new)
-    kept = {
-        name: value
-        for name, value in tuned_values(present).items()
-        if name not in tuned_anew and not sources[name].startswith(("file ", "environment "))
-    }
-    return new.changed(**kept) if kept else new
-
-
-def request_rollback(history: History, target: Version, present: Config) -> ConfigRequest:
-    """Request the values of an earlier version. Raises: ConfigError if they are not valid now."""
-    target_config = history.config_of(target)
-
-    def restored(config_at_turn: Config) -> Config:
-        config, _ = restore_version(config_at_turn, target, target_config)
-        return config
-
-    _, notes = restore_version(present, target, target_config)
-    return ConfigRequest(restored, restores=target.version, notes=notes)
 
 
 class Changes:
@@ -172,19 +115,20 @@ class Changes:
             self._repeat_at_resume(request, verify)
         return report
 
-    def with_notes_on_unused_fields(self, planned: Plan) -> Plan:
-        """Return a plan, which lists the changed fields, with a note on each that would not reach the nodes."""
-        if planned.refused:
-            return planned
-        fields = [change.field for change in planned.changes]
-        notes = describe_ineffective_changes(self._graph, self._present_config(), fields)
-        return replace(planned, notes=(*planned.notes, *notes))
+    def plan_reload(self) -> Plan:
+        """Return what a reload would change now, and change nothing. Raises: ConfigError."""
+        if self._has_only_tuning():
+            raise ConfigError(f"run {self._graph.name!r}", (_NO_CONFIGURATION,))
+        present = self._present_config()
+        new = with_node_names(self._graph, present.reread())
+        return self._with_notes_on_unused_fields(plan_for_graph(self._graph, new, plan(present, new)))
 
     async def go_back(self, number: int | None, verify: float) -> Reloaded:
         """Restore the values of version `number`, or of the version before the present one."""
         run = self._run
-        if reasons := tuple(self._reasons_against_now()):
+        if reasons := tuple(why_not_now(run.lifecycle.state)):
             return await self._refuse(reasons, is_wrong=False)
+        self.begin_history()
         try:
             if number is None:
                 number = self.history.before(run.reloads.version)
@@ -265,12 +209,25 @@ class Changes:
 
     def _plan(self, request: ConfigRequest, present: Config) -> tuple[Config, Plan]:
         """Return the configuration that a request leads to, and how it differs; `present` if it is refused."""
-        new, planned = plan_change(request.make, present)
+        new, planned = plan_change(lambda config: with_node_names(self._graph, request.make(config)), present)
         planned = plan_for_graph(self._graph, new, planned)
         return (present if planned.refused else new), planned
 
     def _present_config(self) -> Config:
         return NoSettings() if self._run.config is None else self._run.config
+
+    def _has_only_tuning(self) -> bool:
+        """Return whether the run has neither settings nor a file, however it has been tuned since its start."""
+        present = self._present_config()
+        return isinstance(present, NoSettings) and not files_of(present)
+
+    def _with_notes_on_unused_fields(self, planned: Plan) -> Plan:
+        """Return a plan, which lists the changed fields, with a note on each that would not reach the nodes."""
+        if planned.refused:
+            return planned
+        fields = [change.field for change in planned.changes]
+        notes = describe_ineffective_changes(self._graph, self._present_config(), fields)
+        return replace(planned, notes=(*planned.notes, *notes))
 
     def _waits_for_resume(self, request: ConfigRequest) -> bool:
         """Return whether a request is a reload of files that has to wait until a pause ends."""
@@ -339,7 +296,7 @@ class Changes:
         if has_same_fields(new, present) and not planned.changes and request.restores is None:
             return self._record_unchanged(new, planned.notes)
         if not request.undoes_harm:
-            planned = self.with_notes_on_unused_fields(planned)
+            planned = self._with_notes_on_unused_fields(planned)
         proposal = Proposal(new, run.reloads.version + 1, verify, request.undoes_harm)
         version = self._history_entry(
             "proposed",
@@ -463,13 +420,12 @@ class Changes:
 
     # --- Refusals and the history ---
 
-    def _reasons_against_now(self, request: ConfigRequest | None = None) -> Iterable[str]:
+    def _reasons_against_now(self, request: ConfigRequest) -> Iterable[str]:
         """Return why the run takes no change at this moment, whatever its values are."""
-        if request is not None and self._waits_for_resume(request):
+        if self._waits_for_resume(request):
             return ("the run is paused, and reads its configuration again when it is resumed",)
-        only_tunes = request is not None and request.only_tunes
-        if self._run.config is None and not only_tunes:
-            return ("it was started without a configuration; pass config= to start",)
+        if self._has_only_tuning() and not (request.only_tunes or request.undoes_harm):
+            return (_NO_CONFIGURATION,)
         return why_not_now(self._run.lifecycle.state)
 
     async def _refuse(
@@ -485,6 +441,7 @@ class Changes:
         `proposed` is the request's entry in the history, if it has one already.
         """
         run = self._run
+        self.begin_history()
         if is_wrong:
             run.reloads.rejected += 1
             run.reloads.last_successful = False

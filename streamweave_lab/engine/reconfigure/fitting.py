@@ -7,14 +7,15 @@ nodes that it sets, such as `concurrency`) names nodes that exist, and arguments
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from os import PathLike
 
+from streamweave_lab.config.asked_class import class_of_nodes
 from streamweave_lab.config.diff import Change, Plan
 from streamweave_lab.config.layers import where_from
 from streamweave_lab.config.messages import nearest, printable
-from streamweave_lab.config.model import Config
+from streamweave_lab.config.model import Config, respelt
 from streamweave_lab.config.tuning import (
     AS_IN_THE_CODE,
     Arguments,
@@ -23,11 +24,12 @@ from streamweave_lab.config.tuning import (
     tuned_values,
     tuning_of,
 )
-from streamweave_lab.engine.reconfigure.settings import class_of_nodes, setting_problems
+from streamweave_lab.engine.reconfigure.settings import setting_problems
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.graph import Graph
 
 _REMEDY = "to change anything else, edit the code and call start(resume=True), which keeps windows and results"
+_MOST_PROBLEMS = 10
 
 
 def config_for_start(graph: Graph, given: Config | str | PathLike[str] | None) -> Config | None:
@@ -36,9 +38,20 @@ def config_for_start(graph: Graph, given: Config | str | PathLike[str] | None) -
     Raises: ConfigError if the file is wrong, or the configuration does not fit the graph.
     """
     config = given if isinstance(given, Config) else _loaded(graph, given)
+    config = None if config is None else with_node_names(graph, config)
     if config is not None and (problems := misfits(graph, config)):
         raise ConfigError(f"graph {graph.name!r}", problems)
     return config
+
+
+def config_class_of(graph: Graph) -> type[Config]:
+    """Return the class that the nodes ask for, or else the graph's own. Raises: ConfigError if they disagree."""
+    return class_of_nodes(graph) or graph.config_class
+
+
+def with_node_names(graph: Graph, config: Config) -> Config:
+    """Return `config` with the nodes that the environment tunes spelt as in `graph`: TAX_API may mean "tax-api"."""
+    return respelt(config, (graph._whole or graph).nodes)
 
 
 def misfits(graph: Graph, config: Config) -> tuple[str, ...]:
@@ -78,38 +91,51 @@ def _loaded(graph: Graph, path: str | PathLike[str] | None) -> Config | None:
     """Return the configuration of a start that was given a file, or nothing."""
     if path is None and not graph._declarations:
         return None
-    if (named := class_of_nodes(graph)) is None:
-        return graph.config_class.load(path)
-    if path is None:
+    if path is None and (named := class_of_nodes(graph)) is not None:
         name = named.__name__
         problem = (
             f"its nodes take a {name}, so its settings ({', '.join(graph._declarations)}) must be fields of that "
             f"class; start the graph with {name}() or the path of a file"
         )
         raise ConfigError(f"graph {graph.name!r}", (problem,))
-    return named.load(path)
+    return config_class_of(graph).load(path)
 
 
 def _with_value_in_code(graph: Graph, change: Change) -> Change:
     node, argument = node_and_argument(change.field)
+    if node not in graph.nodes or argument not in graph[node]._tunable_arguments():
+        return change  # the old configuration is of an earlier version of the graph
     in_code = graph[node]._tunable_arguments()[argument]
     old, new = (in_code if value == AS_IN_THE_CODE else value for value in (change.old, change.new))
     return replace(change, old=old, new=new)
 
 
 def _tuning_problems(graph: Graph, config: Config) -> Iterator[str]:
-    if not tuned_values(config):
-        return
-    sources = config.provenance()
-    for name in tuned_values(config):
-        node_name, argument = node_and_argument(name)
+    """Yield a sentence for each tuned argument that the graph does not have; for very many, only for the first."""
+    tunable = tunable_arguments(graph, None) if tuned_values(config) else {}
+    wrong = [name for name in tuned_values(config) if not _is_among(name, tunable)]
+    sources = config.provenance() if wrong else {}
+    for name in wrong[:_MOST_PROBLEMS]:
+        node, _ = node_and_argument(name)
         where = where_from(sources[name])
-        if node_name not in graph.nodes:
-            hint = nearest(node_name, list(graph.nodes))
-            yield f"{printable(name)}: there is no node {printable(node_name)!r}, {where}; {hint}"
-            continue
-        tunable = graph[node_name]._tunable_arguments()
-        if argument not in tunable:
-            listed = f"only {', '.join(tunable)}" if tunable else "no argument"
-            can_change = f"during a run {node_name} can change {listed}"
+        if node not in graph.nodes:
+            hint = nearest(node, list(tunable)) if tunable else _what_can_change(tunable)
+            yield f"{printable(name)}: there is no node {printable(node)!r}, {where}; {hint}"
+        elif node not in tunable:
+            can_change = f"{node} can change no argument during a run; {_what_can_change(tunable)}"
             yield f"{printable(name)}: cannot be tuned, {where}; {can_change}; {_REMEDY}"
+        else:
+            can_change = f"during a run {node} can change only {', '.join(tunable[node])}"
+            yield f"{printable(name)}: cannot be tuned, {where}; {can_change}; {_REMEDY}"
+    if len(wrong) > _MOST_PROBLEMS:
+        yield f"{len(wrong) - _MOST_PROBLEMS:,} more cannot be tuned either"
+
+
+def _is_among(name: str, tunable: Mapping[str, Arguments]) -> bool:
+    node, argument = node_and_argument(name)
+    return argument in tunable.get(node, ())
+
+
+def _what_can_change(tunable: Mapping[str, Arguments]) -> str:
+    listed = ", ".join(f"{node} ({', '.join(arguments)})" for node, arguments in tunable.items())
+    return f"these can be tuned: {listed}" if listed else "no node of this graph can be tuned"

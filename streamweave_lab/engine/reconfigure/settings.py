@@ -1,4 +1,4 @@
-"""Find the Config class that the nodes of a graph ask for, and check a configuration against the graph's `sw.setting`s.
+"""Check a configuration against the graph's `sw.setting`s.
 
 A configuration of the class that the graph builds has all these fields. One of the user's own class may lack some, or
 allow values that an expression cannot use.
@@ -11,29 +11,8 @@ from collections.abc import Iterator
 from streamweave_lab.config.fields import leaves
 from streamweave_lab.config.messages import nearest
 from streamweave_lab.config.model import Config
-from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.fields.settings import problems_with, settings_of, values_in
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.node import Node
-from streamweave_lab.typehints import hints_of
-
-
-def class_of_nodes(graph: Graph) -> type[Config] | None:
-    """Return the class that the nodes ask for, by `config=` or by the annotation of `configure`; None if none does.
-
-    Raises: ConfigError if they ask for several classes and none of these is derived from all others.
-    """
-    node_by_class: dict[type[Config], str] = {}  # the first node that asks for each class
-    for node in graph:
-        for each in _classes_of(node):
-            node_by_class.setdefault(each, node.name)
-    for candidate in node_by_class:
-        if all(issubclass(candidate, other) for other in node_by_class):
-            return candidate
-    if not node_by_class:
-        return None
-    takers = ", ".join(f"{name} takes a {each.__name__}" for each, name in node_by_class.items())
-    raise ConfigError(f"graph {graph.name!r}", (f"its nodes need different classes of configuration: {takers}",))
 
 
 def setting_problems(graph: Graph, config: Config) -> list[str]:
@@ -44,12 +23,6 @@ def setting_problems(graph: Graph, config: Config) -> list[str]:
         return problems
     values = values_in(config, graph._declarations.values())
     return list(dict.fromkeys(problem for node in graph for problem in problems_with(node, values)))
-
-
-def _classes_of(node: Node) -> Iterator[type[Config]]:
-    for each in (getattr(node, "config_type", None), hints_of(type(node).configure).get("config")):
-        if isinstance(each, type) and issubclass(each, Config) and each is not Config:
-            yield each
 
 
 def _field_problems(graph: Graph, config: Config) -> Iterator[str]:

@@ -30,7 +30,8 @@ from streamweave_lab.engine.drain import Suspend
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.replacing.succession import HandedOverState
-from streamweave_lab.engine.resuming.resume import config_differs, resume_from
+from streamweave_lab.engine.resuming.changed_config import config_differs
+from streamweave_lab.engine.resuming.resume import resume_from
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.code.origins import origin_of
 from streamweave_lab.graph.graph import Graph
@@ -142,7 +143,7 @@ def resume_from_memory(cut: Cut, graph: Graph, config: Config | None, *, allow_c
     checkpoint = cut.as_checkpoint(nodes)
     resume = resume_from(checkpoint, graph, allow_changed=allow_changed, label=EARLIER)
     kept = {name: each for name, each in resume.kept.items() if not _writes_elsewhere(graph[name], each)}
-    differs = config_differs(checkpoint, config, label=EARLIER)
+    differs = config_differs(checkpoint, graph, config, label=EARLIER)
     differs = differs.replace(f"{EARLIER} was written", f"{EARLIER} was started")  # that sentence is about a checkpoint
     return replace(resume, kept=kept, differs=differs)
 

@@ -27,7 +27,7 @@ from streamweave_lab.engine.resuming.shadow import Shadow, run_shadow
 from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.node import Node, Sink
+from streamweave_lab.graph.node import Node, Sink, configure_node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
 from streamweave_lab.showing import how_many, show, show_error
@@ -164,8 +164,7 @@ def _state_after_restore(node: Node, state: Any, config: Config | None, clock_ti
     """Restore `state` into a copy of the node whose clock stands at `clock_time`, and return the copy's snapshot."""
     with opened_copy(node, clock_time) as trial:
         trial.restore(copy.deepcopy(state))  # a node may change the state that it was given
-        if config is not None:
-            trial.configure(config)
+        configure_node(trial, config)
         return trial.snapshot()
 
 

@@ -19,7 +19,7 @@ from streamweave_lab.engine.core.snapshots.capture import migrated, restore_logi
 from streamweave_lab.engine.core.snapshots.own_state import throwaway_copy
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.node import Node, Sink
+from streamweave_lab.graph.node import Node, Sink, configure_node
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.function_base import FunctionNode
 from streamweave_lab.operators.sinks import Collect, Count, Latest
@@ -56,8 +56,7 @@ def try_node(node: Node, snapshot: NodeSnapshot | None, config: Config | None = 
         with opened_copy(node, SYSTEM_CLOCK.wall()) as trial:
             if snapshot is not None:
                 _restore(trial, snapshot)
-            if config is not None:
-                trial.configure(config)
+            configure_node(trial, config)
         return
     if snapshot is None:
         return

@@ -17,7 +17,6 @@ from dataclasses import dataclass, replace
 from math import inf
 from typing import Any, Protocol
 
-from streamweave_lab.config.diff import describe_differences
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.checkpoints.commit_calls import needs_commits
 from streamweave_lab.engine.checkpoints.scheduler import CHECKPOINT_SECONDS
@@ -27,6 +26,7 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.made_with import check_made_with
 from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.execution_parts import Resume
+from streamweave_lab.engine.resuming.changed_config import config_differs
 from streamweave_lab.engine.resuming.going_back import check_not_given_up, plan_way_back, restored_savepoint_name
 from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.errors import StateError
@@ -145,7 +145,7 @@ def resume_in_place(options: CheckpointOptions, state: WholeState, graph: Graph,
         resume = _decoded_resume(state, graph, allow_changed=allow_changed, origin=state.label)
         # Going back to a savepoint gives up the work that was done since. Nothing is undone yet: this is the plan.
         way_back = plan_way_back(store, graph, state.savepoint_name, checkpoint, allow_changed=allow_changed)
-        return replace(resume, differs=config_differs(checkpoint, config, label=state.label), way_back=way_back)
+        return replace(resume, differs=config_differs(checkpoint, graph, config, label=state.label), way_back=way_back)
 
     wants_newest = options.resume is True
     may_be_older = not wants_newest or bool(state.passed_over)
@@ -158,7 +158,7 @@ def resume_in_place(options: CheckpointOptions, state: WholeState, graph: Graph,
         # A run is secured if a crash would bring it back to this very state, so that it needs no first checkpoint.
         secured=wants_newest and not changed_nodes(checkpoint, graph),
         is_older=is_older,
-        differs=config_differs(checkpoint, config),
+        differs=config_differs(checkpoint, graph, config),
     )
 
 
@@ -227,22 +227,6 @@ def closed_early(reason: str, graph: Graph) -> str:
         f"at the end of the earlier run, {', '.join(names)} sent unfinished results, such as those of open windows; "
         f"later items for these make further results; to get a single result, {remedy}"
     )
-
-
-def config_differs(checkpoint: Checkpoint, config: Config | None, *, label: str = "") -> str:
-    """Describe how a configuration differs from that of a checkpoint; "" if it does not.
-
-    The sentence calls the checkpoint by its id, unless it has a `label`.
-    """
-    if checkpoint.config is None:
-        return ""
-    label = label or f"checkpoint {checkpoint.id}"
-    if config is None:
-        return f"{label} was written with a configuration, but this run has none"
-    if config.fingerprint() == checkpoint.config_sha256:
-        return ""
-    differences = "; ".join(describe_differences(checkpoint.config, config.public()))
-    return f"the configuration differs from that of {label}: {differences}" if differences else ""
 
 
 # --- Whether a state fits a graph ---

@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.config.diff import Change
 from streamweave_lab.config.history import OUTCOMES, Version
 from streamweave_lab.config.text import reason_of
-from streamweave_lab.errors import ConfigError, StateError
+from streamweave_lab.errors import StateError
 from streamweave_lab.installation import VERSION
 from streamweave_lab.showing import show
 from streamweave_lab.state.system_files import lock, move_own_file, sync_folder
@@ -254,10 +254,9 @@ def keep_history(run: BaseRun, path: str | os.PathLike[str], reloads: Reloads, e
 
     This implements `run.keep_history`. `reloads` holds the run's present version number, and `emit` adds an event.
 
-    Raises: ConfigError if the run has no configuration; StateError if the journal cannot be used, or it is too late.
+    Raises: StateError if the journal cannot be used, or it is too late.
     """
-    if run.config is None:
-        raise ConfigError(f"run {run.name!r}", ("it was started without a configuration; pass config= to start",))
+    run.changes.begin_history()  # a run without a configuration has none yet, but may be tuned later
     history = run.history
     if len(history) != 1 or history.keeper is not None:  # it has had a change, or has a journal
         raise StateError(f"run {run.name!r} has a history already; call keep_history before any change, and only once")

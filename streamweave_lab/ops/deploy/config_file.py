@@ -27,14 +27,11 @@ class ConfigFile:
     text: str
 
 
-def read_config_file(path: Path, config_class: type[Config] | None) -> ConfigFile:
+def read_config_file(path: Path, config_class: type[Config]) -> ConfigFile:
     """Return the configuration file if a run could start with it.
 
     Raises: ConfigError if it is wrong or contains a secret.
     """
-    if config_class is None:
-        problem = "the graph takes no configuration; leave out the file, or name the class with --config-class"
-        raise ConfigError(str(path), (problem,))
     values_in_file = flatten(config_class, parse_file(path))
     field_by_name = {leaf.name: leaf for leaf in leaves(config_class)}
     secrets = [name for name, leaf in field_by_name.items() if leaf.secret]

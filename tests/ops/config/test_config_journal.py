@@ -213,10 +213,6 @@ def test_keep_history_is_refused_after_a_change(tmp_path):
         with pytest.raises(StateError, match=wording("before any change")):
             run.keep_history(tmp_path / "history.jsonl")
         await run.stop()
-        bare = ticking("bare").start()
-        with pytest.raises(ConfigError, match=wording("without a configuration")):
-            bare.keep_history(tmp_path / "history.jsonl")
-        await bare.stop()
 
     run_virtual(main())
     assert list(tmp_path.iterdir()) == []

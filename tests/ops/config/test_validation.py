@@ -11,7 +11,7 @@ import pytest
 
 from streamweave_lab import Collect, Config, FolderStore, Graph, Map, Replay, SqliteStore, Step, live
 from streamweave_lab.connectors import JSONLinesFile, Lines, SQLiteTable
-from streamweave_lab.ops.preflight import config_class, validate
+from streamweave_lab.ops.preflight import validate
 from streamweave_lab.state.store import Checkpoint
 from tests.messages import mentions, wording
 
@@ -102,8 +102,8 @@ def test_a_node_that_must_be_open_to_be_configured_is_noted_and_not_opened():
 
 def test_the_class_of_the_configuration_is_the_one_that_fits_all_nodes():
     both = graph(Map("a", times, config=Settings), Map("b", times, config=Wider))
-    assert config_class(both) is Wider
-    assert config_class(graph()) is None
+    assert type(validate(both).config) is Wider
+    assert validate(graph()).config is None
 
 
 def test_classes_that_fit_not_all_nodes_are_told():
@@ -115,8 +115,8 @@ def test_classes_that_fit_not_all_nodes_are_told():
 
 
 def test_a_file_that_nobody_reads_is_told(tmp_path):
-    path = written(tmp_path, "")
-    assert validate(graph(), path=path).correct == (wording("no node takes a configuration", path=path),)
+    path = written(tmp_path, "limit = 3")
+    assert validate(graph(), path=path).correct == (wording("no node takes a configuration", file=path.name),)
 
 
 def test_a_configuration_file_that_is_not_there_is_a_problem_of_the_third_layer(tmp_path):
