@@ -11,7 +11,6 @@ import re
 from math import ceil
 from typing import TYPE_CHECKING
 
-from streamweave_lab.config.tuning import AS_IN_THE_CODE
 from streamweave_lab.showing import duration, how_many
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.explain import explain
@@ -91,7 +90,6 @@ def change_of(event: EventStatus) -> str | None:
         return None
     _, _, details = event.message.partition(": ")  # it begins with the version and its epoch
     details = re.sub(r"(^|; )tune\.", r"\1", details)
-    details = details.replace(f": {AS_IN_THE_CODE!r} →", " →").replace(repr(AS_IN_THE_CODE), AS_IN_THE_CODE)
     return details if event.event == "config.applied" else f"rollback, {details}"
 
 

@@ -11,7 +11,7 @@ from streamweave_lab.errors import RunFailedError
 from streamweave_lab.jupyter.frames import events, frame
 from streamweave_lab.jupyter.report.charts import charts
 from streamweave_lab.jupyter.report.series import series_of
-from streamweave_lab.testing import run_virtual
+from streamweave_lab.testing.loop import run_virtual
 from tests.jupyter.runs import HOSTILE, Limits, finished, sieve
 
 
@@ -33,7 +33,7 @@ def test_the_charts_of_console_and_report_mark_each_change_with_what_it_changed(
     async def main():
         call = sw.MapAsync("call", asyncio.sleep, concurrency=2)
         run = sw.Graph("g", sw.Replay("ones", [1] * 1000) >> call >> sw.Count("count")).start(Limits())
-        frames = []
+        frames = [frame(run.status())]
         for change in (run.tune("call", concurrency=8), run.configure(place=HOSTILE), run.rollback(), run.drain()):
             await asyncio.sleep(10)
             frames.append(frame(run.status()))
@@ -41,9 +41,8 @@ def test_the_charts_of_console_and_report_mark_each_change_with_what_it_changed(
         return run.status(), frames
 
     status, frames = run_virtual(main())
-    changes = [entry["change"] for entry in events(status.events) if "change" in entry]  # the refused one is not
-    assert [change.partition(" ")[0] for change in changes] == ["rollback,", "call.concurrency"]
-    assert changes[1].endswith("→ 8")
+    changes = [entry["change"] for entry in events(status.events) if "change" in entry]  # one was refused
+    assert changes == ["rollback, call.concurrency: 8 → 2", "call.concurrency: 2 → 8"]
     _, (_, drawn) = charts(status, frames)
     assert json.dumps(changes[::-1]) in drawn
 

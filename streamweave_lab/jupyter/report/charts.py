@@ -12,7 +12,8 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 from bokeh.embed import json_item
-from bokeh.models import ColumnDataSource, DatetimeTickFormatter, HoverTool, Label, NumeralTickFormatter, PlainText
+from bokeh.models import ColumnDataSource, DatetimeTickFormatter, HoverTool, NumeralTickFormatter, PlainText
+from bokeh.models.annotations.labels import Label
 from bokeh.plotting import figure
 
 from streamweave_lab.jupyter.findings import change_of
