@@ -39,6 +39,7 @@ def live_status(
         edited=edited_nodes(cluster.lifecycle),
     )
     key_summaries = {number: shard.answer.keys for number, shard in roster.shards.items()}  # to find hot keys
+    has_versions = cluster.config is not None or health.config_skew  # the first tuning may be on its way
     return sums.model_copy(
         update={
             "host": "cluster",
@@ -53,7 +54,7 @@ def live_status(
             "config": config_status(cluster.config, cluster.reloads),
             "tunable": tunable_status(plan.graph, cluster.config, cluster.reloads),
             "events": cluster.events.newest,
-            "shards": tuple(shard.document() for shard in roster.shards.values()),
+            "shards": tuple(shard.document(has_versions=has_versions) for shard in roster.shards.values()),
             "cluster": health,
             "hot_shards": hot_shards(plan, roster.statuses(), key_summaries),
             "previous_run": cluster.recording and cluster.recording.previous,  # None if the run is not recorded

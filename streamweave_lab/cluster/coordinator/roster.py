@@ -71,16 +71,17 @@ class KnownShard:
             return "missing"
         return "starting" if self.status is None else self.status.state
 
-    def document(self) -> ShardStatus:
-        """Return its part of the Status."""
+    def document(self, *, has_versions: bool) -> ShardStatus:
+        """Return its part of the Status. A run `has_versions` once it has a configuration."""
         status = self.status
+        config_version = self.answer.config_version if has_versions else 0
         return ShardStatus(
             shard=self.number,
             state=self.state,
             problem=self.answer.problem,
             worker=self.worker.name,
             epoch=self.answer.epoch,
-            config_version=self.answer.config_version or None,
+            config_version=config_version or None,
             frontier=None if status is None else status.frontier,
             lag=None if status is None else status.lag,
             committed_at=None if status is None or status.checkpoint is None else status.checkpoint.last_at,

@@ -3,6 +3,8 @@
 The coordinator sends each new version to all workers in its `Orders`. `HostedShard` calls `choose` before it starts a
 run of the shard, `follow` when new orders come, and `is_to_blame` when the run has ended. It reports `acknowledged` and
 `refusal` to the coordinator, which takes the version back on all shards if one has refused it.
+
+A run that was started without a configuration has versions too: it gets a configuration when a node is first tuned.
 """
 
 from __future__ import annotations
@@ -58,7 +60,7 @@ class ShardConfig:
         """Set `config` for a start: the newest of the store's `record` and the orders, unless the shard refused it."""
         stored_version = record.config_version
         has_refused_newest = self.refusal and self.acknowledged >= max(stored_version, orders.config_version)
-        if self.config is None or has_refused_newest:  # None: the graph runs without a configuration
+        if has_refused_newest:
             return
         if orders.config_version >= stored_version:
             self.config = ordered_config
@@ -68,16 +70,16 @@ class ShardConfig:
         self.version = stored_version  # not acknowledged yet: the store has no secrets, and the next orders bring them
         if record.config is not None:
             # The stored values take the form of an entry of the history, from which a Config can be restored.
-            schema = type(self.config).schema_version
+            present = self.config or NoSettings()
             stored = Version(
                 id=stored_version,
                 version=stored_version,
                 outcome="applied",
                 at=0.0,
                 values=record.config,
-                schema_version=schema,
+                schema_version=type(present).schema_version,
             )
-            self.config, _notes = restore_version(self.config, stored, old_config=None)
+            self.config, _notes = restore_version(present, stored, old_config=None)
 
     def follow(self, run: LocalRun, orders: Orders, ordered_config: Config | None) -> None:
         """Begin to apply the configuration of the orders, if it is new."""

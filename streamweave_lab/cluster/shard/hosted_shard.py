@@ -56,6 +56,8 @@ _STALE_ORDERS_SECONDS = 5.0
 _RETRY_SECONDS = 1.0
 _SLICE_SECONDS = 0.006
 """The time slice of the event loop. It is longer than in a notebook's kernel, because no cell waits for this loop."""
+_LEFT_OUT_OF_ANSWERS: dict[str, Any] = {"events": (), "config": None, "tunable": {}}
+"""Parts of a shard's Status. Events travel separately, and the coordinator knows the rest."""
 
 
 class Host(Protocol):
@@ -131,8 +133,8 @@ class HostedShard:
             problem = outage or problem  # a shard that waits at the gate has no status yet
         elif status is None and run is not None and (run.core.sources_open or outage):
             status = run.status()
-            # After an end, the shard may start again. Events travel separately, and the coordinator knows the config.
-            status = None if run.settled else status.model_copy(update={"events": (), "config": None})
+            # After an end, the shard may start again.
+            status = None if run.settled else status.model_copy(update=_LEFT_OUT_OF_ANSWERS)
         draining = None if run is None else run.execution.draining
         drain_report = None if draining is None else draining.report
         return ShardAnswer(
@@ -222,7 +224,9 @@ class HostedShard:
         record, taken_row = records
         opened_id = None if last_commit is None else last_commit.id
         is_outdated = not first.is_staged and taken_row.checkpoint != opened_id
-        if taken_row.epoch != epoch or is_outdated:  # a shard of the earlier run was still working, so open anew
+        was_overtaken = taken_row.epoch != epoch or is_outdated  # a shard of the earlier run was still working
+        has_missed_change = record.config is not None  # the others have begun long before this shard
+        if was_overtaken or has_missed_change:  # open anew
             self.run = self._gate = None
             opened.run.execution.stop()
             return await self._run_once(record, taken_row)

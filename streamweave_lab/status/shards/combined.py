@@ -136,6 +136,7 @@ def combine(
     events = _events_of_graph(event for status in statuses for event in status.events)
     lag = None if frontier is None or newest is None else max(0.0, newest - frontier)
     ended_at = _max_known(status.ended_at for status in statuses) if state in ("stopped", "failed") else None
+    tunable = {name: arguments for status in statuses for name, arguments in status.tunable.items()}
     sums = Status(
         graph=graph.name,
         state=state,
@@ -164,6 +165,7 @@ def combine(
         epoch=max((status.epoch for status in statuses), default=0),
         awaited=max((status.awaited for status in statuses if status.awaited), key=_seconds_ahead, default=None),
         pause=next((status.pause for status in statuses if status.pause), None),
+        tunable={name: tunable[name] for name in graph.nodes if name in tunable},
         **diagnosis_of(nodes, edges, statuses, loads),
     )
     return sums.model_copy(update={"progress": progress_of(sums)})
