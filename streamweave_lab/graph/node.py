@@ -23,6 +23,7 @@ from streamweave_lab.config.model import Config, NoSettings
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import CallTimeoutError, GraphError, NotRunningError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
+from streamweave_lab.graph.checks.plain_attributes import plain_attributes
 from streamweave_lab.graph.checks.user_functions import ignored_result_error
 from streamweave_lab.graph.declared_ports import DeclaredPorts, attribute_of
 from streamweave_lab.graph.fields.settings import give_settings
@@ -353,8 +354,9 @@ class Node(DeclaredPorts):
         """Whether `timeout=` can work: the run goes on during this node's calls, and so can give up on one."""
         return self.awaits
 
-    def _timeout_error(self) -> CallTimeoutError:
-        return CallTimeoutError(f"the call has not returned within timeout={self._call_timeout:g} s")
+    def _timeout_error(self, seconds: float | None = None) -> CallTimeoutError:
+        """Return the error for a call that has timed out. `seconds` is its timeout, if the node may have another."""
+        return CallTimeoutError(f"the call has not returned within timeout={seconds or self._call_timeout:g} s")
 
     # --- Inputs that wait for each other, as those of a Zip do. ---
 
@@ -434,12 +436,21 @@ class Node(DeclaredPorts):
 
     def _tunable_arguments(self) -> dict[str, float | None]:
         """Return the arguments that `run.tune` can change, with their values on this node. Durations are seconds."""
-        return {"concurrency": self.concurrency, "timeout": self._call_timeout} if self.awaits else {}
+        return self._plain_arguments("concurrency") | {"timeout": self._call_timeout} if self.awaits else {}
+
+    def _plain_arguments(self, *names: str) -> dict[str, float | None]:
+        """Return those of these attributes that hold a finite number or None. One that is computed is left out."""
+        return plain_attributes(self, names)
+
+    def _how_to_change(self, argument: str) -> str | None:
+        """Return another way to change an argument during a run, for the refusal of `run.tune`; None if none is."""
+        return None
 
     def _tune(self, changes: Mapping[str, float | None]) -> None:
         """Take new values for some of the `_tunable_arguments`. Called on a run's copy, which may not be open yet."""
         for name, value in changes.items():
-            setattr(self, "_call_timeout" if name == "timeout" else name, value)
+            # A user's class may forbid changes, but this copy belongs to the run.
+            object.__setattr__(self, "_call_timeout" if name == "timeout" else name, value)
 
     def _conflicts_with(self, nodes: Sequence[Node]) -> Iterable[str]:
         """Return the reasons why this node must not run together with the nodes of its graph."""

@@ -85,7 +85,7 @@ def check_node(runner: NodeRunner) -> None:
             arrived = channel.sent + channel.left - channel.queued
             _require(sent == arrived, f"{name}.{port}: {sent} items sent, {arrived} on {channel.name}")
     if isinstance(runner, AsyncRunner):  # the node awaits a call for each item, several at a time
-        limit = runner.node.concurrency
+        limit = max(runner.node.concurrency, runner.most_slots)  # a lower concurrency cancels no call
         _require(runner.in_flight <= limit, f"{name} awaits {runner.in_flight} items, of at most {limit}")
         # `in_slots` counts the items inside the node: up to `limit` in calls, and as many results that wait to be sent.
         _require(runner.in_slots() <= 2 * limit, f"{name} keeps {runner.in_slots()} items, of at most {2 * limit}")

@@ -10,6 +10,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from copy import copy
 from datetime import date
+from math import inf
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from streamweave_lab.connector_base.checks import check_limit
@@ -21,7 +22,7 @@ from streamweave_lab.graph.source import END, Poll, Source, Wait, lag_and_idle_a
 from streamweave_lab.operators.replay.pace import Pace
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Mapping
     from pathlib import Path
 
 Speed = float | None
@@ -76,6 +77,20 @@ class Recorded(Source[O_co]):
 
     def _is_known_to_end(self) -> bool:
         return True
+
+    def _tunable_arguments(self) -> dict[str, float | None]:
+        return super()._tunable_arguments() | self._plain_arguments("speed")
+
+    def _how_to_change(self, argument: str) -> str | None:
+        if argument == "speed" and callable(self.speed):
+            return "its speed is a function of the configuration, so change that setting with run.configure"
+        return super()._how_to_change(argument)
+
+    def _tune(self, changes: Mapping[str, float | None]) -> None:
+        super()._tune(changes)
+        if "speed" in changes and hasattr(self, "_rows"):  # else `opened` takes it
+            next_row = self._times[min(self._next, len(self._times) - 1)] if self._times else inf
+            self._pace.change(changes["speed"], self.clock.now(), next_row)
 
     # --- For subclasses ---
 

@@ -19,12 +19,14 @@ there. A node that `hears_marks` is a Send: the hidden sink that passes items to
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.interfaces import BLOCKED, Timer, Turns
 from streamweave_lab.engine.core.node_rates import Gain, Speed
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
@@ -160,6 +162,8 @@ class Admission:
         """Whether the first item came less than `_START_SECONDS` ago, or has not come yet."""
         self._depends_on_time = False
         """Whether the last review would come out differently later, even if no item moves."""
+        self._fewer_slots: Mapping[int, int] = {}
+        """By the index of a node: the lower number of slots that it is about to get."""
         self.due = inf
         """When to review next (-inf: at once; inf: never). The core first lets all nodes but the sources work."""
 
@@ -190,6 +194,29 @@ class Admission:
         if self._depends_on_time:
             self._schedule_review(now)
 
+    def plan_for(self, fewer_slots: Mapping[int, int]) -> None:
+        """Let in only what these nodes, by index, will need when they have so few slots."""
+        self._fewer_slots = fewer_slots
+        if self._is_needed:
+            self._review_soon()
+
+    def has_let_in_too_many(self) -> bool:
+        """Return whether more items are on their way than the nodes are allowed."""
+        if not self._is_needed or self._core.halted:
+            return False
+        self._expires = -inf
+        self.review(self._core.clock.now())
+        self._core.mark_changed(0)  # the review may have released a source
+        return any(source.credit < -1 and not source.finished for source in self._core.sources)
+
+    def slots_changed(self, runner: NodeRunner, factor: float) -> None:
+        """Note that a node has `factor` times as many slots. Its calls are taken to last as long as before."""
+        for receiver in self._receivers:
+            if receiver.runner is runner:
+                receiver.speed.scale(1 / factor, runner.run_seconds)
+        if self._is_needed and self._began < inf:
+            self.due = self._expires = -inf
+
     def cancel(self) -> None:
         """Cancel the timer, because the run has ended."""
         if self._timer is not None:
@@ -202,6 +229,9 @@ class Admission:
 
     def _on_review_timer(self) -> None:
         self._timer = None
+        self._review_soon()
+
+    def _review_soon(self) -> None:
         self.due = self._expires = -inf
         self._core.mark_changed(0)  # no node has changed; this only makes the core look for work
 
@@ -280,6 +310,9 @@ class Admission:
             return _Allowance(items, rate)
         if not receiver.is_limited:
             return _Allowance(items=inf, rate=inf)
+        slots = self._fewer_slots.get(runner.index, runner.slot_count)
+        if per_item is not None and slots < runner.slot_count:
+            per_item *= runner.slot_count / slots
         if per_item is None:  # assume the worst at the start or while it is busy; later, an unused node is no limit
             self._depends_on_time |= self._is_starting
             rate = 0.0 if self._is_starting or runner.unfinished else inf
@@ -289,10 +322,12 @@ class Admission:
             return _Allowance(needed, rate)
         # The first few items say little about the others, so the allowance only grows with the items that are done.
         ramp = 2 * done
-        if slots := runner.slot_count:
+        if slots:
             is_quick = per_item is not None and per_item * slots <= _LONG_CALL_SECONDS
             waiting = int(min(rate * self._queue_seconds, ramp)) if is_quick else 0
             spare = 1 if slots <= _FEW_SLOTS else 0
+            if slots < runner.slot_count and isinstance(runner, AsyncRunner):
+                slots = max(slots, runner.in_flight)  # calls that have begun need no slot afterwards
             return _Allowance(slots + max(waiting, spare), rate)
         # `cost.fixed` is the seconds that even the smallest turn takes, and `limit` is the most items of one turn.
         if runner.cost.fixed > TURN_SECONDS:  # it must get whole batches, however long they take

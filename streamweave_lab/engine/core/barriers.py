@@ -13,6 +13,8 @@ to its host, the object that drives it, by queueing *facts* with `_add`. Those o
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from streamweave_lab.engine.core.facts import FactCollector
@@ -78,6 +80,17 @@ class BarrierTracker(FactCollector):
             self.barrier_snapshots = {}
         self._inject(self.awaited)
         return self.epoch
+
+    @contextmanager
+    def between_turns(self) -> Iterator[None]:
+        """Let no node run during this block. Afterwards find out anew which nodes can."""
+        was_in_turn = self._in_turn
+        self._in_turn = True
+        try:
+            yield
+        finally:
+            self._in_turn = was_in_turn
+        self.mark_changed((1 << len(self.runners)) - 1)  # all nodes
 
     def end_sources(self, *, suspend: bool = False) -> None:
         """Have every source send its last barrier, and let nodes end when they have met it.
@@ -152,14 +165,9 @@ class BarrierTracker(FactCollector):
     def _inject(self, barrier: Barrier) -> None:
         """Have every source send a barrier."""
         self.epoch = barrier.epoch
-        was_in_turn = self._in_turn
-        self._in_turn = True  # no node may run before all sources have sent the barrier
-        try:
+        with self.between_turns():
             for source in self.sources:
                 self._send_from(source, barrier)
-        finally:
-            self._in_turn = was_in_turn
-        self.mark_changed((1 << len(self.runners)) - 1)  # all nodes
 
     def _send_from(self, source: SourceRunner, barrier: Barrier) -> None:
         """Have one source send a barrier. If that raises, the run fails."""

@@ -159,10 +159,13 @@ class Supervising(Protocol):
 
 
 class Admitting(Protocol):
-    """The part of admission, which limits the items in flight, that sources use."""
+    """The part of admission, which limits the items in flight, that runners use."""
 
     due: float
     """When the sources next get credit, the right to send more items. A source sets -inf to ask for it at once."""
+
+    def slots_changed(self, runner: Any, factor: float) -> None:
+        """Note that a node can work on `factor` times as many items at once."""
 
 
 class Turns(Protocol):

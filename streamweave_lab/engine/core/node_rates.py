@@ -46,9 +46,15 @@ class Speed:
             self._seconds = seconds
             self._done = done
         elif not self._done:  # no measurement is complete yet
-            return seconds / done
+            return spent / done
         # The third value is the unfinished measurement, counted as if the items in progress were done.
         return max(self._before, self._last, spent / (items + slots))
+
+    def scale(self, factor: float, seconds: float) -> None:
+        """Take all measurements so far times `factor`, because the node has got another number of slots."""
+        self._before *= factor
+        self._last *= factor
+        self._seconds = seconds - (seconds - self._seconds) * factor
 
 
 class _Counts(NamedTuple):

@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.config.tuning import tuning_of
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.engine.core.batch_size import FlatMapCost
@@ -111,8 +112,9 @@ def open_nodes(core: Opened, config: Any, kept: Mapping[str, NodeSnapshot] | Non
     core.begun = True
     core.held_clock.go_on()  # the clock by which sources pace themselves; `open_early` may have stopped it
     _hold_turns(core)
+    _tune(core, config)
     for runner in reversed(core.runners):
-        _open(core, runner, config)
+        _open(core, runner)
         if kept and runner.node.name in kept:
             restore(core, runner, kept[runner.node.name])
         if config is not None and runner.config is None:  # `open_early` may have configured it
@@ -129,9 +131,10 @@ def open_early(core: Opened, config: Any, *, configures: bool) -> None:
     """
     core.held_clock.hold()  # the wait must not count for sources that pace themselves
     _hold_turns(core)
+    _tune(core, config)
     for runner in reversed(core.runners):
         if runner.index not in core.sinks:
-            _open(core, runner, config)
+            _open(core, runner)
             if configures and config is not None:
                 _configure(core, runner, config)
 
@@ -195,11 +198,17 @@ def _hold_turns(core: Opened) -> None:
     core.withheld = (1 << len(core.runners)) - 1
 
 
-def _open(core: Opened, runner: NodeRunner, config: Any) -> None:
+def _tune(core: Opened, config: Any) -> None:
+    """Give the nodes their tuning before they open, because `opened` and `restore` may read the arguments."""
+    for name, arguments in tuning_of(config).items():
+        if name in core.by_name:  # a shard has only some of the nodes
+            core.opening = name
+            core.by_name[name].take_tuning(arguments)
+
+
+def _open(core: Opened, runner: NodeRunner) -> None:
     if not runner.open:
         core.opening = runner.node.name
-        if config is not None:
-            runner.take_tuning(config)  # first, because `opened` and `restore` may read the arguments
         runner.node.opened()
         runner.open = True
 

@@ -116,11 +116,13 @@ def _tuning_problems(graph: Graph, config: Config) -> Iterator[str]:
     wrong = [name for name in tuned_values(config) if not _is_among(name, tunable)]
     sources = config.provenance() if wrong else {}
     for name in wrong[:_MOST_PROBLEMS]:
-        node, _ = node_and_argument(name)
+        node, argument = node_and_argument(name)
         where = where_from(sources[name])
         if node not in graph.nodes:
             hint = nearest(node, list(tunable)) if tunable else _what_can_change(tunable)
             yield f"{printable(name)}: there is no node {printable(node)!r}, {where}; {hint}"
+        elif other_way := graph[node]._how_to_change(argument):
+            yield f"{printable(name)}: cannot be tuned, {where}; {other_way}"
         elif node not in tunable:
             can_change = f"{node} can change no argument during a run; {_what_can_change(tunable)}"
             yield f"{printable(name)}: cannot be tuned, {where}; {can_change}; {_REMEDY}"

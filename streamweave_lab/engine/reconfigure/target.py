@@ -3,7 +3,8 @@
 `Changes` checks a requested configuration, and hands it to a `ConfigTarget` as a `Proposal`. A run on workers has a
 target of its own, in the package `cluster`. `BarrierTarget` is that of a run on one event loop. It sends a barrier, a
 marker that travels between the items, at which each node switches; so each item is handled under exactly one version.
-The barriers of a run are numbered, and that number is the epoch.
+The barriers of a run are numbered, and that number is the epoch. Tuning does not wait behind the items: see
+`tune_nodes`.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from streamweave_lab.engine.behind_hangs import acquire_barrier_lock, met_unless
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.readiness import why_not_ready
+from streamweave_lab.engine.reconfigure.tune_nodes import only_tunes, tune_nodes, with_short_queues
 from streamweave_lab.engine.reconfigure.verify import Health, Work
 from streamweave_lab.status.document import LoopStatus
 from streamweave_lab.status.health import without_item
@@ -87,10 +89,22 @@ class BarrierTarget:
         self._run = run
 
     async def apply(self, proposal: Proposal) -> Applied | Refused:
-        """Send a barrier with the configuration, and return as soon as it has passed the last node.
+        """Tune the nodes and send a barrier with the settings. Return as soon as it has passed the last node.
 
         If the barrier is stuck behind a user's function that hangs, this returns earlier, with a note that says so.
         """
+        run = self._run
+        async with with_short_queues(run.core, proposal.config):
+            if not only_tunes(run.config, proposal.config):
+                return await self._apply_at_barrier(proposal)
+            if reasons := tuple(why_not_now(run.lifecycle.state)):
+                return Refused(reasons)
+            tune_nodes(run.core, proposal.config)
+        if run.core.halted:
+            return Refused(("the run failed before every node was tuned",), is_wrong=True)
+        return Applied(run.core.epoch)
+
+    async def _apply_at_barrier(self, proposal: Proposal) -> Applied | Refused:
         run = self._run
         # `held` gets the lock that allows one barrier at a time. If the barrier gets stuck, `met_unless_hanging` moves
         # the lock to a background task, which releases it later.
@@ -102,6 +116,7 @@ class BarrierTarget:
             await held.enter_async_context(run.barrier_pending_for("configuration"))
             if reasons := tuple(why_not_now(run.lifecycle.state)):
                 return Refused(reasons)
+            tune_nodes(run.core, proposal.config)
             barrier = run.send_barrier(config=proposal.config)
             hang = await met_unless_hanging(run, held, barrier)
             if hang is not None:

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
@@ -89,6 +89,15 @@ class Throttle(_ClockStep[T]):
         check_at_least_one(self, "items", items)
         self._set_rate(seconds, key)
         self._items = items
+
+    def _tunable_arguments(self) -> dict[str, float | None]:
+        return {name[1:]: value for name, value in self._plain_arguments("_items", "_seconds").items()}
+
+    def _tune(self, changes: Mapping[str, Any]) -> None:
+        """Take another rate. It also holds for the periods that have begun, with the items that they have sent."""
+        self._items = changes.get("items", self._items)
+        self._seconds = changes.get("seconds", self._seconds)
+        self._clean_up_at = -math.inf
 
     def opened(self) -> None:
         """Start without keys."""

@@ -43,11 +43,14 @@ class Pace:
         self._anchor_event_time = event
         self._anchor_clock_time = now
 
-    def change(self, speed: float | None, now: float) -> None:
-        """Continue at another speed from the event time that is reached `now`."""
+    def change(self, speed: float | None, now: float, next_item: float = math.inf) -> None:
+        """Continue at another speed from the event time that is reached `now`.
+
+        A replay that is behind continues from the time of its `next_item`, so it does not first catch up in a burst.
+        """
         if self.begun:
             elapsed = now - self._anchor_clock_time
-            self.begin(self._anchor_event_time + elapsed * (self.speed or 0.0), now)
+            self.begin(min(self._anchor_event_time + elapsed * (self.speed or 0.0), next_item), now)
         self.speed = speed
 
     def due(self, now: float) -> float:
@@ -89,13 +92,21 @@ class NextItem:
         self._item: Any = None
         self._event_time: float | None = None
         """That of the held item; None if it has no usable one."""
+        self._newest = -math.inf
+        """The newest event time of all items that were put."""
         self.has_item = False
+
+    def change_speed(self, speed: float, now: float) -> None:
+        """Continue at another speed, without a jump or a burst."""
+        self._pace.change(speed, now, next_item=self._newest)
 
     def put(self, item: Any) -> None:
         """Hold `item`."""
         self._count += 1
         self._item = item
-        self._event_time = self._time_of(item)
+        self._event_time = time = self._time_of(item)
+        if time is not None and time > self._newest:
+            self._newest = time
         self.has_item = True
 
     def wait(self, now: float) -> float:

@@ -10,13 +10,23 @@ For an async iterable, `Replay(…)` makes one of the two subclasses at the end 
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterable,
+    AsyncIterator,
+    Callable,
+    Iterable,
+    Iterator,
+    Mapping,
+    Sequence,
+)
 from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
 from datetime import datetime
 from inspect import isasyncgen
 from itertools import islice
 from math import inf
 from numbers import Real
+from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -76,6 +86,8 @@ class Replay(Source[O_co], GivesColumns):
     makes_lists = True  # `poll` returns a new list each time, so the engine need not copy it
     _next_item: NextItem | None = None
     """Holds the item that was read ahead until it is due; None if the replay is not paced."""
+    _pace_argument: Mapping[str, float] = MappingProxyType({})
+    """`speed` or `every` with its value; empty if the replay is not paced."""
     _use: Use | None = None
     """Counts the items taken from an iterator, to warn a later Replay of it; None for other iterables."""
 
@@ -117,8 +129,7 @@ class Replay(Source[O_co], GivesColumns):
             # Each keyword says whether the user has given that option.
             warn_of_no_effect(self, "add time=", lag=self.lag != 0, ahead=ahead is not None)
         self.total = _length(items)
-        self._paced_by = self._checked_pace(speed, seconds_if_duration(self, "every", every))
-        """With `speed=`: (speed, time function). With `every=`: (items a second, None). None if it is not paced."""
+        self._set_pace(speed, seconds_if_duration(self, "every", every))
         if self._paced_by is not None:
             self.pauses = True  # its clock stands still while the run is paused
 
@@ -131,6 +142,22 @@ class Replay(Source[O_co], GivesColumns):
             return 0.0
         speed, event_time_of = self._paced_by
         return 0.0 if event_time_of else 1 / speed
+
+    def _tunable_arguments(self) -> dict[str, float | None]:
+        return {**super()._tunable_arguments(), **self._pace_argument}
+
+    def _tune(self, changes: Mapping[str, float | None]) -> None:
+        super()._tune({name: value for name, value in changes.items() if name not in self._pace_argument})
+        if "speed" in changes or "every" in changes:
+            self._set_pace(changes.get("speed"), changes.get("every"))
+            if self._next_item is not None and self._paced_by is not None:
+                self._next_item.change_speed(self._paced_by[0], self.clock.now())
+
+    def _set_pace(self, speed: Any, every: Any) -> None:
+        self._paced_by = self._checked_pace(speed, every)
+        """With `speed=`: (speed, time function). With `every=`: (items a second, None). None if it is not paced."""
+        given = {"speed": speed, "every": every}
+        self._pace_argument = {name: float(value) for name, value in given.items() if value is not None}
 
     def _checked_pace(self, speed: Any, every: Any) -> tuple[float, Any] | None:
         """Check `speed=` and `every=`, and return the value for `_paced_by`."""

@@ -46,10 +46,24 @@ _GRACE_SECONDS = 1.0
 class _Slot:
     """An item in flight, or a watermark or barrier that waits until everything before it has left."""
 
-    __slots__ = ("began", "came", "done", "error", "is_timed_out", "item", "mark", "result", "time", "worker")
+    __slots__ = (
+        "began",
+        "came",
+        "done",
+        "error",
+        "is_timed_out",
+        "item",
+        "mark",
+        "result",
+        "time",
+        "timeout",
+        "worker",
+    )
 
     began: float
     """When its call began."""
+    timeout: float | None
+    """The node's timeout at that moment."""
 
     def __init__(
         self, item: Any, time: float | None, mark: tuple[Channel, Watermark | Barrier] | None = None, came: float = 0.0
@@ -84,6 +98,8 @@ class AsyncRunner(NodeRunner):
         self.in_flight = 0
         """How many calls are being awaited."""
         self.slot_count = node.concurrency
+        self.most_slots = node.concurrency
+        """The highest `slot_count` so far. After it was lowered, the node may still have items for so many."""
         self.bound = 2 * node.concurrency
         """The most entries in `slots`."""
         self._waits_for_barrier = False
@@ -210,14 +226,15 @@ class AsyncRunner(NodeRunner):
 
     def room(self) -> int:
         """Return how many more items may be taken in."""
-        return self.bound - len(self.slots) + self._free_marks
+        room = self.bound - len(self.slots) + self._free_marks
+        return room if room > 0 else 0  # there may be too many after `concurrency` was lowered
 
     # Taking in
 
     def hand_out(self, port: str, batch: Batch) -> None:
         """Give the items to the workers."""
-        if not self.workers:  # a user's node may have set it in `opened` or `configure`
-            self._allow_calls(self.node.concurrency)
+        if not self.workers and "concurrency" not in self.tuning:
+            self._allow_calls(self.node.concurrency)  # a user's node may have set it in `opened` or `configure`
         times = batch.times or [None] * len(batch.items)  # type: ignore[list-item]  # None: no event time
         now = self.core.clock.now()
         slots = [_Slot(item, time, None, now) for item, time in zip(batch.items, times, strict=True)]
@@ -278,15 +295,20 @@ class AsyncRunner(NodeRunner):
     # Tuning
 
     def tuned(self, changes: Arguments) -> None:
-        """Follow the node's new `concurrency`."""
-        self._allow_calls(self.node.concurrency)
+        """Follow the node's new `concurrency` and `timeout`. Neither affects a call that is under way."""
+        if "timeout" in changes:
+            self.calls.change_timeout(changes["timeout"])
+        if "concurrency" in changes:
+            self._allow_calls(self.node.concurrency)
 
     def _allow_calls(self, concurrency: int) -> None:
         """Have so many calls at once from now on. A worker that is not needed any more ends after its call."""
         if concurrency == self.slot_count:
             return
         self.account_work(self.core.clock.now())
+        self.core.admission.slots_changed(self, concurrency / self.slot_count)
         self.slot_count = concurrency
+        self.most_slots = max(self.most_slots, concurrency)
         self._in_use = min(self._in_use, concurrency)
         self.bound = 2 * concurrency
         self._wake(len(self._sleeping))
@@ -342,6 +364,7 @@ class AsyncRunner(NodeRunner):
             slot = todo.popleft()
             self.in_flight += 1
             slot.began = now()
+            slot.timeout = calls.timeout
             slot.worker = worker
             result: Any = None
             failure: BaseException | None = None
@@ -394,7 +417,7 @@ class AsyncRunner(NodeRunner):
 
     def _abandon(self, slot: _Slot) -> None:
         """Go on without a call that ignores its cancellation, unless too many such calls are still running."""
-        if not slot.done and len(self.workers) < self.slot_count + MOST_ABANDONED:
+        if not slot.done and len(self.workers) < self._worker_count + MOST_ABANDONED:
             self._give_up(slot, None)
 
     def _leave_after_timeout(self, slot: _Slot, worker: asyncio.Task[None], failure: BaseException | None) -> None:
@@ -407,7 +430,7 @@ class AsyncRunner(NodeRunner):
     def _give_up(self, slot: _Slot, failure: BaseException | None) -> None:
         """Fail an item that has timed out, and replace its worker. The traceback of `failure` shows where it waited."""
         if not self._cancelled:
-            slot.error = self.node._timeout_error()
+            slot.error = self.node._timeout_error(slot.timeout)
             slot.error.__cause__ = failure
             self._end_call(slot)
             self._worker_count -= 1

@@ -15,8 +15,8 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
 
-from streamweave_lab.config.model import Config, has_same_fields
-from streamweave_lab.config.tuning import Arguments, tuning_of
+from streamweave_lab.config.model import Config
+from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.batch_size import TurnCost
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.event_time.watermarks import without_watermarks
@@ -124,9 +124,6 @@ class RunnerBase:
     gauge: Gauge | None = None
     """Measures how late items come. Set if the node can find items late."""
 
-    _in_code: Arguments | None = None
-    """The arguments that can be tuned, as they were before the node was tuned for the first time."""
-
     _doubts: DataWarnings | None = None
     """Gives the warnings once an expression of the node has met an ambiguous value or an absent field."""
 
@@ -141,6 +138,10 @@ class RunnerBase:
         self.node = node
         self.kind = node.kind
         self.config: Config | None = None
+        self.tuning: Arguments = {}
+        """The arguments that the node has in the place of those in the code."""
+        self._in_code: Arguments = {}
+        """The values that it had for them before."""
 
         # Channels
         self.ins: list[Channel] = []
@@ -216,22 +217,28 @@ class RunnerBase:
 
     def take_config(self, config: Config, *, is_open: bool = True) -> None:
         """Work under `config` from now on. A node that is closed for a restart gets it when it opens again."""
-        self.take_tuning(config)
-        before, self.config = self.config, config
-        only_tunes = before is not None and before != config and has_same_fields(before, config)
-        if is_open and not only_tunes:
+        self.config = config
+        if is_open:
             configure_node(self.node, config)
 
-    def take_tuning(self, config: Config) -> None:
-        """Give the node the arguments that `config` tunes. Any other argument has the value of the code again."""
-        tuned = tuning_of(config).get(self.node.name, {})
-        if self._in_code is None:
-            if not tuned:
-                return
-            self._in_code = self.node._tunable_arguments()
+    def changes_for(self, tuning: Arguments) -> Arguments:
+        """Return the arguments that `tuning` would change. One that it lacks goes back to the value of the code."""
+        if tuning == self.tuning:
+            return {}
         present = self.node._tunable_arguments()
-        wanted = self._in_code | tuned
-        if changes := {name: wanted[name] for name in present if name in wanted and wanted[name] != present[name]}:
+        present |= {name: value for name, value in self.tuning.items() if name in present}  # the node may reset them
+        wanted = self._in_code | tuning
+        return {name: value for name, value in wanted.items() if name in present and value != present[name]}
+
+    def take_tuning(self, tuning: Arguments) -> None:
+        """Give the node these arguments in the place of those in the code."""
+        if tuning == self.tuning:
+            return
+        changes = self.changes_for(tuning)
+        in_code = self.node._tunable_arguments() | self._in_code
+        self._in_code = {name: value for name, value in in_code.items() if name in tuning}
+        self.tuning = tuning
+        if changes:
             self.node._tune(changes)
             self.tuned(changes)
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable
 from math import inf
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, cast
 
 from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS
 from streamweave_lab.showing import duration
@@ -86,6 +86,9 @@ class CallWatch:
         self._time_out = time_out
         self._name: str = runner.node.name
         self.timeout: float | None = runner.node._call_timeout
+        """That of the calls that begin from now on."""
+        self._timeout_since = -inf
+        """When `timeout` was last changed. The calls until then each have their own, in the attribute `timeout`."""
         self.hang: Hang | None = None
         """Set while a call hangs."""
         self.timer: Timer | None = None
@@ -104,8 +107,10 @@ class CallWatch:
 
     def patience(self, now: float) -> float:
         """Return after how many seconds a call counts as hanging. From any thread."""
-        if self.timeout is not None:
-            return self.timeout + HANGS_SECONDS
+        oldest = next(iter(self._under_way()), None) if self._timeout_since > -inf else None
+        timeout = self.timeout if oldest is None else self._timeout_of(oldest)
+        if timeout is not None:
+            return timeout + HANGS_SECONDS
         calls = self._runner.done
         recent = sorted(
             period.seconds
@@ -116,6 +121,16 @@ class CallWatch:
         are_most_slow = 2 * self._slow_calls > calls
         usual = recent if are_most_slow else recent[:-1]
         return max(HANGS_SECONDS, _TIMES_USUAL * max(usual, default=0.0))
+
+    def change_timeout(self, timeout: float | None) -> None:
+        """Give the calls that begin from now on another timeout."""
+        self.timeout = timeout
+        self._timeout_since = self._core.clock.now()
+        if self.timer is not None:
+            self._check()
+
+    def _timeout_of(self, call: Any) -> float | None:
+        return cast("float | None", call.timeout) if call.began <= self._timeout_since else self.timeout
 
     def start_timer(self) -> None:
         """Set the timer, because a call begins."""
@@ -171,15 +186,17 @@ class CallWatch:
 
     def _end_overdue(self, now: float) -> float | None:
         """Time out the calls that are overdue. Return when the next one will be."""
-        if self.timeout is None:
-            return None
+        next_due = inf
         for call in self._under_way():
-            if now + _TICK < call.began + self.timeout:
-                return call.began + self.timeout
-            if not call.is_timed_out:
+            due = call.began + (self._timeout_of(call) or inf)
+            if now + _TICK < due:
+                next_due = min(next_due, due)
+                if call.began > self._timeout_since:  # all later calls have the same timeout
+                    break
+            elif not call.is_timed_out:
                 call.is_timed_out = True
                 self._time_out(call)
-        return None
+        return next_due if next_due < inf else None
 
     def _find_hang(self, now: float) -> float | None:
         """Bring `hang` up to date. Return when the oldest call will hang, if it does not yet."""
@@ -200,7 +217,8 @@ class CallWatch:
         name = self._name
         items = call.suspects()
         is_first = self.hang is None
-        remedy = "give it timeout=" if self.timeout is None else "its function must end when it is cancelled"
+        has_no_timeout = self._timeout_of(call) is None
+        remedy = "give it timeout=" if has_no_timeout else "its function must end when it is cancelled"
         sentence = f"{name} hangs: a call has not returned for more than {duration(patience)}; {remedy}"
         others = f" or one of the {len(items) - 1:,} after it" if len(items) > 1 else ""
         self._hanging_call = call

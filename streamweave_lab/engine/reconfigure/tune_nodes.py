@@ -1,0 +1,73 @@
+"""Give the nodes of a running graph the arguments that a configuration tunes, such as `concurrency`.
+
+A setting may change the result for an item, so it travels behind the earlier items. Tuning says how a node works from
+now on. All nodes take it between the same two turns, so a slow step does not delay it, and a higher concurrency also
+serves the items that wait already.
+
+Only a lower concurrency needs a moment. The items that were let in for 64 calls at once would be many seconds of work
+for 4, and the next drain or checkpoint would wait for them. So the sources hold back first.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING
+
+from streamweave_lab.config.model import Config, NoSettings, has_same_fields
+from streamweave_lab.config.tuning import tuned_values, tuning_of
+from streamweave_lab.engine.core.runners.source import SourceRunner
+from streamweave_lab.errors import user_failure
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.core.turns import Core
+
+_LONGEST_WAIT = 1.6
+"""Seconds for which a lower concurrency waits for the queues at most. A change is to take less than 2 s."""
+_POLL_SECONDS = 0.02
+
+
+def only_tunes(present: Config | None, new: Config) -> bool:
+    """Return whether a change tunes nodes, and leaves all settings as they are."""
+    has_same_settings = isinstance(new, NoSettings) if present is None else has_same_fields(present, new)
+    return has_same_settings and tuned_values(present) != tuned_values(new)
+
+
+@asynccontextmanager
+async def with_short_queues(core: Core, config: Config) -> AsyncIterator[None]:
+    """Enter when the queues suit each concurrency that `config` lowers, and keep them so. No node is changed."""
+    tuning = tuning_of(config)
+    fewer_slots = {}
+    for runner in core.runners:
+        concurrency = runner.changes_for(tuning.get(runner.node.name, {})).get("concurrency")
+        if concurrency is not None and concurrency < runner.slot_count:
+            fewer_slots[runner.index] = int(concurrency)
+    if not fewer_slots:
+        yield
+        return
+    deadline = core.clock.now() + _LONGEST_WAIT
+    core.admission.plan_for(fewer_slots)
+    try:
+        while core.admission.has_let_in_too_many() and core.clock.now() < deadline:  # noqa: ASYNC110 - nothing signals it
+            await asyncio.sleep(_POLL_SECONDS)
+        yield
+    finally:
+        core.admission.plan_for({})
+
+
+def tune_nodes(core: Core, config: Config) -> None:
+    """Give all nodes the tuning of `config`. If a node raises, the run fails."""
+    tuning = tuning_of(config)
+    with core.between_turns():
+        for runner in core.runners:
+            arguments = tuning.get(runner.node.name, {})
+            if runner.finished or arguments == runner.tuning:
+                continue
+            if isinstance(runner, SourceRunner):
+                runner.wait_until = None  # at another speed its next item is due at another time
+            try:
+                runner.take_tuning(arguments)
+            except user_failure() as error:
+                core.fail(runner.node.name, error)
+                return
