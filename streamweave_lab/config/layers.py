@@ -161,15 +161,17 @@ class Layers:
             if name in self.leaves or name in self._sections:
                 self._drop_values_replaced_by(name)
             elif not is_tuning(self.model, name):
-                merged.problems.append(self._unknown_name_problem(name, where))
+                merged.problems.append(self._unknown_name_problem(name, value, where))
                 continue
             merged.put(name, value, layer.places[name])
 
-    def _unknown_name_problem(self, name: str, where: str) -> str:
+    def _unknown_name_problem(self, name: str, value: Any, where: str) -> str:
+        """Return the sentence about a name that is no field, with a hint if it looks like an argument of a node."""
         problem = unknown_key(name, list(self.leaves), where)
-        if not is_argument(name):
+        keys = [str(key).rpartition(".")[2] for key in (value if isinstance(value, Mapping) else [name])]
+        argument = next(filter(is_argument, keys), None)
+        if argument is None:
             return problem
-        argument = name.rpartition(".")[2]
         return f"{problem}; the {argument} of a node is called {section_of(self.model)}.NODE.{argument}"
 
     def _drop_values_replaced_by(self, name: str) -> None:

@@ -214,7 +214,9 @@ class NoSettings(Config):
     def _read(cls, origin: Origin, nodes: Collection[str] = ()) -> Self:
         """Read as any class does, but first refuse a file that has settings: it must be meant for another class."""
         content = parse_file(origin.path) if origin.path else {}
-        settings = [name for name in content if name != "schema_version" and not is_tuning(cls, name)]
+        if content.get("schema_version") == cls.schema_version:
+            del content["schema_version"]
+        settings = [name for name in content if not is_tuning(cls, name)]
         if origin.path and settings:
             problem = (
                 f"{printable(', '.join(settings))}: the graph has no settings, so {origin.path.name} can have only "

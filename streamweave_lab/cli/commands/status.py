@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from streamweave_lab.cli.offers import offer_lines
 from streamweave_lab.cli.options import (
     Seconds,
     json_option,
@@ -24,6 +25,7 @@ from streamweave_lab.cli.output import on_terminal, put_document, put_json, say
 from streamweave_lab.cli.shard_table import framed_shards
 from streamweave_lab.jupyter.findings import findings, marks, slots_text
 from streamweave_lab.showing import printable, printable_line
+from streamweave_lab.status.advice import advice_in
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.losses import (
     with_advice,
@@ -77,11 +79,12 @@ def explain(url: str | None, token_file: Path | None, ca: Path | None, as_json: 
 
     With --json each answer comes with its facts. Exit codes: 0 the run has answered, 75 it does not answer.
     """
-    explained = remote_run(url, token_file, ca).explain()
+    run = remote_run(url, token_file, ca)
+    explained = run.explain()
     if as_json:
         put_json(explained)
     else:
-        say(str(explained))
+        say("\n".join([str(explained), *_offers(run.status())]))
 
 
 def _show(status: Status, as_json: bool) -> None:
@@ -96,8 +99,12 @@ def _show(status: Status, as_json: bool) -> None:
 
 
 def _as_text(status: Status) -> str:
-    """Return the Status as plain text, followed by the diagnosis of what holds the run up."""
-    return "\n".join([str(status), *map(printable_line, findings(status))])
+    """Return the Status as plain text, followed by the diagnosis of what holds the run up, and its cure."""
+    return "\n".join([str(status), *map(printable_line, findings(status)), *_offers(status)])
+
+
+def _offers(status: Status) -> list[str]:
+    return [printable(line) for line in offer_lines(advice_in(status))]
 
 
 def _print_changes(run: RemoteRun, interval: float, as_json: bool) -> None:
@@ -151,6 +158,7 @@ def _as_table(status: Status) -> RenderableType:
         )
     lines = [Text(printable(line)) for line in _headlines(status)]
     lines += [Text(printable(line), CAUSE_STYLE) for line in findings(status)]
+    lines += map(Text, _offers(status))
     if status.shards:  # the graph is divided among worker processes
         return Group(*lines, table, framed_shards(status))
     return Group(*lines, table)

@@ -1,0 +1,42 @@
+"""Word the changes that would cure a run's diagnoses as command lines, ready to be copied."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING
+
+import click
+from click.core import ParameterSource
+
+if TYPE_CHECKING:
+    from streamweave_lab.status.advice import Advice
+
+_FLAG_BY_PARAMETER = {"url": "--url", "token_file": "--token-file", "ca": "--ca"}
+
+
+def offer_lines(offers: Iterable[Advice]) -> Iterator[str]:
+    """Yield two lines for each offer: the change with its price, and the command that makes it.
+
+    The command reaches the run with the same options as the one that is being carried out.
+    """
+    for offer in offers:
+        yield f"{offer.node}: {offer.label} (price: {offer.price}):"
+        yield f"  {_command_line(offer)}"
+
+
+def _command_line(offer: Advice) -> str:
+    words = []
+    for node, arguments in offer.tuning.items():
+        words += [node, *(f"{argument}={value}" for argument, value in arguments.items())]
+    if any(node.startswith("-") for node in offer.tuning):  # it would be taken for an option
+        return shlex.join(["streamweave-lab", "tune", *_options_of_run(), "--", *words])
+    return shlex.join(["streamweave-lab", "tune", *words, *_options_of_run()])
+
+
+def _options_of_run() -> Iterator[str]:
+    """Yield the options that name the run, as far as they were typed. The environment serves the next command too."""
+    context = click.get_current_context()
+    for parameter, flag in _FLAG_BY_PARAMETER.items():
+        if context.get_parameter_source(parameter) is ParameterSource.COMMANDLINE:
+            yield from (flag, str(context.params[parameter]))
