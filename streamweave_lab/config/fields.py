@@ -21,7 +21,7 @@ from pydantic import BaseModel, SecretBytes, SecretStr
 from pydantic.fields import FieldInfo
 
 from streamweave_lab.config.aliases import alternatives, by_name, fields_of, spellings
-from streamweave_lab.config.tuning import is_argument, is_tuning, tuned_values
+from streamweave_lab.config.tuning import is_tuning, tuned_values
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.typehints import annotations_of, as_written
 
@@ -151,8 +151,8 @@ def _flatten_table(name: str, table: Mapping[str, Any]) -> dict[str, Any]:
     todo = deque([(name, table)])
     while todo:
         prefix, inner = todo.popleft()
-        if not inner and prefix.count(".") > 1 and is_argument(prefix):
-            flat[prefix] = inner  # a wrong value, which must be refused and not overlooked
+        if not inner and prefix.count(".") > 1:
+            flat[prefix] = inner  # the value of an argument, which must be refused and not overlooked
         for key, value in inner.items():
             if isinstance(value, Mapping):
                 todo.append((f"{prefix}.{key}", value))

@@ -108,8 +108,8 @@ def tuning_table(config: BaseModel) -> dict[str, dict[str, Arguments]]:
 
 
 def is_argument(name: str) -> bool:
-    """Return whether a dotted name ends in an argument that some kind of node can change, as "tax.lag" does."""
-    return name.rpartition(".")[2] in _CHECKS
+    """Return whether some kind of node can change an argument of this name."""
+    return name in _CHECKS
 
 
 def take_table(model: type[BaseModel], content: dict[str, Any]) -> dict[str, Any]:

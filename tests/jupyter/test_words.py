@@ -22,6 +22,8 @@ RUNS = ["flights", "host-metrics", "flights.late"]
         ("suspend --timeout 5", Command("suspend", None, 5.0)),
         ("checkpoint flights", Command("checkpoint", "flights")),
         ("  stop   host-metrics ", Command("stop", "host-metrics")),
+        ("tune tax concurrency=16", Command("tune", tuning={"tax": {"concurrency": "16"}})),
+        ("tune shop rows lag='1 min'", Command("tune", "shop", tuning={"rows": {"lag": "1 min"}})),
         ("reload 'flights'", Command("reload", "flights")),
     ],
 )
@@ -54,10 +56,20 @@ def test_what_cannot_be_done_is_refused_with_what_could(line: str, said: str) ->
     assert str(caught.value) == said
 
 
+@pytest.mark.parametrize("line", ["tune", "tune tax", "tune lag=1", "tune a lag=1 b", "tune a lag=1 lag=2"])
+def test_tune_needs_one_node_and_each_value_once(line: str) -> None:
+    with pytest.raises(NotUnderstoodError, match="as in %weave tune tax concurrency=16"):
+        parse(line)
+
+
 @pytest.mark.parametrize(
     ("code", "begun", "words"),
     [
-        ("%weave ", "", ["runs", "status", "explain", "drain", "suspend", "checkpoint", "savepoint", "reload", "stop"]),
+        (
+            "%weave ",
+            "",
+            ["runs", "status", "explain", "drain", "suspend", "checkpoint", "savepoint", "reload", "tune", "stop"],
+        ),
         ("%weave s", "s", ["status", "suspend", "savepoint", "stop"]),
         ("weave dr", "dr", ["drain"]),
         ("report = %weave re", "re", ["reload"]),
