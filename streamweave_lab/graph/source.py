@@ -7,14 +7,14 @@ resume after a restart, it saves `position` in a checkpoint, and later passes it
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from inspect import getattr_static
 from math import inf
 from numbers import Real
 from typing import Any, Self
 
 from streamweave_lab.durations import Duration, Seconds, seconds_from_zero, seconds_if_duration
-from streamweave_lab.errors import GraphError
+from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.code.origins import MODULE_PREFIX
 from streamweave_lab.graph.fields.picking import is_named
@@ -24,6 +24,7 @@ from streamweave_lab.graph.port import O_co, Out, Outlet
 from streamweave_lab.showing import show
 
 _BUILT_IN_MODULES = tuple(f"{MODULE_PREFIX}{name}." for name in ("connector_base", "connectors", "engine", "operators"))
+_TIMING = ("lag", "idle_after")
 
 
 class Source(Node, Outlet[O_co]):
@@ -78,6 +79,9 @@ class Source(Node, Outlet[O_co]):
 
     _advances_after: float | None = None
     """The seconds of `advance_when_silent`; None if event time moves only with items."""
+
+    _endless: frozenset[str] = frozenset()
+    """The tuned arguments that are infinity in the code. JSON has no such number, so None stands for it in tuning."""
 
     gives_marks: bool = False
     """Whether `poll` returns batches with event times, and watermarks, instead of items. For built-in sources."""
@@ -152,11 +156,25 @@ class Source(Node, Outlet[O_co]):
         raise NotImplementedError(f"{self.kind} cannot be replayed: it does not define seek(position)")
 
     def _tunable_arguments(self) -> dict[str, float | None]:
-        if self.time is None:
+        """Return `lag` and `idle_after` if there are event times, but not one that is a property. Infinity is None."""
+        try:
+            if self.time is None or self.gives_marks:
+                return {}
+            in_seconds = written_options(self)
+        except user_failure():  # the start of a run reports what is wrong with the source
             return {}
-        return {"lag": self.lag, "idle_after": self.idle_after} | {
-            name: seconds for name, seconds in written_options(self).items() if name != "time"
-        }
+        arguments: dict[str, float | None] = {}
+        for name in _TIMING:
+            value = in_seconds.get(name, getattr_static(self, name))
+            if _is_number(value) and value == inf:
+                arguments[name] = None
+            else:
+                arguments |= {name: value} if name in in_seconds else self._plain_arguments(name)
+        return arguments
+
+    def _tune(self, changes: Mapping[str, float | None]) -> None:
+        self._endless |= {name for name in _TIMING if name in changes and getattr(self, name) == inf}
+        super()._tune({**changes, **{name: inf for name in self._endless if changes.get(name, 0) is None}})
 
     def _goes_back(self) -> bool:
         """Return whether a resumed run gets the items again that came after its checkpoint."""
@@ -232,7 +250,7 @@ def written_options(source: Source[Any]) -> dict[str, Any]:
     time = getattr_static(source, "time")  # this calls no property
     if is_named(time):
         converted["time"] = time_function(source, time, zone=None)
-    for name in ("lag", "idle_after"):
+    for name in _TIMING:
         value = getattr_static(source, name)
         is_written_as_duration = seconds_if_duration(source, name, value) is not value  # others come back unchanged
         if is_written_as_duration:

@@ -52,11 +52,13 @@ def describe_splits(
     *,
     is_over: bool = False,
     wall: float | None = None,
+    stands_at: float = -inf,
 ) -> SplitsSeen:
     """Return the description of a source's splits.
 
     The watermark of each split is `lag` seconds behind its key. `recent_senders` have sent items in the last seconds.
     `is_over` says that the source has ended. `wall` is the present wall time; None leaves out the ages of backlogs.
+    `stands_at` is a watermark that a smaller lag has promised for all splits.
     """
     all_splits = splits.all.copy()
     just_sent = splits.merge.taken_by_split()  # how many items of each split
@@ -83,8 +85,9 @@ def describe_splits(
     # The largest backlogs come right after the holder.
     listing = _insert_at(0 if holder is None else 1, _largest_backlogs(backlogs, by_state), listing)
 
+    watermarks = {split: max(keys.get(split, split.key) - lag, stands_at) for split, _ in listing}
     facts = tuple(
-        _facts_of(split, state, just_sent.get(split, 0), keys.get(split, split.key) - lag, backlogs.get(split))
+        _facts_of(split, state, just_sent.get(split, 0), watermarks[split], backlogs.get(split))
         for split, state in listing
     )
     counts = Counter({state: len(group) for state, group in by_state.items()})

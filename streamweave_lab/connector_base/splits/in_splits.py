@@ -14,7 +14,7 @@ From `Source` come the user's options `time`, `lag` and `idle_after`, the count 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from copy import copy
 from functools import partial
 from hashlib import sha256
@@ -22,7 +22,7 @@ from math import inf
 from typing import TYPE_CHECKING, TypeVar
 
 from streamweave_lab.connector_base.splits.progress import UNKNOWN, ShardProgress
-from streamweave_lab.connector_base.splits.split import Refused, Steps
+from streamweave_lab.connector_base.splits.split import Refused, Split, Steps
 from streamweave_lab.connector_base.splits.splits import MAX_LEAD_SECONDS, Splits
 from streamweave_lab.graph.items.event_time import event_times
 from streamweave_lab.graph.on_columns import GivesColumns
@@ -131,10 +131,24 @@ class InSplits(Source[T]):
         is_merged = self.time is not None and self._has_several
         # A function from items to their event times. `ahead_of` is how far these may lie in the future.
         timing = partial(event_times, self.time, ahead_of(self)) if is_merged else None
-        if self.lag == inf:  # event time never advances, so it is no use to wait for a slow split
-            max_lead_seconds = inf
         self._splits = Splits(timing, max_lead_seconds, self._other_shards, self._column_work())
+        self._splits.limits_lead = self.lag < inf
         return self._splits
+
+    def _tune(self, changes: Mapping[str, float | None]) -> None:
+        """Take a new `lag` or `idle_after`, also for the splits that are quiet or idle already."""
+        super()._tune(changes)
+        if self._splits is None:
+            return
+        self._splits.limits_lead = self.lag < inf
+        if "idle_after" in changes:
+            for split in self._splits.all:
+                self._begin_quiet(split, split.quiet_since)
+
+    def _begin_quiet(self, split: Split, since: float) -> None:
+        """Let a split become idle `idle_after` seconds after `since`, which may be infinity."""
+        split.quiet_since = since
+        split.idle_at = since + self._quiet_seconds
 
     def _column_work(self) -> ColumnWork | None:
         """Return the helper that merges columns; None if this source sends only rows. Its module loads NumPy."""

@@ -28,20 +28,22 @@ _USUAL_GAPS = 10
 
 
 class QuietSplitWatch:
-    """Watches the slowest split of one source. `lag` is how many seconds the source's items may be out of order."""
+    """Watches the slowest split of one source."""
 
-    def __init__(self, lag: float) -> None:
-        self._lag = lag
+    def __init__(self) -> None:
         self._has_warned = False
         self._suspect: tuple[Split, int] | None = None
         """The split that is far behind, and how many items it has sent. So a new item makes it a new suspect."""
         self._suspect_since = 0.0
 
-    def warning(self, splits: Splits, now: float) -> str | None:
-        """Return the warning if one split has been far behind, without an item, for long enough. Warn only once."""
+    def warning(self, splits: Splits, now: float, lag: float) -> str | None:
+        """Return the warning if one split has been far behind, without an item, for long enough. Warn only once.
+
+        `lag` is how many seconds the source's items may be out of order.
+        """
         if self._has_warned:
             return None
-        split = self._split_far_behind(splits)
+        split = self._split_far_behind(splits, lag)
         suspect = None if split is None else (split, split.sent)
         if suspect != self._suspect:
             self._suspect = suspect
@@ -56,7 +58,7 @@ class QuietSplitWatch:
             f"event time, so no later window closes; give idle_after= to go on without a split that is quiet"
         )
 
-    def _split_far_behind(self, splits: Splits) -> Split | None:
+    def _split_far_behind(self, splits: Splits, lag: float) -> Split | None:
         """Return the slowest of the splits that have nothing to read, if it is unusually far behind the newest item."""
         split = min(splits.quiet, key=attrgetter("newest", "rank"), default=None)  # the rank breaks ties
         if split is None or split.backlog:
@@ -64,7 +66,7 @@ class QuietSplitWatch:
         if split.newest > splits.peers.low:  # another shard has a slower split, and warns about that one
             return None
         mean_gap = 0.0 if split.first is None else (split.newest - split.first) / max(1, split.sent - 1)
-        allowed_seconds = max(WARN_AFTER_SECONDS, self._lag, _USUAL_GAPS * mean_gap)
+        allowed_seconds = max(WARN_AFTER_SECONDS, lag, _USUAL_GAPS * mean_gap)
         return split if _newest_time(splits) - allowed_seconds > split.newest else None
 
 

@@ -143,7 +143,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
             self._calls.close()
         splits = self._new_splits(seconds_if_duration(self, "max_lead", self.max_lead))
         self._places: dict[str, Place] = {}
-        self._quiet_split_watch = QuietSplitWatch(self.lag)
+        self._quiet_split_watch = QuietSplitWatch()
         self._listening_time = 0.0
         """The clock for `idle_after`: the seconds in which the source was reading, without pauses and outages."""
         self._is_away = False
@@ -283,7 +283,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
         for name, total in totals.items():
             if (place := self._places.get(name)) is not None:
                 place.note_backlog(max(0, total - place.taken))
-                if place.split.backlog or place.split.idle_at == inf:  # it has a backlog, or had one until now
+                if place.split.backlog or place.split.quiet_since == inf:  # it has a backlog, or had one until now
                     self._restart_idle_timer(place.split)
         self._report()
 
@@ -377,7 +377,9 @@ class SplitSource(InSplits[T], Committing, Divisible):
             yield 0 if got_items else max(0.001, _READ_TIMEOUT - (now - round_began))
 
     def _warn_of_quiet_split(self, splits: Splits) -> None:
-        if self.idle_after is None and (warning := self._quiet_split_watch.warning(splits, self._listening_time)):
+        if self.idle_after is not None:
+            return
+        if warning := self._quiet_split_watch.warning(splits, self._listening_time, self.lag):
             self.tell("source.quiet_split", f"{self.name}: {warning}", "warning")
 
     def _request_chunks(self, calls: ReaderCalls) -> Future[list[Chunk]]:
@@ -453,7 +455,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
             if backlog is None and split.backlog is not None and gets_totals:  # count down until the next total comes
                 backlog = max(0, split.backlog - len(chunk.items))
             place.note_backlog(backlog)
-            if chunk.items or backlog or split.idle_at == inf:  # infinity: it had a backlog until now
+            if chunk.items or backlog or split.quiet_since == inf:  # infinity: it had a backlog until now
                 self._restart_idle_timer(split)
             if split.items:
                 splits.wake(split)  # makes it take part in the next merge
@@ -461,7 +463,7 @@ class SplitSource(InSplits[T], Committing, Divisible):
 
     def _restart_idle_timer(self, split: Split) -> None:
         """Let a split become idle `idle_after` seconds from now. While it has a backlog, it never does."""
-        split.idle_at = inf if split.backlog else self._listening_time + self._quiet_seconds  # inf without `idle_after`
+        self._begin_quiet(split, inf if split.backlog else self._listening_time)
 
 
 def _may_have_unread_items(place: Place) -> bool:

@@ -74,6 +74,8 @@ class Split:
         """Whether this split continues another one, as the next file of a rotated log does."""
         self.idle_at = inf
         """From this clock time on, the split does not hold back the source's event time while it is empty."""
+        self.quiet_since = inf
+        """When the wait for `idle_at` began, by the same clock; infinity while items wait to be read."""
         self.backlog: int | None = None
         """How many items wait on the server; None if that is not known."""
         self.caught_up_at: float | None = None

@@ -79,6 +79,8 @@ class Splits:
         """`timing` finds event times; None if there is no merging by time. `columns` is for readers of columns."""
         self.timing = timing
         self._max_lead_seconds = max_lead_seconds
+        self.limits_lead = True
+        """Whether fast splits wait for slow ones. That is no use with an infinite lag, as event time never advances."""
         self._ask_peers = ask_peers
         self._columns = columns
         self.merges_columns = timing is not None and columns is not None
@@ -319,9 +321,10 @@ class Splits:
     def _latest_allowed_key(self) -> float:
         """Return the key beyond which items would be too far ahead of quiet splits or of other shards."""
         self._lowest_peer_key = self.read_peer_progress().low
+        max_seconds = self._max_lead_seconds if self.limits_lead else inf
         return min(
-            self._lead_over_quiet.latest_allowed_time(self.held_at, self._max_lead_seconds),
-            self._lead_over_peers.latest_allowed_time(self._lowest_peer_key, self._max_lead_seconds),
+            self._lead_over_quiet.latest_allowed_time(self.held_at, max_seconds),
+            self._lead_over_peers.latest_allowed_time(self._lowest_peer_key, max_seconds),
         )
 
     def _new_merge(self, parts: list[tuple[Split, int]]) -> Steps[Merge]:

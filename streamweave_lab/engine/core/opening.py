@@ -19,6 +19,7 @@ from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.engine.core.batch_size import FlatMapCost
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.columns.plan import ColumnPlan
+from streamweave_lab.engine.core.event_time.lateness.wiring import follow_lags
 from streamweave_lab.engine.core.interfaces import NodeSnapshot, Turns
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
@@ -200,7 +201,9 @@ def _hold_turns(core: Opened) -> None:
 
 def _tune(core: Opened, config: Any) -> None:
     """Give the nodes their tuning before they open, because `opened` and `restore` may read the arguments."""
-    for name, arguments in tuning_of(config).items():
+    tuning = tuning_of(config)
+    follow_lags(core.runners, tuning)
+    for name, arguments in tuning.items():
         if name in core.by_name:  # a shard has only some of the nodes
             core.opening = name
             core.by_name[name].take_tuning(arguments)

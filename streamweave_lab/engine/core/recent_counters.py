@@ -16,6 +16,7 @@ from streamweave_lab.engine.core.slot_watch import SlotWatch
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.channel import Channel
     from streamweave_lab.engine.core.runners.node import NodeRunner
+    from streamweave_lab.engine.core.runners.source import SourceRunner
     from streamweave_lab.status.full_slots import FullSlots
 
 _RECENT_SECONDS = 2.0
@@ -26,6 +27,7 @@ class _Core(Turns, Protocol):
     """The members of the core that a reading uses."""
 
     runners: list[NodeRunner]
+    sources: list[SourceRunner]
     channels: list[Channel]
 
 
@@ -73,12 +75,11 @@ class Recent:
         self._readings = readings[_first_needed(readings, reading) :]
         self.due = now + _SECONDS_BETWEEN_READINGS
         self._tell_slot_watches(self._readings[0], reading)
-        for runner in self._core.runners:
-            if runner.ins:  # not a source
-                continue
-            watermark, _ = self._watermarks.get(runner.index, (None, 0.0))
-            if watermark != runner.promised:  # the last watermark that the source has sent
-                self._watermarks[runner.index] = runner.promised, reading.seconds
+        for source in self._core.sources:
+            watermark, _ = self._watermarks.get(source.index, (None, 0.0))
+            # Not the watermark that it has sent, which stands after a raise of its lag although event time advances.
+            if watermark != source.watermarker.watermark:
+                self._watermarks[source.index] = source.watermarker.watermark, reading.seconds
 
     def _tell_slot_watches(self, first: Reading, last: Reading) -> None:
         if (seconds := last.seconds - first.seconds) <= 0:
@@ -92,10 +93,10 @@ class Recent:
         watch = self._slot_watches.get(runner.index)
         return None if watch is None else watch.figures
 
-    def seconds_without_progress(self, source: NodeRunner) -> float:
+    def seconds_without_progress(self, source: SourceRunner) -> float:
         """Return for at least how long the event time of a source has not advanced, without pauses. From any thread."""
         watermark, since = self._watermarks.get(source.index, (None, 0.0))
-        return self._core.held_clock.now() - since if watermark == source.promised else 0.0
+        return self._core.held_clock.now() - since if watermark == source.watermarker.watermark else 0.0
 
     def growth(self) -> Reading:
         """Return by how much the counters have grown in the last two seconds or a little more. From any thread."""

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 
 from streamweave_lab.config.model import Config, NoSettings, has_same_fields
 from streamweave_lab.config.tuning import tuned_values, tuning_of
+from streamweave_lab.engine.core.event_time.lateness.wiring import follow_lags
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.errors import user_failure
 
@@ -60,6 +61,7 @@ def tune_nodes(core: Core, config: Config) -> None:
     """Give all nodes the tuning of `config`. If a node raises, the run fails."""
     tuning = tuning_of(config)
     with core.between_turns():
+        follow_lags(core.runners, tuning)
         for runner in core.runners:
             arguments = tuning.get(runner.node.name, {})
             if runner.finished or arguments == runner.tuning:

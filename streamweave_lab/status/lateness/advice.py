@@ -10,11 +10,15 @@ the largest. Outliers, which probably have wrong timestamps, are not waited for.
 In `LateFigures`, `missed` counts the items that were late for some results (`partly_late`) or for all (`late`).
 `measured` counts the items examined for the histogram, late or not, and `beyond` those later than its last bucket.
 `lags` has the present lag of each source. The `delay` of a choice is its extra lag.
+
+After a lag was changed, by tuning or by a resume, `missed` still says what has happened. But the advice goes by the
+histogram alone, which says what the present lag would have lost.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.document import NodeStatus, Status
@@ -66,21 +70,26 @@ def _concerns(status: Status, node: NodeStatus, name: str) -> bool:
 def _advice(node: str, figures: LateFigures) -> Lateness:
     """Return the advice for one node. `now`, below, stands for leaving the lags as they are."""
     lags = figures.lags
-    now = LagChoice(
-        lag=max(lags.values(), default=0.0), delay=0.0, share=_kept_share(figures.missed, figures.items), items=0
-    )
-    choices = tuple(_choices(figures)) if figures.missed else ()
+    share = _kept_share(figures.missed, figures.items)
+    clauses: list[str | None] = [_late_items_clause(node, figures, share)]
+    lost = figures.missed
+    if lost and _has_had_other_lags(figures):
+        lost = figures.still_missed
+        share_so_far, share = share, _kept_share(lost, figures.measured)
+        clauses.append(_present_lag_clause(figures, share, share_so_far))
+        figures = replace(figures, counts=tuple((extra_lag, count) for extra_lag, count in figures.counts if extra_lag))
+    now = LagChoice(lag=max(lags.values(), default=0.0), delay=0.0, share=share, items=0)
+    choices = tuple(_choices(figures)) if lost else ()
     reasonable = choices[: _buckets_before_outliers(figures, now.lag)]
     outliers = choices[len(reasonable) :]
     best = _best_choice(reasonable, now)
     is_advised = best is not now
     raised = _raised_lags(figures, best.delay) if is_advised else {}
-    clauses: list[str | None] = [_late_items_clause(node, figures, now)]
     if is_advised:
         clauses.append(_trade_off_clause(best, raised, is_mixed=figures.is_mixed))
         if best is not reasonable[-1]:
             clauses.append(_left_out_clause(best, reasonable[-1], figures))
-    clauses.append(_no_advice_clause(figures, outliers, is_advised=is_advised))
+    clauses.append(_no_advice_clause(figures, outliers, lacks_advice=lost > 0 and not is_advised))
     clauses.append(_future_time_warning(figures, best.delay, now.lag))
     return Lateness(
         node=node,
@@ -96,6 +105,11 @@ def _advice(node: str, figures: LateFigures) -> Lateness:
         samples=figures.samples,
         partly_late=figures.partly_late,
     )
+
+
+def _has_had_other_lags(figures: LateFigures) -> bool:
+    """Return whether items may have been late, or in time, because of a lag that no longer holds."""
+    return figures.lag_changed_at is not None or any(extra_lag == 0 for extra_lag, _ in figures.counts)
 
 
 def _best_choice(choices: tuple[LagChoice, ...], now: LagChoice) -> LagChoice:
@@ -122,7 +136,7 @@ def _raised_lags(figures: LateFigures, delay: float) -> dict[str, float]:
     raised = {}
     extra_lags_of = steps_by_source(figures)  # the buckets into which each source's late items fell
     for source, lag in figures.lags.items():
-        if extra_lags := [extra_lag for extra_lag in extra_lags_of.get(source, ()) if extra_lag <= delay]:
+        if extra_lags := [extra_lag for extra_lag in extra_lags_of.get(source, ()) if 0 < extra_lag <= delay]:
             raised[source] = round(lag + max(extra_lags), 9)  # without the noise of adding floats
     return raised
 
@@ -162,16 +176,31 @@ def _future_time_warning(figures: LateFigures, advised: float, lag: float) -> st
     return "but first look for an event time from the future, which makes all items late: ahead= refuses it"
 
 
-def _late_items_clause(node: str, figures: LateFigures, now: LagChoice) -> str:
-    """Say how many items came late with the present lag."""
+def _late_items_clause(node: str, figures: LateFigures, share: float) -> str:
+    """Say how many items came late, and that this `share` did not."""
     if not figures.missed:
         return f"none of {how_many(figures.items, 'item')} came too late for {node}"
     items = how_many(figures.items, "item")
-    kept = percent_text(now.share)
+    kept = percent_text(share)
     if not figures.partly_late:
         return f"{figures.late:,} of {items} came too late for {node}, which kept {kept}"
     wholly = f" ({figures.late:,} of them for all)" if figures.late else ""
     return f"{figures.missed:,} of {items} came too late for some results of {node}{wholly}, and {kept} were in time"
+
+
+def _present_lag_clause(figures: LateFigures, share: float, share_so_far: float) -> str | None:
+    """Say which `share` of the items the present lags keep, unless that is what was kept so far."""
+    present = f"the present {_lags_text(figures.lags)}"
+    if not figures.measured:
+        return f"no item has come yet under {present}"
+    if percent_text(share) == percent_text(share_so_far):
+        return None
+    keeps = "keep" if len(figures.lags) > 1 else "keeps"
+    return f"{present} {keeps} {'about ' if figures.is_mixed else ''}{percent_text(share)}"
+
+
+def _lags_text(lags: dict[str, float]) -> str:
+    return " and ".join(f"lag={number_text(lag)} on {source}" for source, lag in lags.items())
 
 
 def _trade_off_clause(choice: LagChoice, lags: dict[str, float], *, is_mixed: bool) -> str:
@@ -179,10 +208,7 @@ def _trade_off_clause(choice: LagChoice, lags: dict[str, float], *, is_mixed: bo
 
     `is_mixed` means that streams meet before the node. Then timing decides what is late, and the share is an estimate.
     """
-    where = " and ".join(f"lag={number_text(lag)} on {source}" for source, lag in lags.items())
-    keeps = f"{where} would keep {'about ' if is_mixed else ''}{percent_text(choice.share)}"
-    if not choice.delay:  # the present lags suffice, so the items were late under those of an earlier run
-        return f"they were late by the lag before the resume, and {keeps}"
+    keeps = f"{_lags_text(lags)} would keep {'about ' if is_mixed else ''}{percent_text(choice.share)}"
     return f"{keeps}, and results would come {duration_text(choice.delay)} later"
 
 
@@ -192,7 +218,7 @@ def _left_out_clause(advised: LagChoice, greatest: LagChoice, figures: LateFigur
     return f"{how_many(left, 'more item')} would need up to lag={number_text(greatest.lag)}"
 
 
-def _no_advice_clause(figures: LateFigures, outliers: tuple[LagChoice, ...], *, is_advised: bool) -> str | None:
+def _no_advice_clause(figures: LateFigures, outliers: tuple[LagChoice, ...], *, lacks_advice: bool) -> str | None:
     """Return why no lag is advised for some late items, if that is so."""
     if figures.beyond:
         return (
@@ -206,6 +232,6 @@ def _no_advice_clause(figures: LateFigures, outliers: tuple[LagChoice, ...], *, 
             "which is too long to wait for: "
             f"check {'its event time' if count == 1 else 'their event times'}"
         )
-    if figures.missed and not is_advised:
+    if lacks_advice:
         return "the lag that they need is not known, because a source was idle or a shard has moved"
     return None

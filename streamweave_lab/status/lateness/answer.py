@@ -56,7 +56,8 @@ class Lateness:
     """How late the items of a node came since the run began or resumed, and which `lag` would keep them.
 
     The advised `lag` is the smallest round one that keeps 99.9 % of the items; if the present one does, the smallest
-    that keeps all. It does not wait for outliers. Without late items it is the present lag.
+    that keeps all. It does not wait for outliers. Without late items it is the present lag. After
+    `run.tune(source, lag=…)` it goes only by the items that the new lag would have lost too.
 
     A new run on the same items keeps at least the advised share. For sessions, on workers, and behind nodes that hold
     items back, a smaller lag may be enough. With several sources, each is raised by what its own late items need;
@@ -80,7 +81,7 @@ class Lateness:
     late: int
     """How many of the items came too late for some or all of their results."""
     now: LagChoice
-    """The present lag, and what it has kept."""
+    """The present lag, and what it has kept. After a change of the lag: what it would have kept."""
     choices: tuple[LagChoice, ...]
     """The histogram: each round lag that would keep more than the one before it."""
     samples: tuple[LateItem, ...]

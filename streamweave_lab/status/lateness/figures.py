@@ -4,13 +4,16 @@ An item is late if it arrives after its time window has closed. The `lag=` of a 
 wait. For each late item, a window or join counts how much more lag would have kept it, rounded up to one of `STEPS`.
 `run.lateness()` advises a lag from these counts. If the graph runs as several parallel copies (shards), each has its
 own figures, and `merged_figures` adds them up.
+
+A lag can be tuned during a run. The histogram is relative to the present lags, and `under_lags` converts an older one.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 _MINUTE = 60
 _HOUR = 3600
@@ -54,9 +57,13 @@ class LateFigures:
     """Those of them that were too late for all of their results."""
     measured: int = 0
     """How many items were examined for the histogram, late or not. It may differ from `items`, because an item for
-    another shard is examined by the shard that sends it."""
+    another shard is examined by the shard that sends it, and because items that came under other lags may say nothing
+    about the present ones."""
     counts: tuple[tuple[float, int], ...] = ()
-    """The histogram, ascending: pairs of a bound from `STEPS`, and how many items needed up to that much more lag."""
+    """The histogram, ascending: pairs of a bound from `STEPS`, and how many items needed up to that much more lag.
+
+    The bound 0 has the items that the present lags would have kept. An earlier, smaller lag has made them late.
+    """
     beyond: int = 0
     """Items that were later than the last step, ten years."""
     lags: dict[str, float] = field(default_factory=dict)
@@ -74,11 +81,20 @@ class LateFigures:
     """
     partly_late: int = 0
     """Items that were used, but came too late for some results. They are in `counts`, and not in `late`."""
+    lag_changed_at: float | None = None
+    """When one of `lags` was last tuned during the run, in seconds of wall time; None if none was."""
+    watermark_stands: bool = False
+    """Whether the watermark is still the one that a smaller lag has promised, which still makes items late."""
 
     @property
     def missed(self) -> int:
         """How many items came too late for some or all of their results."""
         return self.late + self.partly_late
+
+    @property
+    def still_missed(self) -> int:
+        """How many of the `measured` items are too late under the present lags."""
+        return self.beyond + sum(count for bound, count in self.counts if bound)
 
 
 def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
@@ -86,6 +102,12 @@ def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
     shards = [each for each in parts if each is not None]
     if not shards:
         return None
+    lag_changed_at = max((each.lag_changed_at for each in shards if each.lag_changed_at is not None), default=None)
+    # Shards take a new lag at different moments, and one that has ended takes none. The latest change counts.
+    lags: dict[str, float] = {}
+    for each in sorted(shards, key=lambda each: (each.lag_changed_at is not None, each.lag_changed_at)):
+        lags |= each.lags
+    shards = [under_lags(each, lags) for each in shards]
     counts = Counter[float]()
     bounds_by_source: dict[str, set[float]] = {}
     for each in shards:
@@ -100,12 +122,47 @@ def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
         measured=sum(each.measured for each in shards),
         counts=tuple(sorted(counts.items())),
         beyond=sum(each.beyond for each in shards),
-        lags={source: lag for each in shards for source, lag in each.lags.items()},
+        lags=lags,
         step=shards[0].step,
         is_mixed=any(each.is_mixed for each in shards),
         samples=tuple(samples[:SAMPLES]),
         steps_of={source: tuple(sorted(each)) for source, each in bounds_by_source.items()},
+        lag_changed_at=lag_changed_at,
+        watermark_stands=any(each.watermark_stands for each in shards),
     )
+
+
+def under_lags(figures: LateFigures, lags: dict[str, float]) -> LateFigures:
+    """Return the figures with the histogram that the same items would have given under `lags`.
+
+    It is empty if that cannot be known: a smaller lag loses items that were in time, and were not measured.
+    """
+    raised_by = {source: lags[source] - lag for source, lag in figures.lags.items() if lags[source] != lag}
+    if not raised_by:
+        return figures
+    unknown = replace(figures, lags=lags, measured=0, counts=(), beyond=0, steps_of={})
+    if min(raised_by.values()) < 0:
+        return unknown
+    bounds_of = steps_by_source(figures)
+    counts = Counter[float]()
+    is_loss_sure = bool(figures.beyond)
+    for bound, count in figures.counts:
+        senders = [source for source, bounds in bounds_of.items() if bound in bounds]
+        least_raise = min((raised_by.get(source, 0.0) for source in senders), default=0.0)
+        counts[_bound_after(bound, least_raise)] += count
+        is_loss_sure |= bound > 0 and least_raise <= STEPS[STEPS.index(bound) - 1]
+    if any(counts) and not is_loss_sure:  # the new lag lies within the last bucket, and may well keep all of it
+        return unknown
+    steps_of = {
+        source: tuple(sorted({_bound_after(bound, raised_by.get(source, 0.0)) for bound in bounds}))
+        for source, bounds in figures.steps_of.items()
+    }
+    return replace(figures, lags=lags, counts=tuple(sorted(counts.items())), steps_of=steps_of)
+
+
+def _bound_after(bound: float, raised_by: float) -> float:
+    """Return under which bound the items of a bucket fall once their source has so many seconds more lag."""
+    return STEPS[bisect_left(STEPS, round(bound - raised_by, 9))]  # without the noise of subtracting floats
 
 
 def steps_by_source(figures: LateFigures) -> dict[str, tuple[float, ...]]:

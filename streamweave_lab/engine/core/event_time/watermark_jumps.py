@@ -28,7 +28,7 @@ class Advances:
     """The last batches that have advanced the event time of one source."""
 
     def __init__(self, lag: float) -> None:
-        self._lag = lag
+        self.lag = lag
         self._batches: deque[tuple[float, Sequence[float]]] = deque(maxlen=_FEW)
         """For each batch: the newest event time before it, and its own times."""
         self._newest_ahead_seconds = -inf
@@ -42,14 +42,14 @@ class Advances:
         if batch_newest > newest:
             self._batches.append((newest, times))
             self._newest_ahead_seconds = batch_newest - now
-        is_watermark_in_future = newest - self._lag > now + _SKEW_SECONDS
+        is_watermark_in_future = newest - self.lag > now + _SKEW_SECONDS
         if is_watermark_in_future and min(times[:_FEW]) <= now + _SKEW_SECONDS:  # a few items are enough as a sample
             self._overtaken_at = now
 
     def has_overtaken_clock(self, newest: float) -> bool:
         """Return whether the watermark is in the future, and so makes correct items late. From any thread."""
         now = SYSTEM_CLOCK.wall()
-        return newest - self._lag > now + _SKEW_SECONDS and now - self._overtaken_at < _REMEMBERED_SECONDS
+        return newest - self.lag > now + _SKEW_SECONDS and now - self._overtaken_at < _REMEMBERED_SECONDS
 
     def was_stray(self, latest: float) -> bool:
         """Return whether a few stray items have leapt ahead of the stream. From any thread.
@@ -59,7 +59,7 @@ class Advances:
         # The clock may say that the time of the newest item was right.
         if -_LIVE_SECONDS < self._newest_ahead_seconds <= _SKEW_SECONDS:
             return False
-        limit = latest + self._lag
+        limit = latest + self.lag
         ahead: list[float] = []  # the times that make the stream's items late
         for before, times in reversed(tuple(self._batches)):
             ahead += islice((time for time in times if time > limit), _FEW)
@@ -70,5 +70,5 @@ class Advances:
                 last_normal = max(before, *(time for time in times if time <= limit), -inf)
                 leap = min(ahead) - last_normal
                 spread_of_strays = max(ahead) - min(ahead)
-                return leap > self._lag + spread_of_strays / 2
+                return leap > self.lag + spread_of_strays / 2
         return False

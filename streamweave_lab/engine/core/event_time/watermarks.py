@@ -7,6 +7,10 @@ That must not depend on the size of batches. So a batch is cut wherever the wate
 and a watermark is sent there. But with few items in each window, that makes tiny batches. A tumbling window needs no
 cuts if the nodes before it keep event times unchanged. It "judges rows" instead: each item that was behind the
 watermark at the source carries that watermark with it, in a time of the class `BehindTime`.
+
+The lag may change between two batches. The Watermarker then works as if it had always had the new one. So after a raise
+its watermarks are for a while earlier than one that was sent. The source's runner sends that one again instead, and
+nodes keep it too when they judge rows.
 """
 
 from __future__ import annotations
@@ -165,15 +169,8 @@ class Watermarker:
         self._ahead = ahead
         self._refuse = refuse
         self._time = time
-        self._lag = lag
-        if lag == inf:  # the watermark passes nothing
-            granularity = row_granularity = None
-        self._grid = None if granularity is None else grid_of(granularity)
-        self._next_cut = -inf
-        """No cut is needed until the watermark reaches this time. Minus infinity if that is not known."""
-        self._row_grid = None if row_granularity is None else grid_of(row_granularity)
-        self._next_row_cut = -inf
-        """The same as `_next_cut`, for `row_granularity`."""
+        self._granularity = granularity
+        self._row_granularity = row_granularity
         self.rows_behind = False
         """Whether some event times were a `BehindTime`. The caller may reset this."""
         self.newest = -inf
@@ -182,6 +179,23 @@ class Watermarker:
         """Later event times move the watermark only this far, because a slower file or partition is still here."""
         self.advances = Advances(lag)
         """The last batches that have advanced event time. The Status uses them to explain late items."""
+        self.set_lag(lag)
+
+    def set_lag(self, lag: float) -> None:
+        """Keep the watermark `lag` seconds behind the newest time, from the next batch on."""
+        self._lag = self.advances.lag = lag
+        passes_windows = lag < inf
+        self._grid = grid_of(self._granularity) if self._granularity and passes_windows else None
+        self._next_cut = -inf
+        """No cut is needed until the watermark reaches this time. Minus infinity if that is not known."""
+        self._row_grid = grid_of(self._row_granularity) if self._row_granularity and passes_windows else None
+        self._next_row_cut = -inf
+        """The same as `_next_cut`, for `row_granularity`."""
+
+    @property
+    def watermark(self) -> float:
+        """The newest event time minus the present lag."""
+        return self.newest - self._lag
 
     def stamp(self, items: list[Any], times: list[float] | None = None) -> Iterator[Batch | Watermark]:
         """Yield the batches and watermarks to send for `items`. `times` are their event times, if those are known.

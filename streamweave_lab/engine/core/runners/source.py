@@ -8,6 +8,8 @@ configuration or the end of the input; the core has each source `inject` it betw
 - Idleness (`idle_after=`): a source that has had nothing for long tells the nodes after it not to wait for its
   watermarks.
 - Silence (`advance_when_silent`): such a source moves its watermark on with the clock instead.
+- Tuning: `lag` and `idle_after` may change between two batches. After a greater lag the watermark *stands* at
+  `promised` until the new lag has caught up with it.
 
 The base class has the channels and the counters, and these members:
 
@@ -26,6 +28,7 @@ from datetime import tzinfo
 from math import inf
 from typing import Any, Protocol, cast
 
+from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.backlog_trend import BacklogTrend
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.event_time.calendar_warnings import CalendarWarnings
@@ -210,13 +213,17 @@ class SourceRunner(NodeRunner):
         """Start the timers for idleness and silence, because the run has started."""
         if self.source.time is None:
             self._mark_all(Watermark(None))  # no time means "idle": nobody waits for this source's watermarks
-        elif self.source.idle_after is not None and self.source.idle_after < inf:
+        else:
             if self.idle:
                 # It was idle at its checkpoint. But items may have come since, and other sources must not make them
-                # late. So it is waited for again, though only for FIRST_ITEMS_SECONDS.
+                # late. So it is waited for again, though only for FIRST_ITEMS_SECONDS if it can still become idle.
                 self._cease_idling()
-                self.quiet_since -= max(0.0, self.source.idle_after - FIRST_ITEMS_SECONDS)
-            self._watch_for_idleness()
+                if self._idle_after < inf:
+                    self.quiet_since -= max(0.0, self._idle_after - FIRST_ITEMS_SECONDS)
+            # The checkpoint may have been taken with another lag.
+            if self.trail is not None:
+                self.trail.begin(self.watermarker.watermark, self.promised)
+            self._follow_timing()
         if self.source._advances_after is not None:  # the seconds given to `advance_when_silent`
             self.silence = Silence(self.source._advances_after, self.core.clock.now())
             self._watch_for_silence()
@@ -281,20 +288,24 @@ class SourceRunner(NodeRunner):
     def _deliver_stamped(self, items: list[Any], times: list[float] | None = None) -> None:
         """Send items with watermarks between them. `times` are their event times, if those are known already."""
         trail = self.trail
-        last_watermark = self.watermarker.newest - self.source.lag
+        last_watermark = self.watermarker.watermark
         batch_times: list[float] = []
         if self.watermarker.newest == -inf and not self._has_seen_times:
             self._check_for_number_dates(items)
         for entry in self.watermarker.stamp(items, times):
             if isinstance(entry, Watermark):
                 assert entry.time is not None  # noqa: S101 - a watermarker is never idle
-                # The trail needs only batches within which the watermark moved, unless it keeps all.
-                if trail is not None and (trail.keeps_all or (entry.time > last_watermark and len(batch_times) > 1)):
+                # Usually the trail needs only batches within which the watermark moved.
+                if trail is not None and (
+                    trail.keeps_all
+                    or (entry.time > last_watermark and len(batch_times) > 1)
+                    or -inf < last_watermark <= trail.stands_at
+                ):
                     sent_before = self.items_out["out"] - len(batch_times)
                     trail.add(batch_times, sent_before, last_watermark, entry.time)
                 last_watermark = entry.time
                 self.frontier = self.promised = max(self.frontier, entry.time)
-                self._mark_all(entry)
+                self._mark_all(entry if entry.time == self.promised else Watermark(self.promised))
             else:
                 if self.watermarker.rows_behind:
                     self._tell_of_rows_behind()
@@ -405,6 +416,9 @@ class SourceRunner(NodeRunner):
     def _cease_idling(self) -> None:
         """Count the quiet time anew, and have the receivers wait for this source's watermarks again."""
         self.quiet_since = self.core.clock.now()
+        self._be_waited_for()
+
+    def _be_waited_for(self) -> None:
         if self.idle and not self.finished:
             self.idle = False
             self._mark_all(Watermark(self.promised))
@@ -448,7 +462,40 @@ class SourceRunner(NodeRunner):
             self.wait_until = None
             self.core.mark_changed(self.bit, at_once=True)
 
+    # Tuning
+
+    def tuned(self, changes: Arguments) -> None:
+        """Take a new `lag` or `idle_after`. Before the run has started, `opened` does the rest."""
+        super().tuned(changes)
+        if "lag" in changes:
+            self.watermarker.set_lag(self.source.lag)
+            if self.trail is not None:
+                self.trail.lag = self.source.lag
+                self.trail.begin(self.watermarker.watermark, self.promised)
+        if self.core.sources_open and ("lag" in changes or "idle_after" in changes):
+            self._follow_timing()
+
+    def _follow_timing(self) -> None:
+        """Bring the watermark and idleness in line with `lag` and `idle_after`, without waiting for an item."""
+        if self.idle and self.core.clock.now() - self.quiet_since < self._idle_after:
+            self._be_waited_for()
+        if self.watermarker.watermark > self.promised:
+            self._promise(self.watermarker.newest)
+        self._watch_for_idleness()
+
+    @property
+    def stands_for(self) -> float | None:
+        """By how many seconds event time must advance before a standing watermark moves again. From any thread."""
+        seconds = self.promised - self.watermarker.watermark
+        return seconds if 0 < seconds < inf and not self.finished else None
+
     # Silence and idleness
+
+    @property
+    def _idle_after(self) -> float:
+        """After how many seconds without an item the source is idle; infinity for never."""
+        after = self.source.idle_after
+        return inf if after is None else after
 
     def resumed(self) -> None:
         """Note that a pause is over. Silence begins anew, so that the items of the pause have time to arrive."""
@@ -481,7 +528,7 @@ class SourceRunner(NodeRunner):
     def _promise(self, newest: float) -> None:
         """Send the watermark that an item with this event time would cause."""
         self.watermarker.newest = newest
-        self.frontier = self.promised = max(self.promised, newest - self.source.lag)
+        self.frontier = self.promised = max(self.promised, self.watermarker.watermark)
         self._mark_all(Watermark(self.promised))
         if self.idle:  # that watermark has ended the idleness for the receivers, so declare it again
             self._mark_all(Watermark(None))
@@ -489,8 +536,8 @@ class SourceRunner(NodeRunner):
 
     def _watch_for_idleness(self) -> None:
         """Check for idleness, and set the timer for the next check."""
-        after = self.source.idle_after
-        if after is None or after == inf or self.finished:
+        after = self._idle_after
+        if after == inf or self.finished:
             return
         self._check_idleness()
         quiet = self.core.clock.now() - self.quiet_since

@@ -98,7 +98,10 @@ class SplitsRunner(SourceRunner):
             recent_senders = chain.from_iterable(group for at, group in tuple(self._recent_sends) if at > since)
             until = now + _SECONDS_FOR_EACH * max(0, len(splits.all) - _ALWAYS_FRESH)
             wall = self.core.clock.wall() if isinstance(self.source, SplitSource) and not is_over else None
-            self._description = describe_splits(splits, self.source.lag, recent_senders, is_over=is_over, wall=wall)
+            stands_at = self.promised if self.stands_for else -inf
+            self._description = describe_splits(
+                splits, self.source.lag, recent_senders, is_over=is_over, wall=wall, stands_at=stands_at
+            )
             self._description_expires = until
         return self._description
 

@@ -324,7 +324,7 @@ class RecordReader(Reader):
             tracked.file = file
             tracked.version = version
             split.has_ended = False
-            split.idle_at = inf  # it holds the source's event time back until it is read
+            self._node._begin_quiet(split, inf)  # it holds the source's event time back until it is read
             split.steps = self._read(tracked, file)
             self._upcoming.append(tracked)
             self._splits.wake(split)
@@ -443,7 +443,7 @@ class RecordReader(Reader):
                 node.tell("source.file_incomplete", f"{error}; it will be tried again when it changes", "warning")
             tracked.cut_off_version = tracked.version
             # The file holds the source's event time back only for `idle_after` seconds, or their default.
-            tracked.split.idle_at = node.clock.now() + self._node._quiet_seconds
+            node._begin_quiet(tracked.split, node.clock.now())
         elif isinstance(error, OtherFileError) and follow:
             text = f"{file.place} was replaced; the new file is read from its beginning"
             node.tell("source.file_replaced", text, "warning")

@@ -9,6 +9,10 @@ the item's time carries it (`BehindTime`), or it is reconstructed from the sourc
 cannot be found exactly, a later one is used, so that the advised lag is never too small. Times are lists of seconds, or
 arrays for nodes that work on columns.
 
+A source's lag may be tuned. A new histogram begins then, and the earlier ones are converted to the new lag. After a
+raise the watermark *stands* for a while, and makes items late that the new lag would have kept. These count under the
+extra lag 0. So do the late items that were on their way at the raise, because no trail has them any more.
+
 The node's *runner* is the engine's wrapper around it. Its `frontier` is the watermark of all inputs together, and
 `reading` is the input channel of the batch in progress. In a cluster, each *shard* (a copy of the graph) has a Gauge.
 """
@@ -16,8 +20,9 @@ The node's *runner* is the engine's wrapper around it. Its `frontier` is the wat
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from itertools import chain, compress, repeat, starmap
 from math import inf, isfinite, ulp
 from operator import ne
@@ -31,10 +36,11 @@ from streamweave_lab.engine.core.event_time.lateness.trail import (
 )
 from streamweave_lab.graph.batch import Batch, BehindTime
 from streamweave_lab.operators.windows.late_rule import LateRule
-from streamweave_lab.status.lateness.figures import SAMPLES, STEPS, LateFigures, LateItem
+from streamweave_lab.status.lateness.figures import SAMPLES, STEPS, LateFigures, LateItem, merged_figures, under_lags
 from streamweave_lab.status.losses import Loss
 
 if TYPE_CHECKING:
+    from streamweave_lab.config.tuning import Arguments
     from streamweave_lab.engine.core.channel import Channel
     from streamweave_lab.engine.core.runners.node import NodeRunner
     from streamweave_lab.engine.core.runners.source import SourceRunner
@@ -63,6 +69,18 @@ class Way(NamedTuple):
     keeps_times: bool = False
     """Whether the items of `merged` keep their times, by which the source of a late one is found."""
 
+    @property
+    def traced(self) -> tuple[SourceRunner, ...]:
+        """The sources in whose trails the late items are looked up."""
+        if self.source is not None:
+            return (self.source,)
+        return self.merged if self.keeps_times else ()
+
+    @property
+    def trails(self) -> dict[str, Trail]:
+        """Their trails, by the name of the source."""
+        return {each.node.name: each.trail for each in self.traced if each.trail is not None}
+
 
 class Gauge:
     """The histogram of one node, with a few late items as samples."""
@@ -71,8 +89,15 @@ class Gauge:
         self._runner = state
         self._rule = rule
         """Its `closes(time)` returns when that time's window closes, and the time from which that answer differs."""
+        self._lags_in_code = lags
         self._lags = lags
         """The lag of each source upstream, by name."""
+        self._may_stand_until = -inf
+        """For ways without a trail: up to this watermark, a smaller lag may have promised it."""
+        self._histograms_before: dict[tuple[float, ...], LateFigures] = {}
+        """What was measured before the last change of a lag, by the lags of that time."""
+        self._carried: LateFigures | None = None
+        """What those histograms say about the present lags; None until a lag changes during the run."""
         self._is_mixed = is_mixed
         """Whether streams meet on the way, so that timing has a part in which items are late."""
         self.ways: dict[Channel, Way] = {}
@@ -93,11 +118,39 @@ class Gauge:
         self._sample_due = -inf
         """When the next sample may be taken."""
         self._measured_earlier = 0
-        """Items that the inputs had counted before this run."""
+        """Items that the inputs had counted before this histogram."""
 
     def count_from_here(self) -> None:
         """Leave out the items that the node's counters have taken over from an earlier run or worker."""
         self._measured_earlier = sum(channel.received for channel in self.ways)
+
+    def take_tuning(self, tuning: Mapping[str, Arguments]) -> None:
+        """Begin a new histogram if this tuning of nodes changes a lag."""
+        tuned = {name: tuning.get(name, {}).get("lag") for name in self._lags}
+        lags = {name: self._lags_in_code[name] if lag is None else float(lag) for name, lag in tuned.items()}
+        if lags == self._lags:
+            return
+        runner = self._runner
+        raised_by = max(0.0 if lag == self._lags[name] else lag - self._lags[name] for name, lag in lags.items())
+        if raised_by > 0 and runner.frontier > -inf:
+            # The watermark at which the source stands may still be on its way from another shard. So allow for more.
+            self._may_stand_until = runner.frontier + raised_by
+        else:
+            self._may_stand_until = min(self._may_stand_until, runner.frontier)
+        if runner.core.sources_open:
+            self._put_histogram_aside(lags)
+        self._lags = lags
+
+    def _put_histogram_aside(self, lags: dict[str, float]) -> None:
+        """Keep the histogram as it is, for an undo, and work out what all those that are kept say about `lags`."""
+        before, key = self._histograms_before, tuple(self._lags.values())
+        own = self._histogram()
+        before[key] = merged_figures([own, before.get(key)]) or own
+        carried = merged_figures(under_lags(each, lags) for each in before.values()) or own
+        self._counts = [0] * len(self._counts)
+        self._steps_of = {}
+        self.count_from_here()
+        self._carried = replace(carried, lag_changed_at=self._runner.core.clock.wall())
 
     def late(self, items: Sequence[Any], times: Sequence[float]) -> None:
         """Note items that the node has found late."""
@@ -148,22 +201,33 @@ class Gauge:
             return None
         runner = self._runner
         late = self._late
-        counts = self._counts.copy()
+        histogram = self._histogram()
+        if self._carried is not None:
+            histogram = merged_figures([histogram, self._carried]) or histogram
         items = sum(runner.items_in.values()) - runner.taken_earlier  # without those of an earlier worker
+        stands = any(self._stands(channel) for channel in self.ways if not channel.idle and not channel.ended)
+        return replace(
+            histogram,
+            items=0 if self.is_for_others else items,
+            late=late,
+            partly_late=self._partly_late,
+            samples=self._samples,
+            watermark_stands=stands,
+        )
+
+    def _histogram(self) -> LateFigures:
+        """Return what was measured since the last change of a lag."""
+        counts = self._counts.copy()
         filled: tuple[tuple[float, int], ...] = ()
         if any(counts):
             filled = tuple([(step, count) for step, count in zip(STEPS, counts, strict=False) if count])
         return LateFigures(
-            items=0 if self.is_for_others else items,
-            late=late,
-            partly_late=self._partly_late,
             measured=sum(channel.received for channel in self.ways) - self._measured_earlier,
             counts=filled,
             beyond=counts[-1],
             lags=self._lags,
             step=self._rule.step,
             is_mixed=self._is_mixed,
-            samples=self._samples,
             steps_of=self._steps_of,
         )
 
@@ -184,6 +248,11 @@ class Gauge:
 
     def _measure(self, way: Way, times: Sequence[float]) -> None:
         """Add late items to the histogram. With several sources, also note which of them need the greater lag."""
+        if self._stands(self._runner.reading):
+            # The present lag would have kept the items that were not behind its own watermark.
+            kept = self._measure_by_own_watermarks(way, times)
+            self._counts[0] += len(kept)
+            return
         if len(self._lags) < 2:
             self._add_to_histogram(way, times)
             return
@@ -195,17 +264,26 @@ class Gauge:
             with self._sent_by(names or self._lags):  # if the sources are not known, it may be any
                 self._add_to_histogram(way, times)
 
-    def _measure_by_own_watermarks(self, way: Way, times: Sequence[float]) -> list[float]:
-        """Measure merged items against the watermarks of their sources. Return those whose source is not known.
+    def _stands(self, channel: Channel) -> bool:
+        """Return whether the watermark of an input may be one that a smaller lag has promised. From any thread."""
+        until = max((trail.stands_at for trail in self.ways[channel].trails.values()), default=self._may_stand_until)
+        return -inf < channel.watermark <= until and self._runner.frontier <= until
 
-        The merged watermark is the earliest of all, so it says too little about the lag that one source needs.
+    def _measure_by_own_watermarks(self, way: Way, times: Sequence[float]) -> list[float]:
+        """Measure items against the watermarks of their sources. Return those whose source is not known.
+
+        A merged watermark is the earliest of all, so it says too little about the lag that one source needs. One that
+        stands says too much.
         """
         received = self._runner.reading.watermark
         # By source: the times of items that it sent behind its own watermark, each with that watermark.
-        behind = {each.node.name: each.trail.items_behind(received) for each in way.merged if each.trail is not None}
+        behind = {name: trail.items_behind(received) for name, trail in way.trails.items()}
+        standing = {name for name, trail in way.trails.items() if received <= trail.stands_at}
         by_senders: dict[tuple[str, ...], list[float]] = {}
         for time in times:
-            senders = tuple(name for name, sent in behind.items() if sent.get(time, -inf) >= received)
+            senders = tuple(
+                name for name, sent in behind.items() if time in sent and (sent[time] >= received or name in standing)
+            )
             by_senders.setdefault(senders, []).append(time)
         unknown = by_senders.pop((), [])
         for senders, own in by_senders.items():
@@ -218,6 +296,8 @@ class Gauge:
         """Note that these sources may have sent the items which this block adds to the histogram."""
         before = self._counts.copy()
         yield
+        if len(self._lags) < 2:  # a single source has sent them all
+            return
         steps = set(compress(STEPS, map(ne, before, self._counts)))  # the buckets whose counts have changed
         for source in sources:
             if not steps.issubset(known := self._steps_of.get(source, ())):
@@ -247,7 +327,7 @@ class Gauge:
         if source is None or (trail := source.trail) is None:
             return self._upper_bound(received)
         at_source = source.watermarker.newest - trail.lag  # the source's watermark now
-        if at_source <= received:  # it is less after a resume with a greater lag, or if the source was idle
+        if at_source <= received:  # it is less if the source was idle
             return received if self._is_mixed else at_source
         if not way.is_direct or received < trail.forgotten:  # the trail has dropped its batches up to `forgotten`
             return self._watermarks_in_trail(trail, times, received, min(at_source, self._upper_bound(received)))

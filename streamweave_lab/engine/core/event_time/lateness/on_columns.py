@@ -52,6 +52,15 @@ def watermarks_before(batch: SentBatch, lag: float, times: Sequence[float], *, h
     return result
 
 
+def rows_behind(batch: SentBatch, lag: float) -> Iterator[tuple[float, float]]:
+    """Yield the time of each row of a source's batch that was behind the watermark, with that watermark."""
+    sent = seconds_of(batch.times)
+    newest_before = np.concatenate(([-inf], np.maximum.accumulate(sent)[:-1]))
+    watermarks = np.clip(newest_before - lag, batch.before, batch.after)
+    rows = np.flatnonzero(sent < watermarks)
+    return zip(sent[rows].tolist(), watermarks[rows].tolist(), strict=True)
+
+
 def count_by_step(rule: LateRule, times: Sequence[float], watermarks: Any, margin: float) -> Iterator[tuple[int, int]]:
     """Yield indexes of `STEPS` with their numbers of items.
 

@@ -4,6 +4,9 @@ The watermark is the newest event time so far, minus the source's `lag`. It move
 between batches. A node that finds an item late, and wants to know by how much, therefore replays the source's batch
 with the functions here. The source adds each batch, and batches are forgotten when their watermarks have reached all
 nodes that measure.
+
+A trail has the watermarks of the present lag, and begins anew when that is tuned. If a smaller lag has promised more,
+the watermark that nodes really get *stands* there, and the trail's are earlier for a while.
 """
 
 from __future__ import annotations
@@ -25,6 +28,8 @@ _MOST_SEARCHED = 20_000
 """`between` gives up beyond so many items."""
 _FEW = 1000
 """So many entries of `_behind` are kept without pruning."""
+_MOST_WHILE_STANDING = 100_000
+"""While the watermark stands, pruning keeps so many entries of `_behind`, the newest."""
 
 
 class SentBatch(NamedTuple):
@@ -47,6 +52,8 @@ class Trail:
 
     def __init__(self, lag: float) -> None:
         self.lag = lag
+        self.stands_at = -inf
+        """The watermark that was promised before this trail began, if its own first one was earlier."""
         self.readers: list[Channel] = []
         """The inputs of the nodes that measure this source's items."""
         self.keeps_all = False
@@ -64,8 +71,22 @@ class Trail:
         self._checked = -1
         """The `first` of the last batch that `items_behind` has checked."""
 
+    def begin(self, watermark: float, promised: float) -> None:
+        """Begin anew at the `watermark` of the present lag. `promised` is the last one that the source has sent."""
+        self._batches.clear()
+        self._behind = {}
+        self.forgotten = -inf
+        self.stands_at = promised if promised > watermark else -inf
+
     def add(self, times: Sequence[float], first: int, before: float, after: float) -> None:
         """Note a batch with the fields of `SentBatch`, and forget those whose watermarks all readers have passed."""
+        if self.lag == inf:  # no greater lag could be advised
+            return
+        batch = SentBatch(times, first, before, after)
+        if -inf < before <= self.stands_at:  # no reader can tell by its watermark whether it has passed this batch
+            self._check(batch)
+            if len(self._behind) > 2 * _MOST_WHILE_STANDING:
+                self._behind = dict(list(self._behind.items())[-_MOST_WHILE_STANDING:])
         batches = self._batches
         if batches:
             arrived = min([channel.watermark for channel in self.readers])
@@ -73,22 +94,26 @@ class Trail:
                 batches.popleft()
             while batches and first - batches[0].first > _MOST_ITEMS:
                 self.forgotten = batches.popleft().after
-        batches.append(SentBatch(times, first, before, after))
+        batches.append(batch)
 
     def items_behind(self, arrived: float) -> dict[float, float]:
         """Return the times of items that were sent behind the source's watermark, each with that watermark.
 
         `arrived` is the watermark that the asking node has received; entries with an earlier one may be missing. This
-        method needs `keeps_all`. It is called only when items are late, and looks at each batch once.
+        method needs `keeps_all`, or a watermark that stands. It is called only when items are late, and looks at each
+        batch once.
         """
         new = list(takewhile(lambda batch: batch.first > self._checked, reversed(self._batches)))
         for batch in reversed(new):
-            self._behind.update(_find_behind(batch, self.lag))
-            self._checked = batch.first
-        if len(self._behind) > self._most_behind:
+            self._check(batch)
+        if len(self._behind) > self._most_behind and arrived > self.stands_at:
             self._behind = {time: watermark for time, watermark in self._behind.items() if watermark >= arrived}
             self._most_behind = _FEW + 2 * len(self._behind)
         return self._behind
+
+    def _check(self, batch: SentBatch) -> None:
+        self._behind.update(_find_behind(batch, self.lag))
+        self._checked = batch.first
 
     def batch_that_moved(self, watermark: float) -> SentBatch | None:
         """Return the batch within which the watermark passed this time; None if there is none.
@@ -113,6 +138,11 @@ class Trail:
 
 def _find_behind(batch: SentBatch, lag: float) -> Iterator[tuple[float, float]]:
     """Yield the time of each item that was behind the watermark, with that watermark."""
+    if type(batch.times) is not list:
+        from streamweave_lab.engine.core.event_time.lateness.on_columns import rows_behind  # it imports NumPy
+
+        yield from rows_behind(batch, lag)
+        return
     watermark = batch.before
     for time in batch.times:
         if time < watermark:

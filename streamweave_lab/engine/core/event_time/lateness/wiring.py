@@ -13,10 +13,10 @@ end. A source's *lag* is how many seconds an item may be older than the newest a
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
-from math import inf
 
+from streamweave_lab.config.tuning import Arguments
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge, Way
 from streamweave_lab.engine.core.event_time.lateness.trail import Trail
@@ -38,8 +38,6 @@ def put_gauges(runners: Sequence[NodeRunner]) -> None:
         # `lags` is by source, and `is_mixed` says whether streams meet on the way.
         lags, is_mixed = cluster_upstream or upstream_of(runner.core.graph, runner.node.name)
         gauge = runner.gauge = Gauge(runner, rule, lags, is_mixed=is_mixed)
-        if inf in lags.values():  # no greater lag could be advised
-            continue
         for channel in runner.ins:
             if cluster_upstream or not _is_from_shards(runners[channel.sender]):
                 gauge.ways[channel] = way = _way_to(runners, channel, by_time_alone=rule.by_time_alone)
@@ -47,6 +45,13 @@ def put_gauges(runners: Sequence[NodeRunner]) -> None:
         if cluster_upstream:
             gauge.is_for_others = True
             runner.process = partial(gauge.foresee, runner.process)  # measures each batch before it is sent
+
+
+def follow_lags(runners: Sequence[NodeRunner], tuning: Mapping[str, Arguments]) -> None:
+    """Tell the gauges how the nodes of the whole graph are tuned from now on. Their sources may be on other shards."""
+    for runner in runners:
+        if runner.gauge is not None:
+            runner.gauge.take_tuning(tuning)
 
 
 def _is_from_shards(runner: NodeRunner) -> bool:
@@ -96,9 +101,7 @@ def _merged_way(runners: Sequence[NodeRunner], walked: list[NodeRunner]) -> Way:
 
 def _attach_trails(way: Way, reader: Channel) -> None:
     """Have the sources of a way remember their batches until the channel `reader` has got their watermarks."""
-    sources = way.merged if way.keeps_times else (way.source,)
-    for source in sources:
-        if source is not None:
-            source.trail = source.trail or Trail(source.source.lag)
-            source.trail.readers.append(reader)
-            source.trail.keeps_all |= not way.is_direct  # every batch, because items may overtake watermarks
+    for source in way.traced:
+        source.trail = source.trail or Trail(source.source.lag)
+        source.trail.readers.append(reader)
+        source.trail.keeps_all |= not way.is_direct  # every batch, because items may overtake watermarks
