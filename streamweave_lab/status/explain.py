@@ -19,6 +19,7 @@ from typing import Any
 
 from streamweave_lab.graph.code.edits import STILL_OLD
 from streamweave_lab.showing import how_many, printable, show
+from streamweave_lab.status.advice import Advice, advice_in
 from streamweave_lab.status.diagnosis.causes import (
     Explanation,
     blocked_edges,
@@ -41,6 +42,7 @@ QUESTIONS = {
     "format": "How are files read?",
     "frontier": "What holds the frontier?",
     "bottleneck": "What is the bottleneck?",
+    "advice": "Which change should help?",
     "profile": "Which line is slow?",
     "ready": "Is it ready?",
     "pause": "What does the pause cost?",
@@ -67,7 +69,7 @@ class Explained:
         """Return the answers to one question.
 
         There is always a "frontier", a "bottleneck" and a "ready"; there is a "pause" if the run is paused, and
-        "lag", "losses", "late", "trouble", "checkpoint" and "edited" if something is wrong.
+        "lag", "losses", "late", "trouble", "checkpoint", "edited" and "advice" if something is wrong.
         """
         return tuple(each for each in self.explanations if each.question == question)
 
@@ -102,14 +104,18 @@ class Explained:
 
 def explain(status: Status) -> Explained:
     """Return what holds the frontier, the bottleneck, and whether the run is ready; and what is wrong, if anything."""
+    offers = advice_in(status)
     explanations = (
         frontier(status),
+        *_explain_advice(offers, "silent"),
         bottleneck(status),
+        *_explain_advice(offers, "slots"),
         *_explain_ready(status),
         *_explain_pause(status),
         *_explain_lags(status),
         *_explain_losses(status),
         *_explain_late(status),
+        *_explain_advice(offers, "late"),
         *_explain_trouble(status),
         *_explain_checkpoint(status),
         *_explain_edited(status),
@@ -120,6 +126,13 @@ def explain(status: Status) -> Explained:
         *_explain_previous_run(status),
     )
     return Explained(status.graph, explanations)
+
+
+def _explain_advice(offers: tuple[Advice, ...], cause: str) -> Iterator[Explanation]:
+    """Return the changes that are offered for one cause."""
+    for each in offers:
+        if each.cause == cause:
+            yield Explanation("advice", each.sentence, {"cause": cause, "node": each.node, "tuning": each.tuning})
 
 
 def _explain_spread(status: Status) -> Iterator[Explanation]:

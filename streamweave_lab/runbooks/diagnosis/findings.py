@@ -14,6 +14,7 @@ from typing import Any
 
 from streamweave_lab.runbooks.diagnosis.causes import CHANGES, HARMLESS, RESULT_CAUSES, Cause
 from streamweave_lab.showing import instant, printable, printable_line
+from streamweave_lab.status.advice import Advice
 
 
 @dataclass(frozen=True)
@@ -78,6 +79,8 @@ class Diagnosis:
     """One line for each place that was read: the address, the store or the log."""
     doubts: tuple[str, ...] = ()
     """One line for each thing that could not be read or explained."""
+    advice: tuple[Advice, ...] = ()
+    """The changes that the run offers now, as `run.advice()` does. Empty unless its address has answered."""
 
     @property
     def runbook(self) -> str:
@@ -110,6 +113,7 @@ class Diagnosis:
             "hints": [_as_json(each) for each in self.hints],
             "looked_at": list(self.looked_at),
             "doubts": list(self.doubts),
+            "advice": [asdict(each) for each in self.advice],
         }
 
     def __repr__(self) -> str:
@@ -119,6 +123,7 @@ class Diagnosis:
         name = f"{self.graph}: " if self.graph else ""
         headline = self.findings[0] if self.findings else self.cause
         yield f"{name}{headline}"
+        yield from (printable_line(f"Advice: {each.diagnosis}; {each.sentence}") for each in self.advice)
         if self.runbook:
             yield f"Next runbook: {_runbook_label(self.cause)}"
         sections = {

@@ -26,6 +26,7 @@ from streamweave_lab.runbooks.diagnosis.processes import process_findings
 from streamweave_lab.runbooks.diagnosis.rewinds import with_rewinds
 from streamweave_lab.runbooks.diagnosis.spans import lasting_findings, silent_sources
 from streamweave_lab.showing import duration
+from streamweave_lab.status.advice import advice_in
 
 _RULES = (process_findings, lasting_findings, silent_sources, counted_findings, closed_filters, event_findings)
 _POSITION_OF_CAUSE = {cause: position for position, cause in enumerate(Cause)}
@@ -67,6 +68,7 @@ def judge(observed: Observations) -> Diagnosis:
         hints=tuple(hints[:_MAX_HINTS]),
         looked_at=observed.looked_at,
         doubts=(*blind_spots, *observed.doubts),
+        advice=() if observed.status is None else advice_in(observed.status),
     )
 
 

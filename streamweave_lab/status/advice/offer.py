@@ -48,6 +48,12 @@ class Advice:
         ((node, arguments),) = self.tuning.items()
         return f"run.tune({_quoted(node)}, {_keywords(arguments)})"
 
+    @property
+    def sentence(self) -> str:
+        """The change and its price, to stand next to the diagnosis."""
+        changes = " and ".join(f"{node} to {_keywords(arguments)}" for node, arguments in self.tuning.items())
+        return f"tune {changes} while the run goes on; the price: {self.price}"
+
     def __str__(self) -> str:
         return printable(f"{self.diagnosis}\n  change  await {self.call}\n  price   {self.price}")
 
