@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.errors import user_failure
+from streamweave_lab.operators.replay.replay import Replay
 from streamweave_lab.status.full_slots import Calls, FullSlots
 
 if TYPE_CHECKING:
@@ -173,8 +174,12 @@ def _sources_before(core: Any, runner: NodeRunner) -> list[NodeRunner]:
 
 
 def _backlog_of(source: Any) -> int | None:
+    """Return how many items wait outside a source, or are overdue in a paced replay; None if that is not known."""
+    node = source.node
+    if isinstance(node, Replay) and node._next_item is not None:
+        return node._next_item.items_behind(node.clock.now())
     try:
-        backlog = source.node.backlog
+        backlog = node.backlog
     except user_failure():  # the Status warns of a property that raises
         return None
     return backlog if type(backlog) is int else None

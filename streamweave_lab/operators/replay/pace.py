@@ -92,6 +92,8 @@ class NextItem:
         self._item: Any = None
         self._event_time: float | None = None
         """That of the held item; None if it has no usable one."""
+        self._first = math.inf
+        """The event time at which the pace began."""
         self._newest = -math.inf
         """The newest event time of all items that were put."""
         self.has_item = False
@@ -115,8 +117,17 @@ class NextItem:
             return 0.0
         if not self._pace.begun:
             self._pace.begin(self._event_time, now)
+            self._first = self._event_time
         seconds = self._pace.wait(self._event_time, now)
         return seconds if seconds > _SHORTEST_WAIT else 0.0
+
+    def items_behind(self, now: float) -> int | None:
+        """Return about how many further items are due, by the mean gap so far; None if that is not known yet."""
+        if not self._newest > self._first:
+            return None
+        overdue = max(0.0, self._pace.due(now) - _EARLY_TOLERANCE - self._newest)
+        items = overdue * self._count / (self._newest - self._first)
+        return int(items) if math.isfinite(items) else None
 
     def take(self) -> Any:
         """Return the item, and hold it no longer."""

@@ -42,10 +42,10 @@ def late_offers(status: Status) -> Iterator[Advice]:
 
 
 def _gets_late_items(status: Status, figures: LateFigures | None) -> bool:
-    if figures is None or figures.missed < max(_FEWEST_ITEMS, _FEW * figures.items):
+    if figures is None or figures.still_missed < max(_FEWEST_ITEMS, _FEW * figures.measured):
         return False
     last_at = max((sample.at for sample in figures.samples), default=status.taken_at)
-    return status.taken_at - last_at < max(_RECENT_SECONDS, 10 * status.uptime / figures.missed)
+    return status.taken_at - last_at < max(_RECENT_SECONDS, 10 * status.uptime / figures.still_missed)
 
 
 def _raised_lags(status: Status, answer: Lateness) -> dict[str, float]:
@@ -86,10 +86,8 @@ class LateShare:
     def __init__(self, advice: Advice, before: Status) -> None:
         self._name = advice.node
         figures = before.node(self._name).lateness or LateFigures()
-        self.before = figures.missed / figures.items if figures.items else None
+        self.before = figures.still_missed / figures.measured if figures.measured else None
         self._step = figures.step
-        self._standing_at: float | None = None
-        """The node's frontier when the change came."""
         self._first: NodeStatus | None = None
         """The node when its frontier moved again."""
 
@@ -103,10 +101,8 @@ class LateShare:
     def observe(self, status: Status) -> Finding:
         """Wait until the frontier moves again, and then count through a whole window, at whose end items are late."""
         node = status.node(self._name)
-        if self._standing_at is None:
-            self._standing_at = _frontier(node)
         if self._first is None:
-            if _frontier(node) > self._standing_at:
+            if not (node.lateness and node.lateness.watermark_stands):
                 self._first = node
             return Finding("measuring", f"{self._name} waits until event time has caught up with the greater lag")
         has_window = _frontier(node) - _frontier(self._first) >= self._step

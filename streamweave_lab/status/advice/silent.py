@@ -29,28 +29,37 @@ def silent_offers(status: Status) -> Iterator[Advice]:
     standstill = status.standstill
     if standstill is None or standstill.cause != "silent source":
         return
-    source = status.node(standstill.source)
-    if status.tunable.get(source.name, {}).get("idle_after", 0) is not None:  # it has one, or cannot be given one
+    source, split = status.node(standstill.source), standstill.split
+    if (seconds := _idle_after(status, source, split)) is None:
         return
-    if source.is_away or (source.splits is not None and source.splits.is_away):  # its items will come
-        return
-    silence, items = _silence_of(source, standstill.split)
-    gap = (status.uptime - silence) / items if items else 0.0
-    needed = _GAPS * gap * (2 if items < _FEW_ITEMS else 1)
-    seconds = next((each for each in _ROUND_SECONDS if each >= needed), inf)
-    if silence < seconds or not _others_go_on(status, source, standstill.split):
-        return
-    who = source.name if standstill.split is None else f"the split {show(standstill.split)} of {source.name}"
-    whose = "its items" if source.splits is None else "the items of a split"
+    # Other silent sources would hold it back next, so the offer covers them too.
+    others = {other.name: _idle_after(status, other, None) for other in _sources_beside(status, source)}
+    by_source = {source.name: seconds} | {name: each for name, each in others.items() if each is not None}
+    who = source.name if split is None else f"the split {show(split)} of {source.name}"
+    whose = "the items of a split" if source.splits else f"the items of {' and '.join(by_source)}"
+    values = " and ".join(f"{each:,} s" for each in dict.fromkeys(by_source.values()))
     yield offer(
         status,
         "silent",
         source.name,
         diagnosis=f"{who} is silent, and holds event time back",
-        tuning={source.name: {"idle_after": seconds}},
-        label=f"Set idle_after to {seconds:,} s",
-        price=f"after a silence of {duration_text(seconds)}, {whose} may be late",
+        tuning={name: {"idle_after": each} for name, each in by_source.items()},
+        label=f"Set idle_after to {values}",
+        price=f"after a silence of {duration_text(min(by_source.values()))}, {whose} may be late",
     )
+
+
+def _idle_after(status: Status, source: NodeStatus, split: str | None) -> float | None:
+    """Return the seconds to offer for a source; None unless it, or that split, has long kept others waiting."""
+    if status.tunable.get(source.name, {}).get("idle_after", 0) is not None:  # it has one, or cannot be given one
+        return None
+    if source.is_away or (source.splits is not None and source.splits.is_away):  # its items will come
+        return None
+    silence, items = _silence_of(source, split)
+    gap = (status.uptime - silence) / items if items else 0.0
+    needed = _GAPS * gap * (2 if items < _FEW_ITEMS else 1)
+    seconds = next((each for each in _ROUND_SECONDS if each >= needed), inf)
+    return seconds if silence >= seconds and _others_go_on(status, source, split) else None
 
 
 def _silence_of(source: NodeStatus, split: str | None) -> tuple[float, int]:
@@ -66,17 +75,23 @@ def _waiting_nodes(status: Status, source: str) -> list[NodeStatus]:
     return [node for node in status.nodes if node.lateness is not None and source in node.lateness.lags]
 
 
+def _sources_beside(status: Status, source: NodeStatus) -> list[NodeStatus]:
+    """Return the other sources of the windows and joins that wait for a source."""
+    names = {name for node in _waiting_nodes(status, source.name) if node.lateness for name in node.lateness.lags}
+    return [node for node in status.nodes if node.name in names and node is not source]
+
+
 def _others_go_on(status: Status, source: NodeStatus, split: str | None) -> bool:
     """Return whether a window or join would get further without this source or split."""
-    waiting = _waiting_nodes(status, source.name)
     if split is not None:  # a standstill names a split only while others have items
-        return bool(waiting)
-    names = {name for node in waiting if node.lateness for name in node.lateness.lags} - {source.name}
-    return any(_is_ahead(status.node(name), source) for name in names)
+        return bool(_waiting_nodes(status, source.name))
+    return any(_is_ahead(other, source) for other in _sources_beside(status, source))
 
 
 def _is_ahead(other: NodeStatus, silent: NodeStatus) -> bool:
     """Return whether a source is further in event time, and has sent items well after the other fell silent."""
+    if other.state == "blocked":  # it has items, and waits for room, as before a join
+        return _frontier(other) > _frontier(silent)
     if other.quiet_seconds is None or other.quiet_seconds > (silent.quiet_seconds or 0.0) / 2:
         return False
     return _frontier(other) > _frontier(silent)
