@@ -21,7 +21,12 @@ from tests.recording.patience import patient_record
 
 __all__ = ["patient_record", "pgbouncer", "pgbouncer_in_session_mode", "postgres", "postgres_server"]
 
-_NEVER_MOVED = ("streamweave_lab.errors:", "streamweave_lab.examples.", "streamweave_lab.runbooks.")
+_NEVER_MOVED = (
+    "streamweave_lab.graph.fields.built_class:",
+    "streamweave_lab.errors:",
+    "streamweave_lab.examples.",
+    "streamweave_lab.runbooks.",
+)
 
 # How fast a machine is, and how long it stands still now and then, is not a property of what is tested.
 settings.register_profile(

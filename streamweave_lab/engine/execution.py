@@ -101,7 +101,7 @@ class Execution:
         # The run works on shallow copies of the nodes. If a node's `__init__` has made a list, the run thus shares it
         # with earlier runs, until `renew_first_values` replaces it. Shards, which have a `cluster_run`, skip this.
         self._shared_attributes = {node.name: note_first_values(node) for node in graph if graph.cluster_run is None}
-        self.core = Core(graph, [copy.copy(node) for node in graph], clock, host, batch_size)
+        self.core = Core(graph, [copy.copy(node) for node in graph], clock, host, batch_size, config)
 
         # For those who watch the run
         self.secrets = Secrets()

@@ -21,7 +21,7 @@ from streamweave_lab.graph.checks.structure import check_drawing, check_start, s
 from streamweave_lab.graph.checks.user_functions import check_callback
 from streamweave_lab.graph.drawing.shape import plain_text, shape_of, size_text
 from streamweave_lab.graph.fields.declarations import why_name_is_taken
-from streamweave_lab.graph.fields.settings import defaults_of
+from streamweave_lab.graph.fields.settings import samples_in
 from streamweave_lab.graph.fields.tracing import field_uses
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item, show_item
 from streamweave_lab.graph.node import Node
@@ -34,6 +34,7 @@ from streamweave_lab.tracebacks.frames import without_own_frames
 if TYPE_CHECKING:
     from streamweave_lab.graph.drawing.mermaid.export import Style
     from streamweave_lab.graph.drawing.mermaid.registry import Registry
+    from streamweave_lab.graph.fields.uses import FieldUses
     from streamweave_lab.launch.types import Checkpoint, Cluster, ClusterRun, LocalRun, ShardedRun, SpreadPlan, Store
 
 # The engine, the drawing and Mermaid are imported in the methods that need them: a program that only draws a graph, or
@@ -107,8 +108,7 @@ class Graph(OwnNames):
         self.drills = drills
         self.nodes, self.edges = check_drawing(name, paths)
         self._declarations = declarations_in(self.nodes.values())  # of each `sw.setting`, by name
-        # This tells a CSV source which columns to convert.
-        self._field_uses = field_uses(self.nodes.values(), self.edges, defaults_of(self._declarations.values()))
+        self._field_uses = field_uses(self.nodes.values(), self.edges, {})
         self.supervise = as_supervisions(name, self.nodes, supervise or {})
         self._quiet = as_quiet(name, self.nodes, quiet or {})
 
@@ -145,11 +145,18 @@ class Graph(OwnNames):
         """
         from streamweave_lab.graph.fields.built_class import class_for
 
-        declarations = (self._whole or self)._declarations
+        declarations = self._declarations
         for name in declarations:
             if problem := why_name_is_taken(name):
                 raise GraphError(f"graph {self.name!r}: {problem}")
         return class_for(declarations.values()) if declarations else NoSettings
+
+    def _field_uses_under(self, config: Config | None) -> Mapping[str, FieldUses]:
+        """Return what tells each source of texts, such as CSV, which columns to convert."""
+        if config is None or not self._declarations:
+            return self._field_uses
+        whole = self._whole or self
+        return field_uses(whole.nodes.values(), whole.edges, samples_in(config, self._declarations.values()))
 
     # --- Run it ---
 

@@ -16,7 +16,7 @@ by benchmarks, so they repeat code where a call would cost time.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from copy import copy, deepcopy
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Self, overload
@@ -28,6 +28,7 @@ from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import function_name
 from streamweave_lab.graph.fields.picking import Names, expression_of, may_be_mistaken_text, picker
+from streamweave_lab.graph.fields.settings import Values
 from streamweave_lab.graph.items.copying import CONTAINER_TYPES
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
@@ -53,6 +54,7 @@ from streamweave_lab.operators.values.value_shapes import SCALARS
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.folds.several import combined, refuse_uncalled
+from streamweave_lab.operators.windows.folds.with_settings import bound_fold, readers_of
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
@@ -158,6 +160,16 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         """Return the user's function with `config` as its last argument."""
         f = self._f
         return lambda value, item: f(value, item, config)
+
+    def _live_expressions(self) -> Iterable[object]:
+        return readers_of(self._fold)
+
+    def _bind_settings(self, values: Values) -> None:
+        assert self._fold is not None  # noqa: S101 - only folds have settings
+        self._fold = bound_fold(self._fold, values)
+        self._set_logic(self._fold.step)
+        if maker := getattr(self, "_row_maker", None):  # missing until a run has called `opened`
+            maker.read_with(self._fold)
 
     def opened(self) -> None:
         """Start without keys."""

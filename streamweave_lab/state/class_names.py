@@ -24,6 +24,7 @@ FIRST_NAMES: Final = {
     "cluster.virtual:ShardedRun": "streamweave_lab.cluster.virtual:ShardedRun",
     "config.history:History": "streamweave_lab.config.history:History",
     "config.history:Version": "streamweave_lab.config.history:Version",
+    "config.layers:Origin": "streamweave_lab.config.layers:Origin",
     "config.model:Config": "streamweave_lab.config.model:Config",
     "config.model:live": "streamweave_lab.config.model:live",
     "config.plan:Change": "streamweave_lab.config.diff:Change",

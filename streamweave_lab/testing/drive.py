@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.graph.batch import Batch, Failure
-from streamweave_lab.graph.node import Node
+from streamweave_lab.graph.node import Node, configure_node
 from streamweave_lab.graph.own_names import OwnNames
 
 if TYPE_CHECKING:
@@ -69,12 +69,11 @@ class Drive(OwnNames):  # the base keeps the names in a user's subclass apart fr
         self.node._outbox = self
         self.node._emitted = {}
         self.node.opened()
-        if config is not None:
-            self.node.configure(config)
+        configure_node(self.node, config)
 
     def configure(self, config: Config) -> Drive:
         """Apply `config` to all items from now on."""
-        self.node.configure(config)
+        configure_node(self.node, config)
         return self
 
     def batch(self, items: list[Any], times: list[float] | None = None, port: str = "in") -> Drive:

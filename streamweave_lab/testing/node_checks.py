@@ -23,7 +23,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.engine.core.event_time.watermarks import Watermarker
+from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.fields.settings import defaults_of, problems_with, settings_of
 from streamweave_lab.graph.items.copying import IMMUTABLE_TYPES
 from streamweave_lab.showing import show
 from streamweave_lab.state.codec import codec
@@ -69,6 +71,8 @@ def check_logic(
     which promise the node breaks.
     """
     lag = seconds_if_duration("check_logic", "lag", lag)
+    if config is None and (problems := tuple(problems_with(node, defaults_of(settings_of(node))))):
+        raise ConfigError(node.name, problems)  # else the node would refuse every item, and so pass all checks
     check = _Check(node, _rows(items, times, ports), config, lag, in_order)
     check.check_items_unchanged()
     reference = check.run_uninterrupted(cuts=[])

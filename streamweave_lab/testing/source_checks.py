@@ -22,6 +22,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.node import configure_node
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.operators.values.copies import copy_state
 from streamweave_lab.showing import show_error
@@ -168,8 +169,7 @@ def _resume(node: Source[Any], saved: _Saved, config: Config | None) -> None:
         raise _broken_promise(f"it cannot be resumed at position {saved.seen}; {_HOW_TO_RESUME}")
     if saved.seen and state is None and not saved.position:  # it has sent items, but a resume would begin anew
         raise _broken_promise(f"it saves no position; {_HOW_TO_RESUME}")
-    if config is not None:
-        node.configure(config)
+    configure_node(node, config)
 
 
 def _seek(node: Source[Any], position: int) -> bool:

@@ -174,7 +174,7 @@ def diff(
         if graph is None:
             plan = compare(old, new)
         else:
-            plan = plan_for_graph(graph, new, compare(with_node_names(graph, old), new))
+            plan = plan_for_graph(graph, old, new, compare(with_node_names(graph, old), new))
     if as_json:
         put_json({"changes": plan.changes, "refused": plan.refused, "notes": plan.notes})
     else:

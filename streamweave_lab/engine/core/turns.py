@@ -21,6 +21,7 @@ from collections.abc import Sequence
 from random import Random
 
 from streamweave_lab.clock import Clock, HeldClock
+from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.admission import Admission
 from streamweave_lab.engine.core.barriers import BarrierTracker
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
@@ -63,11 +64,18 @@ _Turn = tuple[NodeRunner, int, float, float]
 class Core(BarrierTracker):
     """All nodes of a run, and whose turn it is.
 
-    A `batch_size` fixes the size of batches, which makes the run deterministic. With None, batches adapt.
+    A `batch_size` fixes the size of batches, which makes the run deterministic. With None, batches adapt. `config`
+    is the first configuration; the types of its settings decide which texts a source converts.
     """
 
     def __init__(
-        self, graph: Graph, nodes: Sequence[Node], clock: Clock, host: Host, batch_size: int | None = None
+        self,
+        graph: Graph,
+        nodes: Sequence[Node],
+        clock: Clock,
+        host: Host,
+        batch_size: int | None = None,
+        config: Config | None = None,
     ) -> None:
         super().__init__(host, len(nodes))
         self.graph = graph
@@ -125,7 +133,7 @@ class Core(BarrierTracker):
         self.row_judging_windows = [self.by_name[name] for name in sorted(by_row)]
         self.progress = Frontier(self.sinks)
         """The frontier of the run: the event time that all sinks have reached."""
-        tell_of_uses(nodes, graph._field_uses)  # sources of texts learn which fields to convert
+        tell_of_uses(nodes, graph._field_uses_under(config))  # sources of texts learn which fields to convert
         self.columns = ColumnPlan(ordered, graph.edges)
         """Says which nodes get whole columns instead of rows."""
         self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]

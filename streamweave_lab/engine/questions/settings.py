@@ -30,6 +30,7 @@ from streamweave_lab.config.secrets import MASK, Secrets
 from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.fields.picking import expression_of, names_of
+from streamweave_lab.graph.fields.settings import expressions_with_settings
 from streamweave_lab.graph.items.redaction import TELLING_WORDS, is_secret_name, show_item
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.function_base import FunctionNode
@@ -109,7 +110,10 @@ def settings_of(node: Node, config_fields: Iterable[str], secrets: Secrets, *, r
             text = type(value).__name__
         texts[name] = text if len(text) <= LONGEST else f"{text[: LONGEST - 1]}…"
     names_in_code = {name for each in _possible_config_readers(node, arguments) for name in _names_used_by(each)}
-    used_fields = tuple(field for field in config_fields if names_in_code.issuperset(field.split(".")))
+    in_expressions = {each.name for expression in expressions_with_settings(node) for each in expression._settings}
+    used_fields = tuple(
+        field for field in config_fields if field in in_expressions or names_in_code.issuperset(field.split("."))
+    )
     return NodeSettings(texts, used_fields)
 
 

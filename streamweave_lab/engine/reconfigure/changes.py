@@ -121,7 +121,7 @@ class Changes:
             raise ConfigError(f"run {self._graph.name!r}", (_NO_CONFIGURATION,))
         present = self._present_config()
         new = with_node_names(self._graph, present.reread())
-        return self._with_notes_on_unused_fields(plan_for_graph(self._graph, new, plan(present, new)))
+        return self._with_notes_on_unused_fields(plan_for_graph(self._graph, present, new, plan(present, new)))
 
     async def go_back(self, number: int | None, verify: float) -> Reloaded:
         """Restore the values of version `number`, or of the version before the present one."""
@@ -210,7 +210,7 @@ class Changes:
     def _plan(self, request: ConfigRequest, present: Config) -> tuple[Config, Plan]:
         """Return the configuration that a request leads to, and how it differs; `present` if it is refused."""
         new, planned = plan_change(lambda config: with_node_names(self._graph, request.make(config)), present)
-        planned = plan_for_graph(self._graph, new, planned)
+        planned = plan_for_graph(self._graph, present, new, planned)
         return (present if planned.refused else new), planned
 
     def _present_config(self) -> Config:

@@ -24,7 +24,7 @@ from streamweave_lab.config.tuning import (
     tuned_values,
     tuning_of,
 )
-from streamweave_lab.engine.reconfigure.settings import setting_problems
+from streamweave_lab.engine.reconfigure.settings import conversion_problems, setting_problems
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.graph import Graph
 
@@ -60,15 +60,15 @@ def misfits(graph: Graph, config: Config) -> tuple[str, ...]:
     return (*setting_problems(whole, config), *_tuning_problems(whole, config))
 
 
-def plan_for_graph(graph: Graph, new: Config, planned: Plan) -> Plan:
-    """Return the plan of a change to `new` as it is for this graph.
+def plan_for_graph(graph: Graph, present: Config, new: Config, planned: Plan) -> Plan:
+    """Return the plan of a change from `present` to `new` as it is for this graph.
 
     It is refused if `new` does not fit. An argument that is not tuned gets the value that it has in the code, so tuning
     it to that value is no change.
     """
     if planned.refused:
         return planned
-    if problems := misfits(graph, new):
+    if problems := misfits(graph, new) or tuple(conversion_problems(graph, present, new)):
         return Plan(refused=problems)
     whole = graph._whole or graph  # a shard has only some of the nodes
     changes = []

@@ -7,12 +7,14 @@ allow values that an expression cannot use.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Any
 
 from streamweave_lab.config.fields import leaves
 from streamweave_lab.config.messages import nearest
 from streamweave_lab.config.model import Config
 from streamweave_lab.graph.fields.settings import problems_with, settings_of, values_in
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.showing import show
 
 
 def setting_problems(graph: Graph, config: Config) -> list[str]:
@@ -23,6 +25,28 @@ def setting_problems(graph: Graph, config: Config) -> list[str]:
         return problems
     values = values_in(config, graph._declarations.values())
     return list(dict.fromkeys(problem for node in graph for problem in problems_with(node, values)))
+
+
+def conversion_problems(graph: Graph, present: Config, new: Config) -> Iterator[str]:
+    """Yield a sentence for each column of texts that the `new` settings need converted otherwise than it is.
+
+    A source such as a CSV file decides that at the start, from the constants with which the graph compares a column.
+    """
+    old_values, new_values = (values_in(each, graph._declarations.values()) for each in (present, new))
+    changed = [name for name, value in new_values.items() if value != old_values.get(name)]
+    if not changed:
+        return
+    old_uses = graph._field_uses_under(present)
+    for source_name, uses in graph._field_uses_under(new).items():
+        source: Any = (graph._whole or graph)[source_name]
+        for column in uses.by_name:
+            was_converted = old_uses[source_name].needs_values(column)
+            if uses.needs_values(column) != was_converted and source._keeps_text(column) is None:
+                reads = "converts the texts in" if was_converted else "keeps the texts in"
+                yield (
+                    f"{', '.join(changed)}: {source_name} {reads} its column {show(column, 80)}, which the new value "
+                    f"would change; give a value of the same kind as before, or give {source_name} types="
+                )
 
 
 def _field_problems(graph: Graph, config: Config) -> Iterator[str]:

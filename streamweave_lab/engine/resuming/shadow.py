@@ -79,7 +79,7 @@ def run_shadow(graph: Graph, snapshots: Mapping[str, NodeSnapshot], items: int, 
     clock = VirtualClock()
     host = VirtualHost(clock)
     # The core gives the nodes their turns. The host keeps their timers, and `jump` moves the clock to the next one.
-    core = Core(graph, nodes, clock, host, _BATCH_ITEMS)
+    core = Core(graph, nodes, clock, host, _BATCH_ITEMS, config)
     try:
         open_nodes(core, config, usable)
         core.open_sources()

@@ -37,10 +37,8 @@ def picker(owner: object, argument: str, pick: Any, *, needed: bool = False) -> 
     """
     expression = expression_of(pick)
     if expression is not None and expression._settings:
-        raise GraphError(
-            f"{owner}: {argument}= cannot follow the setting {expression._settings[0].name!r}; calculate a column "
-            f"with it in an Assign before this node, and name that column here"
-        )
+        remedy = "write a constant" if argument == "time" else "write a constant, or name a column that an Assign makes"
+        raise GraphError(f"{owner}: {argument}= cannot follow the setting {expression._settings[0].name!r}; {remedy}")
     return _function_for(owner, argument, pick, needed=needed)
 
 

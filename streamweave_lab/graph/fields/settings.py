@@ -14,10 +14,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from decimal import Decimal
 from functools import reduce
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, get_args
 
+from streamweave_lab.config.fields import leaves
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.graph.fields.declarations import LISTS, Declaration, declared, why_no_constant
+from streamweave_lab.graph.fields.declarations import CONSTANT_TYPES, LISTS, Declaration, declared, why_no_constant
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.showing import show
@@ -68,9 +69,6 @@ def setting(
 class TakesSettings:
     """A base of built-in nodes whose expressions may have settings."""
 
-    _bound_values: str | None = None
-    """The text of the values that this copy has now."""
-
     def _live_expressions(self) -> Iterable[object]:
         """Return what `_bind_settings` replaces: expressions, or their functions. Anything else is passed over."""
         raise NotImplementedError
@@ -94,18 +92,19 @@ def settings_of(node: object) -> list[Declaration]:
 def give_settings(node: Any, config: Config | None) -> None:
     """Give the running copy of a node the values of its settings; without a configuration, their defaults.
 
+    A node that would lack a default stays as it is, and refuses items until it gets a configuration.
+
     Raises: ConfigError if a value is lacking or cannot be used. The node is then unchanged.
     """
     declarations = settings_of(node)
     if not declarations:
         return
     values = defaults_of(declarations) if config is None else values_in(config, declarations)
+    if config is None and any(each.name not in values for each in declarations):
+        return
     if problems := tuple(problems_with(node, values)):
         raise ConfigError(node.name, problems)
-    # Functions remember which fields they have found, so keep them if only other settings have changed.
-    if (text := repr(values)) != node._bound_values:
-        node._bind_settings(values)
-        node._bound_values = text
+    node._bind_settings(values)
 
 
 def defaults_of(declarations: Iterable[Declaration]) -> dict[str, Any]:
@@ -117,6 +116,16 @@ def values_in(config: Config, declarations: Iterable[Declaration]) -> dict[str, 
     """Return the values of those settings for which a configuration has a field."""
     values = {each.name: reduce(_field_of, each.name.split("."), config) for each in declarations}
     return {name: value for name, value in values.items() if value is not _NO_FIELD}
+
+
+def samples_in(config: Config, declarations: Iterable[Declaration]) -> dict[str, Any]:
+    """Like `values_in`, but an empty list gets one value of its type, which shows how it uses a column."""
+    samples = values_in(config, declarations)
+    for leaf in leaves(type(config)):
+        if isinstance(samples.get(leaf.name), LISTS) and not samples[leaf.name]:
+            kinds = _constant_types_in(leaf.info.annotation)
+            samples[leaf.name] = [0] if kinds and str not in kinds else [""]
+    return samples
 
 
 def problems_with(node: Any, values: Values) -> Iterator[str]:
@@ -159,6 +168,12 @@ def _field_of(section: Any, name: str) -> Any:
     if section is None:  # a section that is not set
         return None
     return getattr(section, name) if name in getattr(type(section), "model_fields", ()) else _NO_FIELD
+
+
+def _constant_types_in(annotation: Any) -> set[type]:
+    """Return the types of plain values in an annotation such as `list[int] | None`."""
+    own = {each for each in CONSTANT_TYPES if each is annotation}
+    return own.union(*map(_constant_types_in, get_args(annotation)))
 
 
 def _constant(place: Expression, values: Values) -> Expression:

@@ -193,7 +193,7 @@ class _Trace:
             readers = list(_keys_of_lookup(node))
         for use, reader in readers:
             if (expression := expression_of(reader)) is not None:
-                with suppress(ConfigError):  # a start refuses such values, or asks again with the right ones
+                with suppress(ConfigError):  # a start refuses such values
                     expression = bound(expression, self._settings)
                 self._note_expression(expression, use, route)
 

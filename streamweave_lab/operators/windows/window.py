@@ -18,6 +18,7 @@ from __future__ import annotations
 import math
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, overload
 
 from typing_extensions import TypeVar
@@ -27,6 +28,7 @@ from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.structure import WarnsAboutGraph
 from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.settings import TakesSettings, Values, settings_of
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import Edge, I_contra, O_co, Out
@@ -40,6 +42,7 @@ from streamweave_lab.operators.windows.calendar import Calendar
 from streamweave_lab.operators.windows.counting import CountingState
 from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, learned_by_all
+from streamweave_lab.operators.windows.folds.with_settings import bound_fold, readers_of
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.operators.windows.on_columns.needs import fields_needed
 from streamweave_lab.operators.windows.options import (
@@ -78,7 +81,7 @@ _STATE_CLASSES: dict[type, type[WindowState]] = {
 }
 
 
-class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Divisible, WithStateViews):
+class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph, HasTables, Divisible, WithStateViews):
     """Groups the items of each key into windows, and sends a result for each group.
 
         sw.Window("stats", {"mean": sw.mean("temp"), "n": sw.count()}, sw.Tumbling(seconds=300), key="sensor")
@@ -281,6 +284,19 @@ class Window(Step[I_contra, O_co], TakesColumns, WarnsAboutGraph, HasTables, Div
         # The engine reads these two: to place the watermarks of sources, and to advise a lag if items are late.
         self.window_granularity = granularity_of(size, allowed_lateness)
         self._late_rule = LateRule(size, allowed_lateness) if isinstance(size, Tumbling | Sliding | Session) else None
+        if isinstance(size, Session) and (settings := settings_of(self)) and how.merge is None:
+            raise GraphError(
+                f"{self!r}: with these aggregates, sessions go through their items again when they merge, so they "
+                f"cannot follow the setting {settings[0].name!r}; calculate a column with it in an Assign before them"
+            )
+
+    def _live_expressions(self) -> Iterable[object]:
+        return readers_of(self._options.how)
+
+    def _bind_settings(self, values: Values) -> None:
+        self._options = replace(self._options, how=bound_fold(self._options.how, values))
+        if (state := getattr(self, "_state", None)) is not None:  # missing until a run has called `opened`
+            state.continue_with(self._options)
 
     def opened(self) -> None:
         """Start without windows."""

@@ -142,6 +142,13 @@ class WindowState:
         """Return the node's frontier less `options.wait`. `advanced` and `frontier_out` are given this one."""
         return plus(frontier, -self.options.wait) if self.options.wait else frontier
 
+    def continue_with(self, options: WindowOptions) -> None:
+        """Fold later items with `options.how`, which differs only in the values of its settings."""
+        self.options = options
+        self.fold = options.how
+        if self.row_maker:
+            self.row_maker.read_with(self.fold)
+
     def choose_fold(self, how: Any) -> tuple[Fold[Any, Any], MakeResult]:
         """Return the fold that accumulates items, and the function that makes the results."""
         if not isinstance(how, Fold):

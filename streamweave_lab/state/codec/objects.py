@@ -28,6 +28,7 @@ from pydantic import BaseModel
 from pydantic_core import PydanticUndefined
 
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.fields import built_class
 from streamweave_lab.installation import install_command
 from streamweave_lab.showing import show
 from streamweave_lab.state.class_names import first_name, today_name
@@ -150,6 +151,8 @@ def _find_class(module: str, qualname: str) -> type | None:
     if module.startswith(_OPERATORS):
         with suppress(ImportError):
             import_module(module)
+    if module == built_class.__name__:  # the name says how to build the class of a graph's settings
+        return built_class.find_built_class(qualname)
     found: Any = sys.modules.get(module)
     for name in qualname.split("."):
         found = getattr(found, "__dict__", {}).get(name)

@@ -8,6 +8,9 @@ import streamweave_lab as sw
 rows = sw.Replay("rows", [{"at": 1.0}], time="at", zone="UTC", lag="2min", idle_after=timedelta(hours=1))
 assert_type(rows, sw.Replay[dict[str, float]])
 warm = sw.Filter("warm", (sw.col("temp") > 20) & ~sw.col("site").is_null())
+live = sw.Filter(
+    "live", (sw.col("temp") > sw.setting("least", -50, ge=-100)) & sw.col("a").is_in(sw.setting("b", ["c"]))
+)
 new = sw.Deduplicate("new", ["sensor", "at"], "1h")
 best = sw.TopK("best", 3, "temp", key="sensor", expire_after="1d")
 path = rows >> warm >> new >> sw.Map("temps", "temp") >> sw.Delay("later", "5s") >> sw.Latest("last", "sensor")

@@ -16,15 +16,23 @@ from __future__ import annotations
 
 import builtins
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from functools import partial, reduce
 from operator import add
-from typing import Any, Generic, NamedTuple, TypeVar, cast, overload
+from typing import Any, Generic, NamedTuple, TypeVar, overload
 
+from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_function
 from streamweave_lab.graph.fields.expressions import Expression
-from streamweave_lab.graph.fields.picking import Names, expression_of, may_be_mistaken_text, names_of, picker
+from streamweave_lab.graph.fields.picking import (
+    Names,
+    expression_of,
+    live_picker,
+    may_be_mistaken_text,
+    names_of,
+    picker,
+)
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.graph.values.ordering import NotANumberError, check_order, check_orders, is_nan
 from streamweave_lab.operators.windows.folds import arithmetic
@@ -92,6 +100,8 @@ class Fold(Generic[I, V]):
     `("p50", "p99")` gives `name_p50` and `name_p99` for a result with two members. `()` means that the result is an
     item, with a column for each of its fields.
     """
+    with_of: Callable[[Any], Fold[Any, Any]] | None = field(default=None, repr=False, compare=False)
+    """For a fold of this package: returns the same fold for another `of`. It is used when a `sw.setting` changes."""
 
 
 def fold(initial: V, f: Callable[[V, S], V], *, merge: Callable[[V, V], V] | None = None) -> Fold[S, V]:
@@ -315,7 +325,7 @@ def written(name: str, f: Callable[[Any], Any]) -> str:
 
 def _as_function(name: str, f: Any, argument: str = "f") -> Callable[[Any], Any]:
     """Return a function of an item for an argument of `sw.<name>()`: a name, an expression or a function."""
-    return cast("Callable[[Any], Any]", picker(f"sw.{name}()", argument, f, needed=True))
+    return live_picker(f"sw.{name}()", argument, f)
 
 
 def _skipping_fold(
@@ -338,9 +348,10 @@ def _skipping_fold(
 
     at_once = AtOnce(value_of, take)
     plain = how.check is None  # only accumulators that change in place have a check
-    return Fold(
+    skipping = Fold(
         how.initial, step, how.result, how.merge, plain=plain, at_once=at_once, name=name, of=f, check=how.check
     )
+    return skipping if read else replace(skipping, with_of=lambda of: _skipping_fold(name, of, how))
 
 
 def _reader(name: str, f: Callable[[Any], Any]) -> Callable[[Any], Any]:
@@ -375,7 +386,7 @@ def _item_with(name: str, by: Any, pick: Any) -> Fold[Any, Any]:
         value = value_of(item)
         return None if value is None else (value, item)
 
-    item_fold = _skipping_fold(name, f, how, read)
+    item_fold = replace(_skipping_fold(name, f, how, read), with_of=lambda of: _item_with(name, of, pick))
     if pick is None:  # the result is the whole item
         return replace(item_fold, columns=())
     if isinstance(pick, list | tuple):
@@ -393,12 +404,19 @@ def _in_order(name: str, f: Any, by: Any) -> Fold[Any, Any]:
         return None if place is None or value is None else (place, value)
 
     expressions = [each for each in map(expression_of, picks) if each is not None]
+    if len(expressions) == 1 and expressions[0]._settings:
+        raise GraphError(f"sw.{name}() cannot mix a function and a setting; give a name or sw.col for both")
     # If both are fields, the pair is an expression too, and the fold can work on whole NumPy columns.
     both = Expression("tuple", *expressions).function if len(expressions) == 2 else partial(_both, *picks)
     # The name for a warning that numbers are ordered as text, or None for no warning.
     owner = f"by={picks[0].__name__} of sw.{name}()" if may_be_mistaken_text(picks[0]) else None
     how = arithmetic.in_order(owner, last=name == "last")
-    return _skipping_fold(f"{name}_by", both, how, read)
+
+    def with_of(pair: Any) -> Fold[Any, Any]:
+        new_by, new_f = pair.expression.operands
+        return _in_order(name, new_f, new_by)
+
+    return replace(_skipping_fold(f"{name}_by", both, how, read), with_of=with_of)
 
 
 def _both(one: Callable[[Any], Any], other: Callable[[Any], Any], item: Any) -> tuple[Any, Any]:

@@ -18,7 +18,7 @@ from typing import Any, TypeVar, overload
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.fields.picking import expression_of, picker
+from streamweave_lab.graph.fields.picking import expression_of, live_picker
 from streamweave_lab.operators.windows.folds.arithmetic import not_a_number
 from streamweave_lab.operators.windows.folds.folds import AtOnce, Fold, written
 from streamweave_lab.showing import show
@@ -57,7 +57,7 @@ def quantiles(f: Any, *shares: float) -> Fold[Any, Any]:
     """
     if not shares or not all(isinstance(share, int | float) and 0 <= share <= 1 for share in shares):
         raise GraphError(f"quantiles needs shares from 0 to 1, such as 0.5 for the median, not {shares!r}")
-    f = picker("sw.quantiles()", "f", f, needed=True)
+    f = live_picker("sw.quantiles()", "f", f)
     _digest_class()  # loading it takes a tenth of a second, so do it before the graph runs
 
     def step(sketch: Sketch, item: Any) -> Sketch:
@@ -81,6 +81,7 @@ def quantiles(f: Any, *shares: float) -> Fold[Any, Any]:
         of=f,
         check=_check_all_finite,  # lets an item be refused before any aggregate has changed
         columns=_column_suffixes(shares),
+        with_of=lambda of: quantiles(of, *shares),
     )
     is_users_function = expression_of(f) is None  # and not made from a field name or sw.col
     return sketching if is_users_function else _skipping(sketching, f)

@@ -140,6 +140,12 @@ class RowMaker:
                 with suppress(Exception):  # the fold fails for this item too, and reports it
                     learner.learn(items[0])
 
+    def read_with(self, fold: Fold[Any, Any]) -> None:
+        """Learn with the parts of this fold, whose settings have their values."""
+        for name, part in (fold.parts or {}).items():
+            if isinstance(learner := self._learners.get(name), _Sum):
+                learner.read = part.of
+
     def snapshot(self) -> dict[str, Any] | None:
         """Return what was learned, as plain data."""
         return None if self._is_new else {name: learner.known for name, learner in self._learners.items()}
@@ -193,12 +199,12 @@ class _Sum:
     """
 
     def __init__(self, read: Callable[[Any], Any]) -> None:
-        self._read = read
+        self.read: Any = read
         self.known: Any = 0.0
         """A zero of the type of the last sum."""
 
     def learn(self, item: Any) -> None:
-        if (value := self._read(item)) is not None:
+        if (value := self.read(item)) is not None:
             self.known = _zero_like(value)
 
     def result(self, total: Any) -> Any:

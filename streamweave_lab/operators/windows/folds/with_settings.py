@@ -1,0 +1,32 @@
+"""Give the expressions of a fold (an aggregate) the values of their settings.
+
+The new fold has the same kind of accumulator, so it continues where the old one was. What was added stays as it is.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from streamweave_lab.graph.fields.settings import Values, bound_function
+from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.folds.several import combined
+
+
+def readers_of(how: object) -> list[object]:
+    """Return the functions with which a fold, or each of its parts, reads an item; none if `how` is no fold."""
+    if not isinstance(how, Fold):
+        return []
+    return [part.of for part in (how.parts or {"": how}).values() if part.with_of is not None]
+
+
+def bound_fold(fold: Fold[Any, Any], values: Values) -> Fold[Any, Any]:
+    """Return a fold that reads items with these values for its settings."""
+    if fold.parts is not None:
+        remade = combined(fold, {name: bound_fold(part, values) for name, part in fold.parts.items()})
+    elif fold.with_of is not None and fold.of is not None:
+        remade = fold.with_of(bound_function(fold.of, values))
+    else:
+        return fold
+    # Only these read items. The others stay, because open windows refer to them.
+    return replace(fold, step=remade.step, at_once=remade.at_once, of=remade.of, parts=remade.parts)
