@@ -26,9 +26,10 @@ from streamweave_lab.config.fields import Leaf, is_live, leaves, section
 from streamweave_lab.config.messages import short, unknown_key
 from streamweave_lab.config.model import Config, live_fields_of
 from streamweave_lab.config.secrets import MASK
+from streamweave_lab.config.tuning import tuned_values
 from streamweave_lab.errors import ConfigError, user_failure
 
-Kind = Literal["integer", "number", "boolean", "choice", "text", "texts", "numbers", "json"]
+Kind = Literal["integer", "number", "duration", "boolean", "choice", "text", "texts", "numbers", "json"]
 
 _NOT_LIVE = "Cannot change during a run. Start the run again to change it, or declare it with sw.live()."
 _SECRET = "A secret is never shown or edited here. Change it at its source, or with run.configure()."  # noqa: S105 - a hint
@@ -51,7 +52,8 @@ class Setting:
 
     name: str
     kind: Kind = "json"
-    """"texts" and "numbers" are lists with one item in each line. All other kinds except "text" are written as JSON."""
+    """"texts" and "numbers" are lists with one item in each line. A "duration" is seconds, or text such as "2min".
+    All other kinds except "text" are written as JSON."""
     value: str | None = None
     source: str = ""
     """Where the value came from, such as "default" or "file plant.toml"."""
@@ -64,6 +66,10 @@ class Setting:
     """The allowed values of a "choice", each as JSON."""
     fixed: str = ""
     """Why the form cannot change it; "" if it can."""
+    node: str = ""
+    """The node of which it is an argument; "" for a field of the Config. See `tuning_form.py`."""
+    unit: str = ""
+    """Such as "calls at once"."""
 
 
 @dataclass(frozen=True)
@@ -76,13 +82,15 @@ class Form:
 
 
 def form_of(config: Config) -> Form:
-    """Return the form of a configuration. A section that is None is one field, which is written as JSON."""
+    """Return the form of a configuration, without its tuning. A section that is None is one field of JSON."""
     declared = _declared_settings(type(config))
     values = config.public()  # nested dicts, with `MASK` in the place of each secret
     live = live_fields_of(config)  # without those that an environment variable overrides
     overridden = {leaf.name for leaf in leaves(type(config)) if leaf.live and leaf.name not in live}
     settings = []
     for name, source in config.provenance().items():  # each field's dotted name, and where its value came from
+        if name in tuned_values(config):
+            continue
         unfilled = declared.get(name, Setting(name, fixed=_NOT_WRITABLE))
         if name in overridden:
             unfilled = replace(unfilled, fixed=_OVERRIDDEN)
@@ -252,7 +260,7 @@ def _parse_value(kind: Kind, text: str) -> Any:
         return [line if kind == "texts" else _parse_number(line) for line in text.split("\n") if line.strip()]
     if kind in ("integer", "number"):
         return _parse_number(text)
-    return text if kind == "text" else json.loads(text)
+    return text if kind in ("text", "duration") else json.loads(text)
 
 
 def _parse_number(text: str) -> int | float | str:

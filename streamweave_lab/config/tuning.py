@@ -11,7 +11,7 @@ argument takes. Whether a graph has that node, and the node that argument, is ch
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from math import inf
 from numbers import Integral, Real
 from typing import Any
@@ -41,6 +41,16 @@ def section_of(model: type[BaseModel]) -> str:
     while section in taken:
         section += "_"
     return section
+
+
+def section_among(names: Collection[str], tunable: Mapping[str, Arguments]) -> str:
+    """Return what `section_of` does, from a Status: the dotted `names` in its configuration, and its `tunable`."""
+    section = "tune"
+    while True:
+        tuned = {f"{section}.{node}.{argument}" for node, arguments in tunable.items() for argument in arguments}
+        if all(name in tuned or name.partition(".")[0] != section for name in names):
+            return section
+        section += "_"
 
 
 def is_tuning(model: type[BaseModel], name: str) -> bool:

@@ -131,6 +131,8 @@ class Console(BaseWidget):
         self._last_past_request: _PastRequest | None = None
         self._edits: Mapping[str, str] = {}
         """The nodes whose code a cell has defined again, as of the last read."""
+        self._config_version = 1
+        """That of the last read."""
         self._has_moved_on = False
         """Whether it shows a successor of the run that it was made for."""
         self._timer: asyncio.TimerHandle | None = None
@@ -228,7 +230,7 @@ class Console(BaseWidget):
         now = SYSTEM_CLOCK.now()
         with self._report_errors():
             number_reader = self._number_reader
-            if number_reader is not None and not self._have_edits_changed(number_reader.run):
+            if number_reader is not None and not self._needs_whole_status(number_reader.run):
                 summary = read_summary(number_reader.run)  # quicker than a whole Status
                 status = summary.status
                 next_message = partial(self._feed.next_message_from_summary, summary, number_reader.read(), now)
@@ -243,11 +245,11 @@ class Console(BaseWidget):
             self._fetch_past_once(self._run, status)
         self._timer = self._loop.call_later(self._feed.interval(now), self._read)
 
-    def _have_edits_changed(self, run: Execution) -> bool:
-        """Return whether the edited nodes differ from the last call. The pages then need a whole Status."""
-        before = self._edits
-        self._edits = edited_nodes(run.lifecycle)
-        return self._edits != before
+    def _needs_whole_status(self, run: Execution) -> bool:
+        """Return whether nodes were edited since the last call, or may have other slots. A summary does not tell."""
+        before = self._edits, self._config_version
+        self._edits, self._config_version = edited_nodes(run.lifecycle), run.reloads.version
+        return (self._edits, self._config_version) != before
 
     def _fetch_past_once(self, run: Run, status: Status) -> None:
         """Fetch the recorded history: once for each run, and again if it learns only later how the run before ended."""

@@ -11,6 +11,8 @@ from dataclasses import replace
 from html import escape
 from typing import TYPE_CHECKING
 
+from streamweave_lab.config.form import Form
+from streamweave_lab.config.tuning_form import tuned_fields, with_tuning
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, Tone, draw_html_image
 from streamweave_lab.jupyter.findings import EDITED, edit_findings, findings, guarantee_findings, marks, server_findings
@@ -73,9 +75,19 @@ def _view(status: Status, title: str, image: str, *, numbers: bool) -> str:
         parts.insert(1, f'<div style="{_QUIET}">{shards_text(status, states=numbers)}</div>')
     parts += [f'<div style="{_QUIET}">Guarantee of {escape(text)}</div>' for text in guarantee_findings(status)]
     parts += [f"<div>{escape(text)}</div>" for text in dict.fromkeys(edit_findings(status).values())]
+    if tuned := _tuned_text(status):
+        parts.append(f"<div>Tuned: {escape(tuned)}</div>")
     if numbers:
         parts.append(f'<div style="{_TABLES}">{_ports_table(status)}{_edges_table(status)}</div>')
     return f'<div style="{_BOX}">{"".join(parts)}</div>'
+
+
+def _tuned_text(status: Status) -> str:
+    """Return the arguments of nodes that differ from the code, as in "tax concurrency=16"; "" if there are none."""
+    if status.config is None:
+        return ""
+    tuned = tuned_fields(with_tuning(Form(), status.tunable, status.config.sources))
+    return ", ".join(f"{each.node} {each.name.rpartition('.')[2]}={each.value}" for each in tuned)
 
 
 def drawing(status: Status, *, counts: bool = True) -> str:

@@ -4,8 +4,8 @@ The texts leave the process, so they must show no secret, no password and none o
 of known types are written out; of any other object only the class is named. Other modules use `setting_text` and
 `code_without_passwords` for the same purpose.
 
-The answer also lists the fields of the run's configuration that the node seems to use. That is a guess from the names
-that appear in its code.
+The answer also lists the fields of the run's configuration that the node uses: those of `sw.setting` in its
+expressions, and a guess from the names that appear in its code.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import re
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, fields, is_dataclass
+from dataclasses import dataclass, field, fields, is_dataclass
 from datetime import date, timedelta
 from enum import Enum
 from functools import lru_cache, partial
@@ -27,10 +27,11 @@ from typing import TYPE_CHECKING, Any
 from pydantic import SecretBytes, SecretStr
 
 from streamweave_lab.config.secrets import MASK, Secrets
+from streamweave_lab.config.tuning_form import argument_text
 from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.fields.picking import expression_of, names_of
-from streamweave_lab.graph.fields.settings import expressions_with_settings
+from streamweave_lab.graph.fields.settings import settings_of as declared_settings
 from streamweave_lab.graph.items.redaction import TELLING_WORDS, is_secret_name, show_item
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.function_base import FunctionNode
@@ -70,6 +71,8 @@ class NodeSettings:
     """The arguments of its class that it keeps under their own names, except those that are None."""
     fields: tuple[str, ...]
     """The dotted names of the fields of the configuration that its code names."""
+    tunable: dict[str, str | None] = field(default_factory=dict)
+    """The arguments that can be tuned, with their values in the code. `Status.tunable` has the present ones."""
 
 
 @dataclass(frozen=True)
@@ -110,11 +113,12 @@ def settings_of(node: Node, config_fields: Iterable[str], secrets: Secrets, *, r
             text = type(value).__name__
         texts[name] = text if len(text) <= LONGEST else f"{text[: LONGEST - 1]}…"
     names_in_code = {name for each in _possible_config_readers(node, arguments) for name in _names_used_by(each)}
-    in_expressions = {each.name for expression in expressions_with_settings(node) for each in expression._settings}
+    in_expressions = {each.name for each in declared_settings(node)}
     used_fields = tuple(
-        field for field in config_fields if field in in_expressions or names_in_code.issuperset(field.split("."))
+        name for name in config_fields if name in in_expressions or names_in_code.issuperset(name.split("."))
     )
-    return NodeSettings(texts, used_fields)
+    tunable = {name: argument_text(name, value) for name, value in node._tunable_arguments().items()}
+    return NodeSettings(texts, used_fields, tunable)
 
 
 # --- The arguments of a node ---
@@ -176,7 +180,7 @@ def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
         return str(getattr(function, "__name__", class_name)).strip("<>")
     # This package's own dataclasses, such as window sizes, are written out even at depth 0.
     if is_dataclass(value) and (depth or type(value).__module__.startswith("streamweave_lab.")):
-        field_values = {field.name: getattr(value, field.name) for field in fields(value) if field.repr}
+        field_values = {each.name: getattr(value, each.name) for each in fields(value) if each.repr}
         return f"{class_name}({_pairs_text(field_values, secrets, depth)})"
     if isinstance(value, dict | list | tuple | set | frozenset | deque):
         return _collection_text(value, secrets, depth)

@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.config.form import Form, problems_by_field, read_entries
 from streamweave_lab.config.history import History, Version
+from streamweave_lab.config.tuning import node_and_argument
+from streamweave_lab.config.tuning_form import argument_text
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.jupyter.panels.answering import Result, answer_in_thread
 from streamweave_lab.jupyter.panels.changing import PageChanges
@@ -21,7 +23,7 @@ from streamweave_lab.jupyter.panels.settings_reader import reader_of
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Container
 
     from streamweave_lab.config.diff import Change
     from streamweave_lab.engine.protocol import Run
@@ -84,8 +86,9 @@ class Settings:
     def _form_answer(self) -> Result:
         """Return the answer with the form, the present version, the one that Undo restores, and the history."""
         read = self._reader.read()
-        number = read.status.config.version if read.status.config else 0
-        history = [_history_entry(version) for version in read.versions]
+        number = read.status.config.version if read.status.config else 1  # its first change makes version 2
+        arguments = {each.name for each in read.form.settings if each.node}
+        history = [_history_entry(version, arguments) for version in read.versions]
         more = {"version": number, "before": _undo_target(read.versions, number), "history": history, "note": read.note}
         return {"form": asdict(read.form) | more}, []  # no binary buffers
 
@@ -142,7 +145,8 @@ def _undo_target(versions: tuple[Version, ...], number: int) -> int | None:
         return None
 
 
-def _history_entry(version: Version) -> dict[str, Any]:
+def _history_entry(version: Version, arguments: Container[str]) -> dict[str, Any]:
+    """Return a version for the page. `arguments` are the names of the fields that are arguments of nodes."""
     return {
         "id": version.id,
         "version": version.version,
@@ -152,10 +156,14 @@ def _history_entry(version: Version) -> dict[str, Any]:
         "why": version.why,
         "restores": version.restores,
         "notes": list(version.notes),
-        "changes": [_difference(change) for change in version.changes],
+        "changes": [_difference(change, change.field in arguments) for change in version.changes],
     }
 
 
-def _difference(change: Change) -> list[str]:
+def _difference(change: Change, is_argument: bool) -> list[str]:
     """Return the field, its old value and its new value as text, with 5.0 shown as 5."""
+    values = (change.old, change.new)
+    if is_argument and all(isinstance(value, int | float | None) for value in values):  # a refused one may be anything
+        _, argument = node_and_argument(change.field)
+        return [change.field, *(argument_text(argument, value) or "not set" for value in values)]
     return [change.field, show(change.old).removesuffix(".0"), show(change.new).removesuffix(".0")]

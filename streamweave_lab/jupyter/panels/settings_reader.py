@@ -2,7 +2,7 @@
 
 The *form* describes each setting: its value, limits and choices. The *versions* are the history of changes. A run in
 this process has both at hand. A run in another process is asked for them. If neither works, the form is guessed from
-the values in the run's Status.
+the values in the run's Status. The arguments of nodes that can be tuned always come from the Status.
 """
 
 from __future__ import annotations
@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.config.form import Form, form_of, guess_form
+from streamweave_lab.config.tuning_form import with_tuning
+from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.errors import RemoteError
 
 if TYPE_CHECKING:
@@ -44,8 +46,8 @@ class SettingsReader:
 
     def __init__(self, run: Run) -> None:
         self.run: weakref.ref[Any] = weakref.ref(run)
-        self.is_own = getattr(run, "config", None) is not None
-        """Whether the run has a configuration and a history in this process."""
+        self.is_own = isinstance(run, BaseRun)
+        """Whether the run has its configuration, if any, and its history in this process."""
         self._is_remote = hasattr(run, "_settings")  # the coroutine by which an attached run asks its process
         self._config: Config | None = None
         self._versions: tuple[Version, ...] = ()
@@ -62,21 +64,27 @@ class SettingsReader:
         """Return the run as it is now. This waits up to 10 s for another process; the note says if that failed."""
         self.remember()
         status = self._status
-        if status.config is None:  # the run has no settings
-            return Reading(status, Form())
+        form, note = self._form_of_config(status)
+        sources = {} if status.config is None else status.config.sources
+        return Reading(status, with_tuning(form, status.tunable, sources), self._versions, note)
+
+    def _form_of_config(self, status: Status) -> tuple[Form, str]:
+        """Return the form without the arguments of nodes, and a note on what is missing."""
+        config = status.config
+        if config is None:  # the run has no settings, and was never tuned
+            return Form(), ""
         if self._config is not None:
-            return Reading(status, form_of(self._config), self._versions)
+            return form_of(self._config), ""
         form = None
         try:
             form, self._versions = self._ask_process()
             note = "" if form else _OLD_RELEASE_NOTE
         except RemoteError as error:
             note = f"The history is {'the last one known' if self._versions else 'not known'}: {error}."
-        config = status.config
         # The Status of an older release does not say which fields are `live` (can change during the run), so all are
         # offered. `sources` has an entry for each field: where its value comes from.
         live = config.live if "live" in config.model_fields_set else config.sources
-        return Reading(status, form or guess_form(config.values, config.sources, live), self._versions, note)
+        return form or guess_form(config.values, config.sources, live), note
 
     def _ask_process(self) -> tuple[Form | None, tuple[Version, ...]]:
         """Fetch the form and versions from another process. An older release sends no form. Raises: RemoteError."""

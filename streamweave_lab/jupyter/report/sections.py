@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.config.tuning_form import tuned_fields
 from streamweave_lab.jupyter.report.markup import Html, note, table, tag
 from streamweave_lab.jupyter.static_view import calm_drawing
 from streamweave_lab.showing import duration, how_many, instant, raised_where
@@ -248,13 +249,12 @@ def _port_counts(items: dict[str, int]) -> str | int:
 
 
 def settings(reading: Reading) -> Iterator[Html]:
-    """Yield the settings in force, and who has changed them, when and why."""
+    """Yield the settings in force and the tuned arguments of nodes, and who has changed them, when and why."""
     if (config := reading.status.config) is None:
         yield note("The run was started without a configuration.")
         return
-    rows = (
-        (entry.name, tag("code", _value(entry)), entry.source, entry.description) for entry in reading.form.settings
-    )
+    shown = [*(entry for entry in reading.form.settings if not entry.node), *tuned_fields(reading.form)]
+    rows = ((entry.name, tag("code", _value(entry)), entry.source, entry.description) for entry in shown)
     yield table(f"Version {config.version} ({config.sha256[:8]})", ("Setting", "Value", "Source", "Description"), rows)
     if reading.versions:
         yield table(

@@ -9,6 +9,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.axe import findings
+from tests.browser.cells import live, open_tab
 from tests.browser.lab import REPOSITORY
 from tests.jupyter.plant import SECRET
 from tests.jupyter.runs import HOSTILE, Limits, sieve
@@ -24,6 +25,19 @@ pytestmark = pytest.mark.browser
 
 PLANT = (REPOSITORY / "tests" / "jupyter" / "plant.py").read_text(encoding="utf-8")
 LONG = 60_000
+SHOP = """
+import asyncio, itertools
+import streamweave_lab as sw
+
+async def tax(row):
+    await asyncio.sleep(0.1)
+    return row
+
+rows = sw.Replay("rows", ({"at": n, "temp": n % 40} for n in itertools.count()), time="at", lag="2min")
+valid = sw.Filter("valid", sw.col("temp") > sw.setting("least", -50, ge=-100, le=50))
+run = sw.Graph("shop", rows >> valid >> sw.MapAsync("tax", tax, concurrency=4, timeout=30) >> sw.Count("out")).start()
+run
+"""
 
 
 def read_report(browser: Browser, file: Path, picture: str) -> str:
@@ -47,6 +61,41 @@ def test_a_report_needs_no_network_and_shows_markup_as_text(browser: Browser, tm
     text = read_report(browser, run.report(tmp_path / "run.html"), "report_ended")
     assert HOSTILE in text
     assert "Items of each node" in text
+
+
+@pytest.mark.long
+def test_a_node_is_tuned_in_its_drawer_and_with_a_setting_in_the_tab(lab: Lab) -> None:
+    book = lab.open([SHOP], height=1700)
+    book.run(0)
+    console = live(book)
+    drawer, tab = console.locator(".sw-drawer"), open_tab(console, "Settings")
+    console.locator(".sw-node[data-name='tax']").click()
+    drawer.get_by_role("button", name="concurrency 4").click()
+    expect(drawer.get_by_role("textbox", name="concurrency")).to_be_focused()
+    drawer.get_by_role("textbox", name="concurrency").fill("16")
+    drawer.get_by_role("button", name="Apply").click()
+    drawer.get_by_role("button", name="concurrency 16 tuned").wait_for()
+    expect(drawer).to_be_focused()  # Apply is gone, and keys must not reach the notebook
+    expect(drawer).to_contain_text("in the code: 4")
+    expect(drawer).to_contain_text("of 16 slots")
+    drawer.get_by_text("Version 2 is in force").wait_for()
+
+    expect(tab.get_by_role("textbox", name="concurrency")).to_have_value("16")
+    tab.get_by_role("slider", name="least").press("ArrowRight")
+    tab.get_by_role("textbox", name="lag").fill("70s")
+    tab.get_by_role("textbox", name="timeout").fill("")
+    tab.get_by_role("button", name="Apply").click()
+    newest = tab.locator(".sw-set-history li").first
+    for change in ("least: -50 → -49", "tune.rows.lag: 2min → 70s", "tune.tax.timeout: 30s → not set"):
+        expect(newest).to_contain_text(change)
+    tab.get_by_text("Version 3 is in force").wait_for()
+    assert findings(book.page, ".sw-console") == []
+    drawer.get_by_role("button", name="Undo").click()
+    expect(tab.get_by_role("textbox", name="lag")).to_have_value("2min")
+    console.locator(".sw-node[data-name='valid']").click()
+    drawer.get_by_role("button", name="least -50").wait_for()
+    assert book.problems == []
+    book.shut_down()
 
 
 @pytest.mark.long

@@ -13,6 +13,7 @@ import streamweave_lab as sw
 from streamweave_lab.http.server import routes as app
 from streamweave_lab.jupyter.panels.settings import Settings
 from streamweave_lab.jupyter.report.service import Reports
+from streamweave_lab.jupyter.static_view import static_view
 from tests.jupyter.plant import SECRET, Plant, plant
 from tests.jupyter.runs import finished
 
@@ -39,13 +40,17 @@ class Page:
         return form | {setting["name"]: setting for setting in form["settings"]}
 
 
+def running(kind):
+    return started(plant(), Plant(), kind, "check.out")
+
+
 @asynccontextmanager
-async def running(kind):
-    run = plant().start(Plant(), **{"thread": {"host": "thread"}, "cluster": {"workers": 1}}.get(kind, {}))
+async def started(graph, config, kind, port):
+    run = graph.start(config, **{"thread": {"host": "thread"}, "cluster": {"workers": 1}}.get(kind, {}))
     server = run.serve() if kind == "remote" else None
     shown = sw.attach(server.url, server.token) if server else run
     try:
-        await shown.tap("check.out", 1)
+        await shown.tap(port, 1)
         yield shown
     finally:
         await run.stop()
@@ -89,6 +94,52 @@ def test_a_change_is_applied_undone_refused_rolled_back_and_reported(kind, tmp_p
             assert "<td>too tight</td>" in report
             assert "check refused" in report
             assert "On every edge, sent =" in report
+
+    asyncio.run(main())
+
+
+async def unchanged(item):
+    await asyncio.sleep(0.01)
+    return item
+
+
+@pytest.mark.one_case_in(3)
+@pytest.mark.parametrize(
+    ("kind", "has_setting"),
+    [("local", False), ("cluster", False), ("remote", False), ("remote", True), ("local", True), ("cluster", True)],
+)
+def test_arguments_of_nodes_are_changed_with_the_settings_as_one_version(kind, has_setting):
+    least = sw.setting("least", -50, ge=-100, le=50) if has_setting else -50
+    rows = sw.Replay("rows", [{"at": n} for n in range(10_000)], time="at", lag="2min")
+    call = sw.MapAsync("tax", unchanged, concurrency=1, timeout=90)
+    graph = sw.Graph("shop", rows >> sw.Filter("valid", sw.col("at") > least) >> call >> sw.Count("out"))
+    in_code = {"rows.lag": "2min", "rows.idle_after": None, "tax.concurrency": "1", "tax.timeout": "90s"}
+
+    def arguments(form):
+        return {each["name"].removeprefix("tune."): each["value"] for each in form["settings"] if each["node"]}
+
+    async def main():
+        async with started(graph, None, kind, "tax.out") as run:
+            page = Page(run)
+            form = await page.form()
+            assert (arguments(form), form["tune.rows.lag"]["source"], form["version"]) == (in_code, "code", 1)
+            assert form["settings"][0]["name"] == ("least" if has_setting else "tune.rows.lag")
+            entered = {"tune.rows.lag": "70s", "tune.tax.concurrency": "2", "tune.tax.timeout": None}
+            entered |= {"least": "0.5"} if has_setting else {}
+            wrong = await page.ask("settings-apply", entered=entered | {"tune.rows.lag": "5 months"}, seen=1)
+            assert list(wrong["problems"]) == ["tune.rows.lag"]
+
+            assert (await page.ask("settings-apply", entered=entered, why="slow", seen=1))["version"] == 2
+            assert page.settings.updates()
+            form = await page.form()
+            assert {name: form[name]["value"] for name in entered} == entered
+            assert [form[f"tune.{name}"]["source"] for name in in_code] == ["runtime", "code", "runtime", "runtime"]
+            assert ["tune.tax.timeout", "90s", "not set"] in form["history"][0]["changes"]
+            assert "<td>tune.rows.lag</td><td><code>70s</code>" in (await page.ask("report"))["html"]
+            assert "Tuned: rows lag=70s, tax concurrency=2, tax timeout=None" in static_view(run.status())
+
+            await page.ask("settings-restore", version=form["before"], seen=2)
+            assert arguments(await page.form()) == in_code
 
     asyncio.run(main())
 

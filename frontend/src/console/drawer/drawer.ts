@@ -17,7 +17,7 @@ import { itemsTab, type Search } from "./items.js";
 import { hasLateItems, lateTab } from "./late.js";
 import { profileTab } from "./profile.js";
 import { refusedBy, refusedTab } from "./refused.js";
-import { settingsTab } from "./settings.js";
+import { nodeSettings } from "./settings.js";
 import { splitsTab } from "./splits.js";
 import { stateTab } from "./state.js";
 import { type Subject, subjectOf } from "./subject.js";
@@ -46,7 +46,14 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
   const onkeydown = ({ key, target }: KeyboardEvent) => {
     if (key === "Escape" && !(target instanceof HTMLInputElement && target.value)) shut();
   };
-  const element = h("div", { class: "sw-drawer", role: "group", "aria-label": "Drawer", hidden: true, onkeydown });
+  const element = h("div", {
+    class: "sw-drawer",
+    role: "group",
+    tabindex: -1,
+    "aria-label": "Drawer",
+    hidden: true,
+    onkeydown,
+  });
   const subscribe = () =>
     onScreen && !document.hidden ? subscription.want(wanted[0], wanted[1]) : subscription.want();
   const update = () => {
@@ -110,6 +117,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
         open("Items");
       }
     : undefined;
+  const settings = nodeSettings(link, node.name, () => open("Arguments"));
   const body = tabs(
     [
       { name: "Items", make: () => itemsTab(store, subject, want, redraw, takeSearch) },
@@ -119,7 +127,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
       { name: "Splits", make: () => splitsTab(store, node.name, want), applies: hasSplits },
       { name: "Flow", make: () => flowTab(store, subject, ports) },
       { name: "Profile", make: () => profileTab(link, node.name) },
-      { name: "Arguments", make: () => settingsTab(link, node.name) },
+      { name: "Arguments", make: () => settings },
       { name: "By shard", make: () => nodeShards(store, { node: node.name }), applies: () => store.shards.size > 0 },
     ],
     h("span", { hidden: true }),
@@ -144,6 +152,7 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
     h("span", { class: "sw-soft sw-short" }, subject.kind === "node" ? node.kind : subject.kind),
     button("Close", "close-drawer", shut),
     facts,
+    subject.kind === "node" && settings.line,
     store.earlierRun ? h("p", { class: "sw-drawer-note" }, OF_EARLIER_RUN) : "",
     columns,
     outside,
@@ -165,9 +174,14 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
     setVisible(edited, edit !== "");
     setText(found, sentences.join(" "));
     setVisible(found, sentences.length > 0);
+    settings.update();
     body.update();
   };
-  return { element: h("div", { class: "sw-drawer-sheet" }, head, body.element), update, close: body.close };
+  const close = () => {
+    settings.close();
+    body.close?.();
+  };
+  return { element: h("div", { class: "sw-drawer-sheet" }, head, body.element), update, close };
 }
 
 function factsOf(store: Store, { kind, node, edge }: Subject, ports: number[]): string {

@@ -1,7 +1,7 @@
 // The inputs for each kind of setting.
 
 import { h } from "../dom.js";
-import { type Setting, shown } from "./form.js";
+import { type Setting, shown, type Value } from "./form.js";
 import { nearest, stopsOf } from "./stops.js";
 
 type Input = HTMLInputElement | HTMLSelectElement | HTMLTextAreaElement;
@@ -14,7 +14,7 @@ export interface Control {
   show(value: string, setting: Setting): void;
 }
 
-export function controlOf(setting: Setting, enter: (value: string) => void): Control {
+export function controlOf(setting: Setting, enter: (value: Value) => void): Control {
   const { kind } = setting;
   if (kind === "boolean") {
     const box = h("input", { type: "checkbox" });
@@ -25,12 +25,19 @@ export function controlOf(setting: Setting, enter: (value: string) => void): Con
     return { inputs: [box], first: "false", show };
   }
   const box = boxOf(setting);
-  box.addEventListener("input", () => enter(box.value));
+  const entered = () => (isUnsetByEmptying(setting) && !box.value.trim() ? null : box.value);
+  box.addEventListener("input", () => enter(entered()));
   const show = (value: string) => {
     if (box.value !== value) box.value = value; // writing would move the caret
   };
   const control = { inputs: [box], first: setting.choices[0] ?? "", show };
-  return stopsOf(setting).length > 1 ? withSlider(control, setting, enter) : control;
+  // The limits of an argument are far from its useful values.
+  return !setting.node && stopsOf(setting).length > 1 ? withSlider(control, setting, enter) : control;
+}
+
+// Other optional settings have a box to tick, because an empty text or list is a value.
+export function isUnsetByEmptying({ kind, optional }: Setting): boolean {
+  return optional && kind === "duration";
 }
 
 function boxOf(setting: Setting): Input {
@@ -41,6 +48,8 @@ function boxOf(setting: Setting): Input {
     case "integer":
     case "number":
       return h("input", { type: "text", class: "sw-set-number", ...plain });
+    case "duration":
+      return h("input", { type: "text", class: "sw-set-number", placeholder: setting.optional && "not set", ...plain });
     case "text":
       return h("input", { type: "text", ...plain });
     default:

@@ -1,43 +1,49 @@
 // The fields of the form, by section. Their elements stay when values change, and so do focus and caret.
 
-import { h, setAttribute, setText } from "../dom.js";
-import { controlOf } from "./controls.js";
-import { type Draft, type Form, limitsText, type Setting, shown, type Value } from "./form.js";
+import { h, setAttribute, setText, setVisible } from "../dom.js";
+import { controlOf, isUnsetByEmptying } from "./controls.js";
+import { type Draft, isTuned, limitsText, type Setting, shown, type Value } from "./form.js";
 
 const HOW: Record<string, string> = { texts: "one item per line", numbers: "one number per line", json: "as JSON" };
+
+/** What to say next to the name of each section or node. */
+type Sections = Record<string, string>;
 
 export function fieldList(draft: Draft, changed: () => void) {
   const element = h("div", { class: "sw-set-fields" });
   let rows = new Map<string, ReturnType<typeof fieldRow>>();
 
-  const arrange = (form: Form, keys: string[]) => {
+  const arrange = (settings: Setting[], keys: string[], sections?: Sections) => {
     const focused = element.querySelector<HTMLElement>(":focus");
     const groups = new Map<string, HTMLElement>([["", h("div")]]);
     const before = rows;
     rows = new Map();
-    form.settings.forEach((setting, i) => {
-      const row = before.get(keys[i]) ?? fieldRow(setting, draft, changed);
-      const name = setting.name.split(".").slice(0, -1).join(".");
-      const about = h("span", { class: "sw-set-hint" }, form.sections[name] ?? "");
+    settings.forEach((setting, i) => {
+      const label = sections || setting.node ? labelOf(setting) : setting.name;
+      const row = before.get(keys[i]) ?? fieldRow(setting, label, draft, changed);
+      const name = sections ? setting.node || setting.name.split(".").slice(0, -1).join(".") : "";
+      const about = h("span", { class: "sw-set-hint" }, sections && Object.hasOwn(sections, name) && sections[name]);
       if (!groups.has(name)) groups.set(name, h("fieldset", {}, h("legend", {}, name, " ", about)));
       groups.get(name)?.append(row.element);
       rows.set(keys[i], row);
     });
-    const longest = Math.max(0, ...form.settings.map((setting) => labelOf(setting).length));
+    const longest = Math.max(0, ...[...rows.values()].map(({ label }) => label.length));
     element.style.setProperty("--sw-longest-name", `${longest + 1}ch`);
     element.replaceChildren(...groups.values());
     focused?.focus({ preventScroll: true });
   };
 
-  const show = (form: Form, locked: boolean) => {
-    const keys = form.settings.map((setting) => JSON.stringify({ ...setting, value: null, source: null }));
-    if (keys.length !== rows.size || keys.some((key) => !rows.has(key))) arrange(form, keys);
-    for (const [i, key] of keys.entries()) rows.get(key)?.show(form.settings[i], locked);
+  // With `sections`, the fields are grouped by their section or node.
+  const show = (settings: Setting[], locked: boolean, sections?: Sections) => {
+    const keys = settings.map((setting) => JSON.stringify({ ...setting, value: null, source: null }));
+    if (keys.length !== rows.size || keys.some((key) => !rows.has(key))) arrange(settings, keys, sections);
+    for (const [i, key] of keys.entries()) rows.get(key)?.show(settings[i], locked);
   };
-  return { element, show };
+  const focus = (name: string) => [...rows.values()].find((row) => row.name === name)?.input?.focus();
+  return { element, show, focus };
 }
 
-function fieldRow(first: Setting, draft: Draft, changed: () => void) {
+function fieldRow(first: Setting, label: string, draft: Draft, changed: () => void) {
   let setting = first;
   const id = `sw-set-${Math.random().toString(36).slice(2)}`;
   const enter = (value: Value) => {
@@ -53,16 +59,19 @@ function fieldRow(first: Setting, draft: Draft, changed: () => void) {
   const inputs = control?.inputs ?? [];
   inputs.at(-1)?.setAttribute("id", id);
   for (const input of inputs) input.setAttribute("aria-describedby", `${error.id} ${hint.id}`);
-  const name = labelOf(first);
+  const hasTick = first.optional && !isUnsetByEmptying(first);
+  const mark = h("span", { class: "sw-set-mark" }, "tuned");
   const element = h(
     "div",
     { class: "sw-set-field", "data-setting": first.name },
-    control ? h("label", { for: id }, name) : h("span", {}, name),
+    control ? h("label", { for: id }, label) : h("span", {}, label),
     h(
       "div",
       { class: "sw-set-inputs" },
       ...inputs,
-      control ? first.optional && h("label", {}, unset, "not set") : text,
+      control ? hasTick && h("label", {}, unset, "not set") : text,
+      first.unit && h("span", { class: "sw-set-hint" }, first.unit),
+      mark,
     ),
     error,
     hint,
@@ -79,18 +88,20 @@ function fieldRow(first: Setting, draft: Draft, changed: () => void) {
       setAttribute(input, "aria-invalid", problem ? "true" : null);
     }
     const how = control && (HOW[now.kind] ?? limitsText(now.limits));
-    setText(hint, [now.description, how, sourceText(now.source), now.fixed].filter(Boolean).join(" · "));
+    const inCode = isTuned(now) && now.inCode !== undefined && `in the code: ${shown(now, now.inCode)}`;
+    setVisible(mark, isTuned(now));
+    setText(hint, [now.description, how, sourceText(now.source), inCode, now.fixed].filter(Boolean).join(" · "));
     setText(text, shown(now, value));
     setText(error, problem);
     setAttribute(element, "data-changed", draft.differs(now));
   };
-  return { element, show };
+  return { element, show, label, name: first.name, input: inputs.at(-1) };
 }
 
 function sourceText(source: string): string {
-  return source === "default" ? "" : source === "runtime" ? "changed during the run" : `from ${source}`;
+  return { default: "", code: "as in the code", runtime: "changed during the run" }[source] ?? `from ${source}`;
 }
 
-function labelOf({ name }: Setting): string {
+export function labelOf({ name }: Setting): string {
   return name.slice(name.lastIndexOf(".") + 1);
 }

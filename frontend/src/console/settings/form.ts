@@ -5,7 +5,7 @@ export type Limits = Partial<Record<"ge" | "gt" | "le" | "lt" | "step", number>>
 
 export interface Setting {
   name: string;
-  kind: "integer" | "number" | "boolean" | "choice" | "text" | "texts" | "numbers" | "json";
+  kind: "integer" | "number" | "duration" | "boolean" | "choice" | "text" | "texts" | "numbers" | "json";
   value: Value;
   source: string;
   description: string;
@@ -13,6 +13,15 @@ export interface Setting {
   limits: Limits;
   choices: string[];
   fixed: string;
+  /** The node of which it is an argument; "" for a field of the Config. */
+  node: string;
+  unit: string;
+  /** The value of an argument in the code, where the page knows it. */
+  inCode?: Value;
+}
+
+export function isTuned({ node, source }: Setting): boolean {
+  return node !== "" && source !== "code";
 }
 
 export type Difference = [name: string, old: string, next: string];
@@ -74,6 +83,7 @@ export class Draft {
 }
 
 const NUMBER = /^\s*[-+]?(\d+\.?\d*|\.\d+)(e[-+]?\d+)?\s*$/i;
+const DURATION = /^\s*(\+?\.?\d|P[T\d])/i; // only how one begins
 
 // Return what the page can tell is wrong with a value. The run checks the rest.
 export function mistakeIn({ kind, limits }: Setting, value: Value): string {
@@ -82,6 +92,7 @@ export function mistakeIn({ kind, limits }: Setting, value: Value): string {
     const wrong = value.split("\n").findIndex((line) => line.trim() && !NUMBER.test(line));
     return wrong < 0 ? "" : `Line ${wrong + 1} must be one number.`;
   }
+  if (kind === "duration") return DURATION.test(value) ? "" : "Must be a duration, such as 70s or 2min.";
   if (kind !== "integer" && kind !== "number") return "";
   const n = NUMBER.test(value) ? Number(value) : Number.NaN;
   if (kind === "integer" && !Number.isInteger(n)) return "Must be a whole number.";

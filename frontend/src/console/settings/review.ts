@@ -38,25 +38,19 @@ export function review(editor: Editor, changed: () => void) {
   const history = historyList(restore);
   const element = h(
     "div",
-    { class: "sw-set-side" },
+    { class: "sw-set-review" },
+    differences,
+    hint,
     h(
       "div",
-      { class: "sw-set-review" },
-      differences,
-      hint,
-      h(
-        "div",
-        { class: "sw-set-inputs" },
-        h("label", { class: "sw-set-why" }, "Reason", why),
-        h("label", {}, "Verify", verify),
-      ),
-      h("div", { class: "sw-set-inputs" }, apply, discard, undo),
-      outcome,
-      waits,
-      progress,
+      { class: "sw-set-inputs sw-set-how" },
+      h("label", { class: "sw-set-why" }, "Reason", why),
+      h("label", { class: "sw-set-verify" }, "Verify", verify),
     ),
-    h("h3", {}, "History"),
-    history.element,
+    h("div", { class: "sw-set-inputs sw-set-buttons" }, apply, discard, undo),
+    outcome,
+    waits,
+    progress,
   );
 
   const tick = () => {
@@ -80,6 +74,7 @@ export function review(editor: Editor, changed: () => void) {
       ...edited.map((each) => differenceLine([each.name, shown(each, each.value), shown(each, draft.value(each))])),
     );
     const idle = edited.length || pending ? "" : "Change a value to see the difference here.";
+    setAttribute(hint, "data-idle", !obstacle && !wrong.length);
     setText(hint, obstacle || (wrong.length ? `Correct ${wrong.join(", ")} first.` : idle));
     canRestore = !obstacle && (!pending || verifying);
     enable(apply, !obstacle && !pending && edited.length > 0 && !wrong.length);
@@ -93,11 +88,11 @@ export function review(editor: Editor, changed: () => void) {
     history.show(form, !canRestore);
     tick();
   };
-  return { element, show, tick, wait };
+  return { element, history: history.element, show, tick, wait };
 }
 
 function button(name: string, press: () => void): HTMLElement {
-  const element = h("button", { type: "button", class: "sw-button" }, name);
+  const element = h("button", { type: "button", class: "sw-button", "data-press": name }, name);
   element.addEventListener("click", ({ detail: clicks }) => {
     if (clicks < 2 && element.getAttribute("aria-disabled") !== "true") press(); // a double click undoes once
   });

@@ -1,10 +1,20 @@
 import { expect, test } from "vitest";
 import { Editor, type Reply } from "./editor.js";
-import { type Form, mistakeIn, type Setting } from "./form.js";
+import { Draft, type Form, mistakeIn, type Setting } from "./form.js";
 import { stopsOf } from "./stops.js";
+import { nodesToDraw } from "./tuning.js";
 
 function setting(more: Partial<Setting> = {}): Setting {
-  const blank = { source: "default", description: "", optional: false, limits: {}, choices: [], fixed: "" };
+  const blank = {
+    source: "default",
+    description: "",
+    optional: false,
+    limits: {},
+    choices: [],
+    fixed: "",
+    node: "",
+    unit: "",
+  };
   return { name: "limit", kind: "number", value: null, ...blank, ...more };
 }
 
@@ -48,6 +58,19 @@ test("a slider keeps to whole numbers and multiples, and can return to the value
 
 test.each(["", "1,5", "0x10", "1e999", "0"])("%j is no number above 0", (text) => {
   expect(mistakeIn(setting({ limits: { gt: 0 } }), text)).toMatch(/^Must be/);
+});
+
+test.each(["", "soon", "-5s"])("%j is no duration", (text) => {
+  expect(mistakeIn(setting({ kind: "duration" }), text)).toMatch(/^Must be/);
+});
+
+test("of hundreds of nodes few are drawn, and the tuned and edited ones are among them", () => {
+  const all = Array.from({ length: 300 }, (_, i) => setting({ name: `tune.n${i}.lag`, node: `n${i}`, source: "code" }));
+  const draft = new Draft();
+  all[250].source = "runtime";
+  draft.enter(all[299], "5");
+  const drawn = nodesToDraw(all, draft);
+  expect([drawn.size, drawn.has("n0"), drawn.has("n250"), drawn.has("n299")]).toEqual([20, true, true, true]);
 });
 
 test("what is typed during a verification stays when that ends", () => {
