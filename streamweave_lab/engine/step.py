@@ -214,14 +214,14 @@ class Stepper:
             return Stepped(sum(brought.values()), run.core.progress.time, brought, flowed, ended_by)
 
     @asynccontextmanager
-    async def without_new_items(self, run: Execution, *, of_shards: bool = False) -> AsyncIterator[None]:
+    async def without_new_items(self, run: Execution, *, nor_of_shards: bool = False) -> AsyncIterator[None]:
         """Let the nodes work during this block, even if the run is paused, while its own sources bring in nothing.
 
-        With `of_shards`, the items from other shards have to wait instead.
+        With `nor_of_shards`, the items from other shards have to wait too.
         """
         async with self._one_at_a_time:
             core = run.core
-            gates = [SourceGate(source) for source in core.sources if source.source.gives_marks == of_shards]
+            gates = [SourceGate(source) for source in core.sources if nor_of_shards or not source.source.gives_marks]
             _reassess_sources(core)
             core.resume_turns()
             try:

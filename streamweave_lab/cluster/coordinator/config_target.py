@@ -3,7 +3,7 @@
 `run.configure` is carried out by the engine's `Changes`, which validates, numbers and watches each version. It reaches
 the nodes through a `ConfigTarget`, and `ShardsTarget` is the one for workers. The *orders* are the message that the
 coordinator repeats to all workers; each shard's answer says which version it has acknowledged, and why it refused it.
-A shard is a copy of the graph for some of the keys. It switches versions at a *barrier*, a marker among its items.
+A shard is a copy of the graph for some of the keys. It switches settings at a *barrier*, a marker among its items.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from streamweave_lab.cluster.coordinator.coordinator import Coordinator
 from streamweave_lab.cluster.messages import pack
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.reconfigure.target import Applied, Proposal, Refused, why_not_now
+from streamweave_lab.engine.reconfigure.tune_nodes import only_tunes
 from streamweave_lab.engine.reconfigure.verify import Health, Work
 from streamweave_lab.errors import StateError
 from streamweave_lab.status.diagnosis.causes import HANGS_SECONDS
@@ -39,14 +40,16 @@ class ShardsTarget:
         """Order a version, and wait until all shards that run have taken it or one has refused it.
 
         A proposal that `undoes_harm` undoes a refused version, so it goes ahead even if a call hangs or the store
-        cannot be written. For `proposal.verify` seconds, a shard that fails goes back to the old version.
+        cannot be written. Tuning needs no barrier, so a call that hangs does not stop it either. For `proposal.verify`
+        seconds, a shard that fails goes back to the old version.
         """
         cluster = self._cluster
         number = proposal.version
         notes: list[str] = []
         if reasons := tuple(why_not_now(cluster.lifecycle.state)):
             return Refused(reasons)
-        if not proposal.undoes_harm and (hangs := hanging_calls(cluster.status)):
+        has_barrier = not only_tunes(cluster.config, proposal.config)
+        if has_barrier and not proposal.undoes_harm and (hangs := hanging_calls(cluster.status)):
             return Refused(hangs)
         try:  # the store comes first, because a shard that starts without a coordinator reads it there
             await cluster.in_store(cluster.log.publish_config, cluster.run_number, number, proposal.config.public())
@@ -55,7 +58,7 @@ class ShardsTarget:
                 return Refused((str(error),))
             notes.append(f"the store still has the refused version: {error}")  # the orders reach every shard anyway
         cluster.order(config_version=number, config=pack(proposal.config), verify=proposal.verify)
-        await cluster.until(self._is_decided, _ACKNOWLEDGE_SECONDS)
+        await cluster.until(partial(self._is_decided, has_barrier=has_barrier), _ACKNOWLEDGE_SECONDS)
         if cluster.lifecycle.over:
             return Refused((f"the run ended before every shard had taken version {number}",))
         lagging_shards = [
@@ -102,12 +105,12 @@ class ShardsTarget:
         self._cluster.events.add(event, message, level=level)
         self._cluster.publish()
 
-    def _is_decided(self) -> bool:
+    def _is_decided(self, *, has_barrier: bool) -> bool:
         """Return whether waiting longer for the shards' answers to the new version is of no use."""
         cluster = self._cluster
         number = cluster.orders.config_version
         answered = all(shard.answer.acknowledged == number for shard in cluster.roster.answering())
-        is_hopeless = bool(self.refusals() or hanging_calls(cluster.status))
+        is_hopeless = bool(self.refusals() or (has_barrier and hanging_calls(cluster.status)))
         return answered or is_hopeless or cluster.lifecycle.state is not State.RUNNING
 
     async def _take_back_if_refused(self, number: int) -> None:

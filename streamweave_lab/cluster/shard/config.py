@@ -22,12 +22,14 @@ from streamweave_lab.config.model import Config, NoSettings
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.reconfigure.requests import ConfigRequest
+from streamweave_lab.engine.reconfigure.tune_nodes import only_tunes
+from streamweave_lab.engine.reports import Reloaded
 
 ANSWER_SECONDS = 0.5
 """The longest time that a worker delays its answer to a heartbeat with a new configuration."""
 _POLL_SECONDS = 0.005
-_HOLD_SECONDS = 1.0
-"""The longest time for which `_wait_for_commit` holds back the items from other shards."""
+_HOLD_SECONDS = 5.0
+"""The longest time for which a shard takes no new items while it switches."""
 
 
 class _Fallback(NamedTuple):
@@ -112,10 +114,7 @@ class ShardConfig:
     ) -> None:
         """Switch the run to the version in `orders` after the `earlier` switches, and note the outcome."""
         await asyncio.gather(*earlier)  # else `run.config` may be about to change
-        await _wait_for_commit(run)
-        # Not `run.configure`, which would keep tuning that the ordered version takes back.
-        request = ConfigRequest(lambda _: config or NoSettings(), only_tunes=True)
-        report = None if config == run.config else await run.changes.carry_out(request, 0.0)
+        report = None if config is None or config == run.config else await _switch(run, config)
         if report is None or report.applied:
             self._fallback = None
             if orders.verify:  # the seconds for which the coordinator watches the new version
@@ -149,17 +148,21 @@ async def until_acknowledged(shards: Sequence[ShardConfig], orders: Orders) -> N
             await asyncio.sleep(_POLL_SECONDS)
 
 
-async def _wait_for_commit(run: LocalRun) -> None:
-    """Wait for a commit that is under way, and meanwhile take no items from other shards.
+async def _switch(run: LocalRun, config: Config) -> Reloaded:
+    """Give a shard's run exactly this configuration.
 
-    The change travels through the graph as a barrier behind the queued items, so more items would delay it.
+    A setting travels as a barrier behind the queued items, and only after the barrier of a commit that is under way.
+    The shard then takes no new items, so that the two barriers together wait only for the items that it has now.
     """
-    commit_lock = run.execution.changing
-    if commit_lock.locked():
-        inputs_held = run.stepper.without_new_items(run.execution, of_shards=True)
+    # Not `run.configure`, which would keep tuning that the ordered version takes back.
+    request = ConfigRequest(lambda _: config, only_tunes=True)
+    is_behind_commit = run.execution.changing.locked() and not only_tunes(run.config, config)
+    switching = asyncio.ensure_future(run.changes.carry_out(request, 0.0))
+    if is_behind_commit:
         with suppress(TimeoutError):
-            async with asyncio.timeout(_HOLD_SECONDS), inputs_held, commit_lock:  # getting the lock is the wait
-                pass
+            async with asyncio.timeout(_HOLD_SECONDS), run.stepper.without_new_items(run.execution, nor_of_shards=True):
+                await asyncio.wait([switching])
+    return await switching
 
 
 def _failure_reasons(run: LocalRun) -> tuple[str, ...]:
