@@ -2,8 +2,8 @@
 
 A *page* is a browser tab that shows the widget; there may be several. A timer on the kernel's event loop reads the run
 and hands what it read to the `Feed`. That keeps the history, and returns the message to send, if any: mostly a *frame*,
-all counters of one moment. Requests from pages go to a `Service` (the side panel, settings, reports) or else to
-`Controls` (the buttons).
+all counters of one moment. Requests from pages go to a `Service` (the side panel, settings, advice, reports) or
+else to `Controls` (the buttons).
 
 A widget lives as long as its kernel. So when the run has ended, the console keeps only its last Status and drops the
 run. It moves on if there is a *successor*: a run that resumes from this one's state, or the restarted process of a run
@@ -31,6 +31,7 @@ from streamweave_lab.jupyter.controls import Controls
 from streamweave_lab.jupyter.feed import Feed, Message
 from streamweave_lab.jupyter.following import fetch_past, next_run, on_successor
 from streamweave_lab.jupyter.opened_record import OpenedRecord
+from streamweave_lab.jupyter.panels.advice import Adviser
 from streamweave_lab.jupyter.panels.drawer import DrawerService
 from streamweave_lab.jupyter.panels.questions import QuestionService
 from streamweave_lab.jupyter.panels.settings import Settings
@@ -65,6 +66,7 @@ class Service(Protocol):
 
 
 _SERVICES: tuple[Callable[..., Service], ...] = (DrawerService, QuestionService, Settings)
+_SERVICES_WITH_FEED: tuple[Callable[..., Service], ...] = (Adviser, Reports)
 
 _SETTLE_POLL_SECONDS = 0.02
 """How often an ended run is asked whether it has settled, that is, whether its final Status is ready."""
@@ -156,7 +158,7 @@ class Console(BaseWidget):
         on_successor(run, self._on_successor)
         self._controls = None if self._loop is None else Controls(run, self._loop, self.send)
         self._services = [make(run, self._loop, self._send_to_pages) for make in _SERVICES]
-        self._services.append(Reports(run, self._loop, self._send_to_pages, self._feed))
+        self._services += [make(run, self._loop, self._send_to_pages, self._feed) for make in _SERVICES_WITH_FEED]
 
     def __repr__(self) -> str:
         return f"<{self._text}>"

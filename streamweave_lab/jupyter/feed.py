@@ -126,6 +126,8 @@ class Feed:
         """How many further earlier runs there were, which are not kept."""
         self.recorded: ShownEnd | None = None
         """How the run ended, if the feed shows a record and no live run."""
+        self.advice: list[dict[str, Any]] = []
+        """The rows of advice that the pages have. `panels/advice.py` keeps and sends them."""
         self._edition = 0
         self._sent_edition = 0
         self._last_reported: Status | None = None
@@ -265,6 +267,7 @@ class Feed:
             "events": events(status.events)[:EVENTS_KEPT],
             "config": settings(status.config),
             "shards": self._shard_rows(status),
+            "advice": self.advice,
             "past": past,
         }
         if self._edition:  # in edition 0 there are no earlier runs

@@ -15,8 +15,17 @@ from streamweave_lab.config.form import Form
 from streamweave_lab.config.tuning_form import tuned_fields, with_tuning
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, Tone, draw_html_image
-from streamweave_lab.jupyter.findings import EDITED, edit_findings, findings, guarantee_findings, marks, server_findings
+from streamweave_lab.jupyter.findings import (
+    EDITED,
+    edit_findings,
+    findings,
+    guarantee_findings,
+    marks,
+    server_findings,
+    tuning_findings,
+)
 from streamweave_lab.showing import duration, how_many, instant
+from streamweave_lab.status.advice import advice_in
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ENDED, KILLED, ending
 from streamweave_lab.status.losses import with_advice
@@ -63,6 +72,7 @@ def picture(status: Status) -> str:
         text += f"; {with_advice(losses)}"
     # Such as the bottleneck, and whether each server is reachable.
     sentences = [*findings(status), *(sentence for sentence, _ in server_findings(status))]
+    sentences += [f"Advice: {advice.sentence}" for advice in advice_in(status)]
     findings_html = "".join(f"<div>{escape(sentence)}</div>" for sentence in sentences)
     title = f"<strong>{escape(status.graph)}</strong> {escape(text)}{findings_html}"
     return _view(status, title, calm_drawing(status), numbers=True)
@@ -78,6 +88,7 @@ def _view(status: Status, title: str, image: str, *, numbers: bool) -> str:
     if tuned := _tuned_text(status):
         parts.append(f"<div>Tuned: {escape(tuned)}</div>")
     if numbers:
+        parts += [f"<div>{escape(text)}</div>" for text in tuning_findings(status)]
         parts.append(f'<div style="{_TABLES}">{_ports_table(status)}{_edges_table(status)}</div>')
     return f'<div style="{_BOX}">{"".join(parts)}</div>'
 

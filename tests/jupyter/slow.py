@@ -21,6 +21,19 @@ def shop(capacity: int | None = None) -> sw.Graph:
     return sw.Graph("shop", (path if capacity is None else path.capacity(capacity)) >> sw.Count("priced"))
 
 
+def orders(concurrency: int = 4, seconds: float = 0.5, served_at_once: int = 1000) -> sw.Graph:
+    """Orders for which `tax` calls a server. They need 8 slots, or 8 places at the server."""
+    places = asyncio.Semaphore(served_at_once)
+
+    async def tax(order: int) -> int:
+        async with places:
+            await asyncio.sleep(seconds)
+        return order
+
+    source = sw.Replay("orders", range(10**6), every=seconds / 8)
+    return sw.Graph("orders", source >> sw.MapAsync("tax", tax, concurrency=concurrency) >> sw.Count("taxed"))
+
+
 def slow(capacity: int | None = None, *, drain: float | None = None) -> list[sw.Status]:
     """The Status of `shop` after each of 6 seconds. With `drain`, a drain with this limit begins after the fourth."""
 

@@ -3,6 +3,7 @@
 import "../shared/theme.css";
 import "./console.css";
 import { announce, keepReceiving, type Managed } from "../shared/comm.js";
+import { adviceList } from "./advice/list.js";
 import { buttons } from "./buttons.js";
 import { chartsPanel } from "./charts.js";
 import { h, keepKeys, type Part, setAttribute } from "./dom.js";
@@ -32,6 +33,7 @@ function page(link: Link, selection: Selection, redraw: () => void) {
     runsNotice(store),
     tiles(store, selection),
   ];
+  const advice = adviceList(link);
   const stage: Part[] = [graphPanel(store, selection), drawerPanel(link, store, selection)];
   const below = tabs(
     [
@@ -70,7 +72,7 @@ function page(link: Link, selection: Selection, redraw: () => void) {
   const root = h(
     "div",
     { class: "sw-console", role: "region", tabindex: -1, "aria-label": `console of run ${store.topology.graph}` },
-    h("div", { class: "sw-strip" }, head.element, figures.element),
+    h("div", { class: "sw-strip" }, head.element, figures.element, advice.element),
     news.element,
     runs.element,
     controls.place,
@@ -78,7 +80,7 @@ function page(link: Link, selection: Selection, redraw: () => void) {
     below.element,
   );
   keepKeys(root);
-  const parts: Part[] = [below, ...stage, head, controls, news, runs, figures, slider]; // those that measure the page come first
+  const parts: Part[] = [below, ...stage, head, controls, news, runs, figures, advice, slider]; // those that measure the page come first
   return { root, parts };
 }
 

@@ -125,7 +125,29 @@ export interface Shard {
   [node: `node ${string}`]: [received: number, sent: number, errors: number, late: number, held: number] | undefined;
 }
 
+/** An offer to change the run, or what has come of it; see jupyter/panels/advice_board.py. */
+export interface AdviceRow {
+  row: number;
+  stage: "offer" | "applying" | "measuring" | "helped" | "failed" | "unknown" | "undone" | "replaced";
+  cause: string;
+  /** The node of the diagnosis, and by node the new arguments. */
+  node: string;
+  tuning: Record<string, Record<string, number | null>>;
+  /** Of an offer: the text of its button, its price, and the diagnosis. */
+  label?: string;
+  price?: string;
+  why?: string;
+  /** Of all other stages: the old and the new value, the effect, and the lines that keep the change. */
+  change?: string;
+  verdict?: string;
+  figure?: string;
+  sentence?: string;
+  code?: string;
+  file?: string;
+}
+
 export interface News {
+  advice?: AdviceRow[];
   summary?: Summary;
   events?: RunEvent[];
   config?: Config | null;

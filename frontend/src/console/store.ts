@@ -1,10 +1,11 @@
 // Everything that a page knows about one run. `Link` fills the store, and the parts read it.
-// After `goTo`, numbers, summary and events are those of that moment; `live`, `config` and `shards` stay the present.
+// After `goTo`, numbers, summary and events are those of that moment; `live`, `config`, `shards` and `advice` stay the present.
 
 import { markOf } from "./findings.js";
 import { clock, dated } from "./format.js";
 import { type Column, Decoder, type Port, portsOf, stateName } from "./frames.js";
 import type {
+  AdviceRow,
   Config,
   EarlierRun,
   Fields,
@@ -61,6 +62,7 @@ export class Store {
   /** The summary of the present, whichever moment is shown. */
   live: Summary = { state: "created", ready: false, reasons: [] };
   config: Config | null = null;
+  advice: AdviceRow[] = [];
   /** By number. */
   shards = new Map<string, Shard>();
   /** The report of the last Step, until the run is resumed. */
@@ -189,7 +191,7 @@ export class Store {
     this.changed();
   }
 
-  /** Nothing happens in the run. Shards may have answered or saved a checkpoint meanwhile. */
+  /** Nothing happens in the run. Shards may have answered or saved a checkpoint meanwhile, or the advice has changed. */
   beat(content: News): void {
     this.apply(content);
     this.changed();
@@ -232,11 +234,12 @@ export class Store {
     for (const listener of this.listeners) listener();
   }
 
-  private apply({ summary, events, config, shards }: News): void {
+  private apply({ summary, events, config, shards, advice }: News): void {
     if (summary) {
       if (summary.state !== "paused" || summary.resumed !== this.live.resumed) this.step = null;
       [this.live, this.summaryAt] = [summary, performance.now()];
     }
+    if (advice) this.advice = advice;
     if (config !== undefined) this.config = config;
     for (const [number, news] of Object.entries(shards ?? {})) {
       if (news) this.shards.set(number, { ...this.shards.get(number), ...news } as Shard);

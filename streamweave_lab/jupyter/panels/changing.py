@@ -17,8 +17,8 @@ from streamweave_lab.showing import LONGEST_ERROR, show_error, show_text
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-_MAX_REASON_CHARACTERS = 500
-"""The same limit as over HTTP."""
+LONGEST_REASON = 500
+"""Characters; the same limit as over HTTP."""
 
 
 class PageChanges:
@@ -49,8 +49,8 @@ class PageChanges:
 
     async def _answer(self, request_id: str, why: str, change: Callable[[], Awaitable[dict[str, Any]]]) -> None:
         try:
-            if len(why) > _MAX_REASON_CHARACTERS:
-                raise ValueError(f"the reason has {len(why)} characters; shorten it to {_MAX_REASON_CHARACTERS}")
+            if len(why) > LONGEST_REASON:
+                raise ValueError(f"the reason has {len(why)} characters; shorten it to {LONGEST_REASON}")
             with acting(_user(), why):  # the history records who and why
                 answer = await change()
         except Exception as error:

@@ -1,10 +1,12 @@
 // The tab Late: how late items come, and which lag would keep them. status/lateness/answer.py describes the answer.
 
 import "./late.css";
+import { adviceList } from "../advice/list.js";
 import { h, type Part, setStyle, setText, setVisible } from "../dom.js";
 import { count, eventTime } from "../format.js";
 import { nodeOf } from "../layout.js";
 import type { Link } from "../link.js";
+import type { AdviceRow } from "../messages.js";
 import type { Store } from "../store.js";
 import { asking, type Reply } from "./asking.js";
 
@@ -60,7 +62,9 @@ export function lateTab(link: Link, node: string): Part {
   const table = h("table", { "aria-label": "How late items came", hidden: true }, h("thead", {}, heads), body);
   const list = h("ol", { class: "sw-drawer-list" });
   const samples = h("div", { hidden: true }, h("p", { class: "sw-drawer-note" }, "Some late items"), list);
-  const element = h("div", { class: "sw-late" }, sentence, table, samples);
+  const isOwn = (row: AdviceRow) => row.cause === "late" && (row.node === node || Object.hasOwn(row.tuning, node));
+  const advice = adviceList(link, isOwn);
+  const element = h("div", { class: "sw-late" }, sentence, advice.element, table, samples);
   const onReply = ({ found, reason }: Reply<Lateness>) => {
     const selection = getSelection();
     if (selection?.isCollapsed === false && element.contains(selection.anchorNode)) return; // somebody copies
@@ -82,5 +86,9 @@ export function lateTab(link: Link, node: string): Part {
     setVisible(samples, items.length > 0);
   };
   const ask = asking(link, "lateness", element, onReply);
-  return { element, update: () => ask({ node }) };
+  const update = () => {
+    ask({ node });
+    advice.update();
+  };
+  return { element, update, close: advice.close };
 }

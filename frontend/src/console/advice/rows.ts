@@ -1,0 +1,144 @@
+// One row of advice: an offer with its button, and then what has come of it. jupyter/panels/advice_board.py sends them.
+
+import { button, h, setAttribute, setText, setVisible } from "../dom.js";
+import { capital } from "../format.js";
+import type { Link } from "../link.js";
+import type { AdviceRow } from "../messages.js";
+import { icon } from "../tones.js";
+
+/** What an offer is for, by its cause. The strip has the diagnosis already. */
+const AIMS: Record<string, string> = {
+  slots: "To speed up",
+  late: "To keep late items of",
+  silent: "To go on without",
+};
+const TONES: Record<string, string> = { helped: "ok", failed: "warning", unknown: "lost" };
+const COPIED = 2000; // milliseconds
+
+export type RowView = ReturnType<typeof rowView>;
+
+export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
+  let row = first;
+  let isAsking = false;
+  let refusal = "";
+
+  const ask = (verb: string) => {
+    [isAsking, refusal] = [true, ""];
+    link.request(verb, { row: row.row, tuning: row.tuning }, ({ stage, reason }) => {
+      [isAsking, refusal] = [false, stage === "refused" ? `Nothing was changed: ${reason}.` : ""];
+      view.isAnswered = true;
+      redraw();
+    });
+    redraw();
+  };
+  const action = (label: string, name: string, verb: string) => {
+    const made = button(label, name, () => {});
+    made.addEventListener("click", ({ detail: clicks }) => {
+      // The second click of a double click would meet whatever has taken the place of the button.
+      if (clicks < 2 && made.getAttribute("aria-disabled") !== "true") ask(verb);
+    });
+    return made;
+  };
+  const [apply, undo] = [action("", "take-advice", "advice-apply"), action("Undo", "undo-advice", "advice-undo")];
+  const dismiss = action("×", "dismiss-advice", "advice-dismiss");
+  apply.classList.add("sw-primary");
+  setAttribute(dismiss, "aria-label", "Dismiss");
+  setAttribute(dismiss, "title", "Dismiss");
+
+  const [aim, nodes, change] = [h("span"), h("strong"), h("span")];
+  const [sign, verdict, figure] = [icon(), h("strong"), h("span")];
+  const said = h("span", { class: "sw-advice-said", role: "status" }, sign, verdict, " ", figure);
+  const [price, sentence] = [h("span", { class: "sw-soft" }), h("p", { class: "sw-advice-sentence sw-soft" })];
+  const [code, file] = [copyable("the line for the code"), copyable("the lines for the configuration file")];
+  const keep = h(
+    "div",
+    { class: "sw-advice-keep" },
+    h("div", {}, h("span", { class: "sw-soft" }, "In code"), code.element),
+    h("div", {}, h("span", { class: "sw-soft" }, "or in the file"), file.element),
+  );
+  const trouble = h("p", { class: "sw-advice-refusal", role: "alert", hidden: true });
+  const element = h(
+    "div",
+    { class: "sw-advice-row", role: "group", tabindex: -1 },
+    h("div", { class: "sw-advice-main" }, h("span", {}, aim, " ", nodes, " ", change), apply, price, said),
+    h("div", { class: "sw-advice-verbs" }, undo, dismiss),
+    sentence,
+    keep,
+    trouble,
+  );
+
+  /** `isGone`: the kernel has withdrawn the row, which stays only because the mouse or the focus is there. */
+  const show = (next: AdviceRow, isGone: boolean) => {
+    const { ended, gone } = link.store;
+    const isOffer = next.stage === "offer";
+    const isInForce = !["offer", "applying", "undone", "replaced"].includes(next.stage);
+    const [names, focused] = [Object.keys(next.tuning).join(", "), document.activeElement];
+    if (next.stage !== row.stage && next.stage !== "offer") refusal = "";
+    row = next;
+    setAttribute(element, "data-stage", row.stage);
+    setAttribute(element, "aria-label", `Advice for ${names}`);
+    setText(aim, isOffer ? (AIMS[row.cause] ?? "For") : "");
+    setText(nodes, names);
+    setText(change, row.change ?? "");
+    setText(apply, row.label ?? "");
+    setAttribute(apply, "title", row.why);
+    setAttribute(apply, "aria-description", isOffer && `${row.why}. Price: ${row.price}`);
+    setText(price, isGone ? "No longer advised." : `Price: ${row.price}`);
+    setText(verdict, capital(row.verdict ?? ""));
+    setText(figure, row.figure?.replaceAll(" %", "\u00a0%") ?? "");
+    setText(sentence, row.sentence?.replaceAll(" %", "\u00a0%") ?? "");
+    setVisible(sentence, isInForce);
+    sign.setTone(TONES[row.stage] ?? "ok");
+    code.show(row.code ?? "");
+    file.show(row.file ?? "");
+    setText(trouble, refusal);
+    setVisible(trouble, refusal !== "");
+    setVisible(apply, isOffer);
+    setVisible(price, isOffer);
+    setVisible(said, !isOffer);
+    setVisible(sign, row.stage in TONES);
+    setVisible(keep, isInForce);
+    setVisible(undo, isInForce && !ended && !gone);
+    setVisible(dismiss, !ended && !gone);
+    // A button that is really disabled loses the focus, and the next key would go to the notebook.
+    for (const each of [apply, undo, dismiss]) setAttribute(each, "aria-disabled", String(isAsking || isGone || gone));
+    if (element.contains(focused) && focused?.closest("[hidden]")) element.focus({ preventScroll: true });
+  };
+  const view = {
+    element,
+    show,
+    /** Whether the kernel has answered a press since the last drawing. The user then expects the row to change. */
+    isAnswered: false,
+    get row() {
+      return row;
+    },
+    get isAsking() {
+      return isAsking;
+    },
+    get wasRefused() {
+      return refusal !== "";
+    },
+  };
+  return view;
+}
+
+/** A text with its button Copy. */
+function copyable(what: string) {
+  const text = h("code");
+  const say = (word: string) => {
+    setText(copy, word);
+    setTimeout(() => setText(copy, "Copy"), COPIED);
+  };
+  const copy = button("Copy", "copy", async () => {
+    try {
+      await navigator.clipboard.writeText(text.textContent ?? "");
+      say("Copied");
+    } catch {
+      getSelection()?.selectAllChildren(text); // a page that is served without TLS has no clipboard
+      say(document.execCommand("copy") ? "Copied" : "Ctrl+C");
+    }
+  });
+  setAttribute(copy, "title", `Copy ${what}`);
+  setAttribute(copy, "aria-live", "polite");
+  return { element: h("div", { class: "sw-advice-lines" }, text, copy), show: (lines: string) => setText(text, lines) };
+}

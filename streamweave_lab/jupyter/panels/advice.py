@@ -1,0 +1,146 @@
+"""The kernel's side of the console's advice: offer changes, make the one that is pressed, measure it, and undo it.
+
+This is one of the console's services. Its `Board` has the rows. All pages get them when they change, and a new page
+finds them in the `Feed`. Nothing changes in the run unless a page asks for it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+from math import inf
+from typing import TYPE_CHECKING, Any
+
+from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.jupyter.panels.advice_board import Board, Row
+from streamweave_lab.jupyter.panels.changing import LONGEST_REASON, PageChanges
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from streamweave_lab.engine.protocol import Run
+    from streamweave_lab.engine.reports import Reloaded
+    from streamweave_lab.jupyter.feed import Feed
+    from streamweave_lab.status.document import Status
+
+_LOOK_SECONDS = 1.0
+_NODES_A_SECOND = 50
+"""Advice needs a whole Status, whose cost grows with the graph. So a larger graph than this is read less often."""
+_DONE = {"stage": "done"}
+
+
+class Adviser:
+    """Answers the buttons of the advice. It reads the run only while a page watches or a change is measured."""
+
+    verbs = frozenset({"advice-apply", "advice-undo", "advice-dismiss"})
+
+    def __init__(self, run: Run, loop: asyncio.AbstractEventLoop | None, send: Callable[..., None], feed: Feed) -> None:
+        self._run: Run | None = run
+        self._send = send
+        self._feed = feed
+        self._board = Board()
+        self._changes = PageChanges(loop, send)
+        self._next_look_at = -inf
+        self._timer: asyncio.TimerHandle | None = None
+        """The next look at a change that is being measured."""
+        self._undoing: set[int] = set()
+        """The numbers of the rows whose Undo is under way."""
+        feed.advice = []  # those of the run before are gone
+
+    def handle(self, message: dict[str, Any]) -> None:
+        """Begin to answer a request, without waiting."""
+        request_id, run = str(message["id"]), self._run
+        if run is None:
+            self._send({"answer": request_id, "stage": "refused", "reason": "the run has ended"})
+            return
+        status = self._look(run)  # this withdraws offers that are stale
+        row = self._board.row(message.get("row"))
+        if row is None:
+            self._send({"answer": request_id, "stage": "refused", "reason": "the run no longer gives this advice"})
+        elif message["do"] == "advice-apply":
+            apply = partial(self._apply, run, row, message.get("tuning"), status)
+            self._changes.begin(request_id, _reason("advice", row), apply)
+        elif message["do"] == "advice-undo":
+            self._changes.begin(request_id, _reason("undo of advice", row), partial(self._undo, run, row, status))
+        else:
+            row.is_dismissed = True
+            self._publish()
+            self._send({"answer": request_id, **_DONE})
+
+    def updates(self) -> dict[str, Any]:
+        """Look for advice if it is time. Return nothing: rows are sent at once, also between two frames."""
+        if self._run is not None and SYSTEM_CLOCK.now() >= self._next_look_at:
+            self._look(self._run)
+        return {}
+
+    def end(self) -> None:
+        """Keep only the changes that were in force at the end, and drop the reference to the run."""
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._run is not None and self._feed.advice:
+            self._look(self._run)
+        self._run = None
+        self._changes.end()
+
+    def _look(self, run: Run) -> Status:
+        status, now = run.status(), SYSTEM_CLOCK.now()
+        self._next_look_at = now + max(_LOOK_SECONDS, len(status.nodes) / _NODES_A_SECOND)
+        self._board.look(status, now)
+        self._publish()
+        return status
+
+    def _publish(self) -> None:
+        rows = self._board.shown()
+        if rows != self._feed.advice:
+            self._feed.advice = rows
+            self._send({"advice": rows})
+
+    def _measure(self) -> None:
+        """Look at the run until each change has its verdict, also if no page watches meanwhile."""
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._run is not None and self._board.is_measuring:
+            self._timer = asyncio.get_running_loop().call_later(_LOOK_SECONDS, self._measure)
+            self._look(self._run)
+
+    async def _apply(self, run: Run, row: Row, shown: object, status: Status) -> dict[str, Any]:
+        """Make the change that the page has shown, unless that has been done already."""
+        if not self._board.take(row, shown, status):
+            return _DONE
+        self._publish()
+        version = None
+        try:
+            version = _applied(await run.tune(row.advice.tuning)).version
+        finally:
+            self._board.note_outcome(row, version, SYSTEM_CLOCK.now())
+            self._publish()
+        self._measure()
+        return _DONE
+
+    async def _undo(self, run: Run, row: Row, status: Status) -> dict[str, Any]:
+        """Take back the change of a row, and no other."""
+        if row.is_undone or row.number in self._undoing:
+            return _DONE
+        if row.version is None or not row.is_in_force:
+            raise ValueError("this change is not in force; the tab Settings has the history")
+        is_newest = status.config is not None and status.config.version == row.version
+        self._undoing.add(row.number)
+        try:
+            # A rollback also gives the argument back to the code or file, but would take later versions with it.
+            _applied(await (run.rollback(row.version - 1) if is_newest else run.tune(row.before)))
+        finally:
+            self._undoing.discard(row.number)
+        self._look(run)
+        return _DONE
+
+
+def _reason(what: str, row: Row) -> str:
+    """Return why a change is made, for the history."""
+    return f"{what}: {row.advice.diagnosis}"[:LONGEST_REASON]
+
+
+def _applied(report: Reloaded) -> Reloaded:
+    """Return the report of a change that is in force. Raises: ValueError with the reasons if it was refused."""
+    if not report.applied:
+        raise ValueError("; ".join(report.refused))
+    return report
