@@ -174,7 +174,8 @@ def setting_text(name: str, value: Any, secrets: Secrets, depth: int) -> str:
         may_show_constants = depth > 0 and not any(map(is_secret_name, expression.fields))
         if may_show_constants or names_of(value):
             return _without_passwords(secrets.hide(repr(expression)))
-        return f"an expression of {', '.join(expression.fields)}"
+        settings = (f"the setting {each.name}" for each in expression._settings)
+        return f"an expression of {', '.join(dict.fromkeys([*expression.fields, *settings]))}"
     if callable(value):
         function = value.func if isinstance(value, partial) else value
         return str(getattr(function, "__name__", class_name)).strip("<>")

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
 from types import FunctionType
 from typing import Any
 
+from streamweave_lab.graph.code.instructions import instructions_of
 from streamweave_lab.graph.fields.declarations import Declaration
 from streamweave_lab.graph.fields.expressions import WHERE_SETTINGS_WORK, Expression
 from streamweave_lab.graph.fields.picking import expression_of
@@ -42,23 +44,45 @@ def problems_of_settings(nodes: Sequence[Node]) -> Iterator[str]:
             )
         if not conflicts and all(each.name in defaults for each in own):
             yield from (f"{node.name}: the default of {problem}" for problem in problems_with(node, defaults))
-        held = (each for expression in _expressions_in([*node._arguments, vars(node)]) for each in expression._settings)
-        for name in dict.fromkeys(each.name for each in held if each not in own):
-            yield f"{node.name}: this {node.kind} cannot follow the setting {name!r}; {WHERE_SETTINGS_WORK}"
+        yield from _unheeded_settings(node, own)
     for name in by_name:
         if inner := next((other for other in by_name if other.startswith(f"{name}.")), None):
             yield f"{name!r} is the name of a setting, and of the section of the setting {inner!r}; rename one of them"
 
 
-def _expressions_in(value: Any, depth: int = _MAX_DEPTH) -> Iterator[Expression]:
-    """Yield the expressions in an argument or attribute of a node, also in small containers and in aggregates."""
+def _unheeded_settings(node: Node, heeded: list[Declaration]) -> Iterator[str]:
+    """Yield a sentence for each setting that a node holds in a place where it gets no value."""
+    for code in _code_in([*node._arguments, vars(node)]):
+        if (expression := expression_of(code)) is not None:
+            holder, strays = f"this {node.kind}", [each for each in expression._settings if each not in heeded]
+        else:
+            holder, strays = f"the function {code.__name__}", list(_settings_in_variables(code))
+        for each in strays:
+            yield f"{node.name}: {holder} cannot follow the setting {each.name!r}; {WHERE_SETTINGS_WORK}"
+
+
+def _settings_in_variables(function: FunctionType) -> Iterator[Declaration]:
+    """Yield the settings that a function reads from its closure or its module."""
+    code = function.__code__
+    candidates = [name for name in code.co_names if type(function.__globals__.get(name)) is Expression]
+    # `co_names` also has the names of attributes, as in `config.rate`.
+    values = [function.__globals__[name] for name in candidates if name in instructions_of(code).globals]
+    for cell in function.__closure__ or ():
+        with suppress(ValueError):  # nothing was assigned yet
+            values.append(cell.cell_contents)
+    for value in values:
+        if type(value) is Expression:
+            yield from value._settings
+
+
+def _code_in(value: Any, depth: int = _MAX_DEPTH) -> Iterator[Any]:
+    """Yield the expressions and functions in a value, also in small containers and in aggregates."""
     kind = type(value)
     if kind in (Expression, FunctionType):
-        if (expression := expression_of(value)) is not None:
-            yield expression
+        yield value
     elif kind.__name__ == "Fold":  # operators lie in a higher layer
-        yield from _expressions_in([getattr(value, "of", None), getattr(value, "parts", None)], depth + 1)
+        yield from _code_in([getattr(value, "of", None), getattr(value, "parts", None)], depth + 1)
     elif depth and kind in (list, tuple, dict):
         members = value.values() if kind is dict else value
         for member in islice(members, _MAX_SEARCHED):
-            yield from _expressions_in(member, depth - 1)
+            yield from _code_in(member, depth - 1)

@@ -90,6 +90,7 @@ def _field(declaration: Declaration) -> tuple[Any, Any]:
     """Return the annotation and the field of a setting."""
     default = declaration.default
     limits: dict[str, Any] = dict(declaration.limits)
+    annotation: Any
     if isinstance(default, tuple):
         sample = next((each for each in default if type(each) is float), default[0]) if default else None
         member = _TEXT_OR_NUMBER if sample is None else _annotation_like(sample, {})

@@ -21,6 +21,7 @@ from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.fields.declarations import CONSTANT_TYPES, LISTS, Declaration, declared, why_no_constant
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.graph.values.node_warnings import current_node_warnings
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
@@ -63,7 +64,10 @@ def setting(
 
     Raises: GraphError for a name that no field can have, and for a default that is missing or outside the limits.
     """
-    return Expression("setting", declared(name, default, {"ge": ge, "gt": gt, "le": le, "lt": lt}, description))
+    place = Expression("setting", declared(name, default, {"ge": ge, "gt": gt, "le": le, "lt": lt}, description))
+    if current_node_warnings() is not None:  # a function is calling this for an item, and expects a value
+        raise place._no_value_error()
+    return place
 
 
 class TakesSettings:

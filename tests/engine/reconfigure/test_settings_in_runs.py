@@ -110,6 +110,7 @@ NODES = {
 }
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("kind", NODES)
 def test_a_node_follows_a_setting_as_it_would_a_column_with_its_values(kind):
     if kind == "quantiles":

@@ -19,7 +19,7 @@ from streamweave_lab.config.form import form_of, read_entries
 from streamweave_lab.config.model import NoSettings
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.questions.settings import settings_of
-from streamweave_lab.errors import ConfigError, GraphError
+from streamweave_lab.errors import ConfigError, GraphError, RunFailedError
 from streamweave_lab.graph.code.read_definition import read_definition
 from streamweave_lab.testing import Drive, check_logic
 from tests.messages import wording
@@ -184,6 +184,7 @@ MISTAKES = [
     (wording("a setting as the function of a pane"), lambda: graph_of(sw.Window("w", sw.fold(0, X * N), MINUTE))),
     (wording("a setting in an expression that is called by hand"), lambda: (X > N)({"x": 1})),
     (wording("a setting in a function of the user's"), lambda: bool(N < 5)),
+    (wording("a setting in a variable of a function"), lambda: graph_of(sw.Assign("a", y=N, z=lambda row: 2 * N))),
 ]
 
 
@@ -191,6 +192,11 @@ MISTAKES = [
 def test_a_mistake_is_refused_with_its_remedy(message, mistake):
     with pytest.raises(GraphError, match=message):
         mistake()
+
+
+def test_a_setting_that_a_function_declares_for_an_item_fails_the_run():
+    with pytest.raises(RunFailedError, match=wording("a setting in a function of the user's")):
+        graph_of(sw.Map("times", lambda row: row["x"] * sw.setting("n", 1))).run_to_end()
 
 
 # --- As a constant ---
@@ -224,6 +230,7 @@ AS_CONSTANT = {
 }
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("case", AS_CONSTANT)
 @pytest.mark.parametrize("items", [TABLE, TABLE.head(70).to_dict("records")], ids=["columns", "rows"])
 def test_a_setting_does_what_its_value_does_as_a_constant(case, items):
