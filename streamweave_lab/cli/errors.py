@@ -41,7 +41,7 @@ CLI_OPTIONS = {
     r"allow_changed=True": "--allow-changed",
     r"pass store= to start": "start it with --checkpoint PATH",
     r"pass config= to start": "start it with --config FILE",
-    r"load it with \w+\.load\(path\) to reload it": "start it with --config FILE to reload it",
+    r"start the graph with a path, or with \w+\.load\(path\), to reload it": "start it with --config FILE to reload it",
     r"start it with a configuration from Config\.load\(path\)": "start it with --config FILE",
     r"name that, as in Settings\.load\(path\)": "say --config-class NAME",
     r"call start\(resume=True\)": "restart it with the same --checkpoint",

@@ -9,20 +9,23 @@ from typing import TYPE_CHECKING
 import click
 from click.core import ParameterSource
 
+from streamweave_lab.showing import printable_line
+
 if TYPE_CHECKING:
     from streamweave_lab.status.advice import Advice
 
 _FLAG_BY_PARAMETER = {"url": "--url", "token_file": "--token-file", "ca": "--ca"}
 
 
-def offer_lines(offers: Iterable[Advice]) -> Iterator[str]:
-    """Yield two lines for each offer: the change with its price, and the command that makes it.
+def offer_lines(offers: Iterable[Advice], *, are_described: bool = False) -> Iterator[str]:
+    """Yield for each offer its sentence, unless the offers `are_described` already, and the command that takes it.
 
-    The command reaches the run with the same options as the one that is being carried out.
+    That command reaches the run with the same options as the one that is being carried out.
     """
     for offer in offers:
-        yield f"{offer.node}: {offer.label} (price: {offer.price}):"
-        yield f"  {_command_line(offer)}"
+        if not are_described:
+            yield printable_line(f"Advice: {offer.sentence}")
+        yield printable_line(f"Make the change with: {_command_line(offer)}")
 
 
 def _command_line(offer: Advice) -> str:

@@ -168,7 +168,7 @@ class Layers:
     def _unknown_name_problem(self, name: str, value: Any, where: str) -> str:
         """Return the sentence about a name that is no field, with a hint if it looks like an argument of a node."""
         problem = unknown_key(name, list(self.leaves), where)
-        keys = [str(key).rpartition(".")[2] for key in (value if isinstance(value, Mapping) else [name])]
+        keys = list(value) if isinstance(value, Mapping) else [name.rpartition(".")[2]]
         argument = next(filter(is_argument, keys), None)
         if argument is None:
             return problem

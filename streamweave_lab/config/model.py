@@ -139,9 +139,8 @@ class Config(BaseModel):
         """
         if self._origin is None or self._origin.path is None:
             name = type(self).__name__
-            raise ConfigError(
-                name, (f"the configuration was not loaded from a file; load it with {name}.load(path) to reload it",)
-            )
+            remedy = f"start the graph with a path, or with {name}.load(path), to reload it"
+            raise ConfigError(name, (f"the configuration was not loaded from a file; {remedy}",))
         return self._read(self._origin)
 
     def changed(self, **changes: Any) -> Self:

@@ -128,7 +128,7 @@ def _reason_to_refuse(verb: str, run: LocalRun | AttachedRun) -> str | None:
         needs_store = verb in ("savepoint", "suspend") or (verb == "checkpoint" and isinstance(run, LocalRun))
         if needs_store and not run._has_store:
             return "it was started without a store; pass store= to graph.start()"
-        if verb == "reload" and run.config is None:
+        if verb == "reload" and run.changes.has_only_tuning():
             return "it was started without a configuration; pass one to graph.start()"
     return None
 

@@ -18,6 +18,7 @@ import click
 from streamweave_lab.cli.errors import as_cli_options
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.find_store import PLACES, store_at
+from streamweave_lab.cli.offers import offer_lines
 from streamweave_lab.cli.options import json_option, process_options
 from streamweave_lab.cli.output import put_json, say
 from streamweave_lab.ops.service_store import refuse_if_left
@@ -78,6 +79,8 @@ def diagnose(
         put_json(result.as_json())
     else:
         say(as_cli_options(str(result)))
+        if result.advice:
+            say("\n".join(["", *offer_lines(result.advice, are_described=True)]))
         if result.runbook:
             value_by_flag = {"--url": url, "--token-file": token_file, "--ca": ca, "--store": store, "--graph": name}
             options = []

@@ -27,6 +27,7 @@ from streamweave_lab.jupyter.findings import findings, marks, slots_text
 from streamweave_lab.showing import printable, printable_line
 from streamweave_lab.status.advice import advice_in
 from streamweave_lab.status.document import shards_text
+from streamweave_lab.status.explain import explain as explain_status
 from streamweave_lab.status.losses import (
     with_advice,
 )
@@ -79,12 +80,12 @@ def explain(url: str | None, token_file: Path | None, ca: Path | None, as_json: 
 
     With --json each answer comes with its facts. Exit codes: 0 the run has answered, 75 it does not answer.
     """
-    run = remote_run(url, token_file, ca)
-    explained = run.explain()
+    status = remote_run(url, token_file, ca).status()
+    explained = explain_status(status)
     if as_json:
         put_json(explained)
     else:
-        say("\n".join([str(explained), *_offers(run.status())]))
+        say("\n".join([str(explained), *offer_lines(advice_in(status), are_described=True)]))
 
 
 def _show(status: Status, as_json: bool) -> None:
@@ -100,11 +101,7 @@ def _show(status: Status, as_json: bool) -> None:
 
 def _as_text(status: Status) -> str:
     """Return the Status as plain text, followed by the diagnosis of what holds the run up, and its cure."""
-    return "\n".join([str(status), *map(printable_line, findings(status)), *_offers(status)])
-
-
-def _offers(status: Status) -> list[str]:
-    return [printable(line) for line in offer_lines(advice_in(status))]
+    return "\n".join([str(status), *map(printable_line, findings(status)), *offer_lines(advice_in(status))])
 
 
 def _print_changes(run: RemoteRun, interval: float, as_json: bool) -> None:
@@ -158,7 +155,7 @@ def _as_table(status: Status) -> RenderableType:
         )
     lines = [Text(printable(line)) for line in _headlines(status)]
     lines += [Text(printable(line), CAUSE_STYLE) for line in findings(status)]
-    lines += map(Text, _offers(status))
+    lines += map(Text, offer_lines(advice_in(status)))
     if status.shards:  # the graph is divided among worker processes
         return Group(*lines, table, framed_shards(status))
     return Group(*lines, table)

@@ -16,6 +16,8 @@ from streamweave_lab.cli.errors import fail, suggest
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.options import assignment, json_option, process_options, remote_run, verify_option, why_option
 from streamweave_lab.cli.output import put_json, put_table, say
+from streamweave_lab.config.form import Form
+from streamweave_lab.config.tuning_form import with_tuning
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import Status
@@ -40,9 +42,9 @@ def tune(
 ) -> None:
     """Change arguments of nodes while they run, as in `tune tax concurrency=16` or `tune rows lag=70s`.
 
-    Without values, this lists what can be tuned; durations are in seconds. With several nodes, all change or none.
-    `config rollback` undoes a change. It lasts until the run ends; to keep it, put it into the code, or into a table
-    such as [tune.tax] of the configuration file.
+    Without values, this lists what can be tuned; --json gives durations in seconds. With several nodes, all change or
+    none. `config rollback` undoes a change. It lasts until the run ends; to keep it, put it into the code, or into a
+    table such as [tune.tax] of the configuration file.
 
     Exit codes: 0 applied, 78 refused.
     """
@@ -81,10 +83,11 @@ def _list_arguments(status: Status, nodes: list[str], as_json: bool) -> None:
             hint = suggest(node, status.tunable) if status.tunable else "it has none at all"
             fail(f"run {status.graph!r} has no node {node!r:.80} that can be tuned; {hint}", Exit.BAD_CONFIG)
     tunable = {node: status.tunable[node] for node in nodes or status.tunable}
+    fields = with_tuning(Form(), status.tunable, status.config.sources if status.config else {}).settings
     rows = [
-        (node, argument, "none" if value is None else str(value), _source_of(status, node, argument))
-        for node, values in tunable.items()
-        for argument, value in values.items()
+        (each.node, each.name.rpartition(".")[2], each.value or "none", each.source)
+        for each in fields
+        if each.node in tunable
     ]
     if as_json:
         put_json(tunable)
@@ -92,13 +95,6 @@ def _list_arguments(status: Status, nodes: list[str], as_json: bool) -> None:
         put_table(("node", "argument", "value", "from"), rows)
     else:
         say(f"{status.graph}: no node has an argument that can change during a run")
-
-
-def _source_of(status: Status, node: str, argument: str) -> str:
-    """Return where the present value of an argument comes from."""
-    sources = status.config.sources if status.config else {}
-    # A class with a field `tune` has its tuning under "tune_".
-    return sources.get(f"tune_.{node}.{argument}") or sources.get(f"tune.{node}.{argument}", "code")
 
 
 __all__ = ["tune"]

@@ -115,9 +115,14 @@ class Changes:
             self._repeat_at_resume(request, verify)
         return report
 
+    def has_only_tuning(self) -> bool:
+        """Return whether the run has neither settings nor a file, however it has been tuned since its start."""
+        present = self._present_config()
+        return isinstance(present, NoSettings) and not files_of(present)
+
     def plan_reload(self) -> Plan:
         """Return what a reload would change now, and change nothing. Raises: ConfigError."""
-        if self._has_only_tuning():
+        if self.has_only_tuning():
             raise ConfigError(f"run {self._graph.name!r}", (_NO_CONFIGURATION,))
         present = self._present_config()
         new = with_node_names(self._graph, present.reread())
@@ -215,11 +220,6 @@ class Changes:
 
     def _present_config(self) -> Config:
         return NoSettings() if self._run.config is None else self._run.config
-
-    def _has_only_tuning(self) -> bool:
-        """Return whether the run has neither settings nor a file, however it has been tuned since its start."""
-        present = self._present_config()
-        return isinstance(present, NoSettings) and not files_of(present)
 
     def _with_notes_on_unused_fields(self, planned: Plan) -> Plan:
         """Return a plan, which lists the changed fields, with a note on each that would not reach the nodes."""
@@ -424,7 +424,7 @@ class Changes:
         """Return why the run takes no change at this moment, whatever its values are."""
         if self._waits_for_resume(request):
             return ("the run is paused, and reads its configuration again when it is resumed",)
-        if self._has_only_tuning() and not (request.only_tunes or request.undoes_harm):
+        if self.has_only_tuning() and not (request.only_tunes or request.undoes_harm):
             return (_NO_CONFIGURATION,)
         return why_not_now(self._run.lifecycle.state)
 

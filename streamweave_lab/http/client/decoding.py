@@ -147,7 +147,7 @@ def error(refused: RefusedRequest, graph: str, verb: str) -> Exception:
         case "not-found" if verb in VERBS:  # the server has no route for it
             return RemoteError(
                 f"run {graph!r} cannot {verb}, because its process has an older release; "
-                f"start it with streamweave_lab {VERSION} or later"
+                "upgrade streamweave_lab there, and start the run again"
             )
         case _ if refused.status == 422:  # the arguments were refused
             return ValueError("; ".join([message, *problems]))

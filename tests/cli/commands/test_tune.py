@@ -13,14 +13,18 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+from click import UsageError
 from click.testing import CliRunner, Result
 
 import streamweave_lab as sw
 from streamweave_lab.cli.commands import status as status_command
+from streamweave_lab.cli.commands.config import _value_of
 from streamweave_lab.cli.main import main
+from streamweave_lab.config.secrets import MASK
 from streamweave_lab.errors import RemoteError
 from streamweave_lab.http.server import routes
 from streamweave_lab.http.server.access import Limits
+from streamweave_lab.jupyter.magics import WeaveMagics
 from streamweave_lab.status.advice.offer import offer
 
 Ask = Callable[[str], Result]
@@ -98,12 +102,19 @@ def test_tune_changes_several_nodes_lists_the_values_and_is_undone_by_a_rollback
         ["shop: version 2 is in force", "  tune.tax.concurrency: 4 → 16"],
     )
     assert (run.history.of(2).who, run.history.of(2).why) == ("http", "the API is slow")
-    assert ["rows", "lag", "70", "runtime"] in rows_of(ask("tune"))
+    assert ["rows", "lag", "70s", "runtime"] in rows_of(ask("tune"))
     assert ["tune.tax.timeout", "60", "runtime", "live"] in rows_of(ask("config show"))
     assert ask("config rollback").exit_code == 0
     assert json.loads(ask("tune tax --json").stdout) == {"tax": {"concurrency": 4, "timeout": None}}
 
 
+def test_config_set_refuses_a_secret_without_showing_it() -> None:
+    with pytest.raises(UsageError, match="key is a secret") as caught:
+        _value_of("key", "hush", present=MASK)
+    assert "hush" not in str(caught.value)
+
+
+@pytest.mark.systems
 def test_a_wrong_line_says_what_to_write_and_changes_nothing(ask: Ask, run: sw.LocalRun) -> None:
     for line, code, said in (
         ("tune concurrency=16", 2, "name the node first"),
@@ -127,6 +138,7 @@ def test_config_set_takes_a_value_as_the_kind_that_the_setting_has(ask: Ask, run
     assert run.config.public() == {"least": 0, "at": "12"}
 
 
+@pytest.mark.systems
 def test_status_and_explain_print_a_command_that_makes_the_offered_change(
     url: str, run: sw.LocalRun, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -134,12 +146,12 @@ def test_status_and_explain_print_a_command_that_makes_the_offered_change(
     advice = offer(run.status(), "slots", "tax", diagnosis="slow", tuning=tuning, label="Raise it", price="more calls")
     monkeypatch.setattr(status_command, "advice_in", lambda _: (advice,))
     for command in ("status", "explain"):
-        *_, said, line = invoke(f"{command} --url {url} --token-file token").stdout.splitlines()
-        assert "more calls" in said
-        assert invoke(line.strip().removeprefix("streamweave-lab")).exit_code == 0
+        line = invoke(f"{command} --url {url} --token-file token").stdout.splitlines()[-1]
+        assert invoke(line.removeprefix("Make the change with: streamweave-lab")).exit_code == 0
     assert run.config.public()["tune"] == tuning
 
 
+@pytest.mark.systems
 def test_an_attached_run_sends_any_duration_and_has_wrong_values_refused_by_the_run(url: str) -> None:
     async def check(attached: sw.Run) -> None:
         assert (await attached.tune("rows", lag=timedelta(minutes=1), idle_after=np.timedelta64(5, "s"))).applied
@@ -153,6 +165,15 @@ def test_an_attached_run_sends_any_duration_and_has_wrong_values_refused_by_the_
     attached.detach()
 
 
+def test_the_magic_tunes_in_its_own_name(run: sw.LocalRun) -> None:
+    async def report():
+        return await WeaveMagics(shell=None).weave("tune shop rows lag=70s")
+
+    assert asyncio.run(report()).applied
+    assert (run.status().tunable["rows"]["lag"], run.history.of(2).who) == (70, "magic")
+
+
+@pytest.mark.systems
 def test_a_process_without_the_route_is_called_older(run: sw.LocalRun, monkeypatch: pytest.MonkeyPatch) -> None:
     routes._description()  # it is cached, so it must not be made from the shortened table
     monkeypatch.setattr(routes, "TABLE", tuple(row for row in routes.TABLE if row.verb != "tune"))

@@ -152,6 +152,19 @@ async def test_a_value_that_rollbacks_have_restored_still_overrides_the_file(fil
 
 
 @in_virtual_time
+async def test_a_repeat_shares_the_verdict_and_a_harmful_timeout_is_rolled_back():
+    run = shop().start()
+    await asyncio.sleep(3)
+    first, repeat = await asyncio.gather(*(run.tune("tax", timeout=each, verify=5) for each in (0.01, "10ms")))
+    assert first.rolled_back
+    assert repeat == first
+    assert run.status().tunable["tax"]["timeout"] is None
+    refused = run["refused"].count
+    await asyncio.sleep(3)
+    assert run["refused"].count <= refused + 8, "only calls that were under way may still time out"
+
+
+@in_virtual_time
 async def test_a_migration_neither_sees_nor_loses_tuning(file, tmp_path):
     seen = []
 
