@@ -7,6 +7,7 @@ each leg renews the `FullSlots` that the Status shows. A runner drives one node,
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.errors import user_failure
@@ -14,6 +15,7 @@ from streamweave_lab.operators.replay.replay import Replay
 from streamweave_lab.status.full_slots import Calls, FullSlots
 
 if TYPE_CHECKING:
+    from streamweave_lab.clock import Clock
     from streamweave_lab.engine.core.interfaces import Turns
     from streamweave_lab.engine.core.runners.node import NodeRunner
 
@@ -26,8 +28,8 @@ _FEWEST_CALLS = 6
 """A leg goes on until each slot has had `_ROUNDS` calls, and the node this many."""
 _REMEMBER_SECONDS = 600.0
 """For so long after a change of the concurrency, a new stretch is compared with the calls before that change."""
-_PROBE_SECONDS = 0.037
-"""After this time a timer measures how far the event loop is behind. It is odd, so that it keeps step with no call."""
+_PROBE_SECONDS = (0.037, 0.131, 0.293)
+"""After these times timers measure how far the event loop is behind. They are odd, to keep step with no call."""
 
 
 class _Counts(NamedTuple):
@@ -159,9 +161,15 @@ class SlotWatch:
 
     def _probe_loop(self) -> None:
         """Measure how late a timer comes. Calls that block the loop keep their slots too, and more would not help."""
-        due = self._core.clock.now() + _PROBE_SECONDS
-        delays, clock = self._loop_delays, self._core.clock  # the timer must not keep an ended run alive
-        self._core.host.call_at(due, lambda: delays.append(max(0.0, clock.now() - due)))
+        clock = self._core.clock
+        for seconds in _PROBE_SECONDS:
+            due = clock.now() + seconds
+            self._core.host.call_at(due, partial(_note_delay, self._loop_delays, clock, due))
+
+
+def _note_delay(delays: list[float], clock: Clock, due: float) -> None:
+    """Note how late a timer has come. This is no method, so that a timer does not keep an ended run alive."""
+    delays.append(max(0.0, clock.now() - due))
 
 
 def _sources_before(core: Any, runner: NodeRunner) -> list[NodeRunner]:

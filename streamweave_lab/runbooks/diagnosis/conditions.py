@@ -177,7 +177,7 @@ def _event_time_conditions(status: Status) -> Iterator[Condition]:
         and standstill.cause == "silent source"
         and (ahead := _sources_ahead_of(status, standstill.source))
     ):
-        sentence = f"it holds back the results, although {', '.join(ahead)} has newer items; see idle_after="
+        sentence = f"it holds back the results, although {', '.join(ahead)} has newer items; tune its idle_after="
         yield Condition(
             Cause.SILENT_SOURCE, standstill.source, (standstill.sentence, sentence), min_patiences=LONG_PATIENCES
         )

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import json
-import re
 from dataclasses import dataclass
 from typing import Literal
 
+from streamweave_lab.config.tuning import section_among
 from streamweave_lab.showing import printable
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.lateness.answer import number_text
@@ -64,7 +64,8 @@ def offer(status: Status, cause: Cause, node: str, *, diagnosis: str, tuning: Tu
     """Return an Advice, with the lines for the program and for the file."""
     tuning = {name: {key: _plain(value) for key, value in each.items()} for name, each in tuning.items()}
     code = [f"{status.node(name).kind}({_quoted(name)}, ..., {_keywords(each)})" for name, each in tuning.items()]
-    tables = [_table(_section(status), name, each) for name, each in tuning.items()]
+    section = section_among(status.config.sources if status.config else (), status.tunable)
+    tables = [_table(section, name, each) for name, each in tuning.items()]
     return Advice(cause, node, diagnosis, tuning, label, price, "\n".join(code), "\n\n".join(tables), f"{cause}:{node}")
 
 
@@ -82,16 +83,5 @@ def _keywords(arguments: dict[str, float]) -> str:
 
 
 def _table(section: str, node: str, arguments: dict[str, float]) -> str:
-    key = node if re.fullmatch(r"[A-Za-z0-9_-]+", node) else _quoted(node)
+    key = _quoted(node) if "." in node else node
     return "\n".join([f"[{section}.{key}]", *(f"{name} = {number_text(value)}" for name, value in arguments.items())])
-
-
-def _section(status: Status) -> str:
-    """Return the name of the tables for tuning: "tune", or "tune_" if the configuration has a field of that name."""
-    names = set(status.config.sources) if status.config else set()
-    section = "tune"
-    while True:
-        tuned = {f"{section}.{node}.{argument}" for node, each in status.tunable.items() for argument in each}
-        if all(name.partition(".")[0] != section for name in names - tuned):
-            return section
-        section += "_"

@@ -20,8 +20,9 @@ _ROUND_SECONDS = (10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 86_400)
 """The values that are offered. The offer comes when the silence has lasted that long."""
 _GAPS = 12
 """A silence is no chance if it lasts for so many of the usual gaps between items."""
-_FEW_ITEMS = 5
-"""So few items tell little about the usual gap, so that it counts twice."""
+_FEW_ITEMS = 10
+_SECONDS_AFTER_FEW = 30
+"""So few items tell little about the usual gap, so that it counts twice, and the silence must last this long."""
 
 
 def silent_offers(status: Status) -> Iterator[Advice]:
@@ -57,7 +58,7 @@ def _idle_after(status: Status, source: NodeStatus, split: str | None) -> float 
         return None
     silence, items = _silence_of(source, split)
     gap = (status.uptime - silence) / items if items else 0.0
-    needed = _GAPS * gap * (2 if items < _FEW_ITEMS else 1)
+    needed = _GAPS * gap if items >= _FEW_ITEMS else max(2 * _GAPS * gap, _SECONDS_AFTER_FEW)
     seconds = next((each for each in _ROUND_SECONDS if each >= needed), inf)
     return seconds if silence >= seconds and _others_go_on(status, source, split) else None
 

@@ -35,6 +35,9 @@ _GAIN = 1.2
 _SLOWER = 1.4
 """If more calls at once made each take so many times as long, the limit is on the other side."""
 
+_KEEPING_UP = 0.95
+"""The backlog shrinks if fewer items than this arrive for each one that is read."""
+
 _BACKLOG_SECONDS = 4.0
 _UNKNOWN_SECONDS = 8.0
 """For how long the slots must have been full: with a backlog that shows an overload, and without."""
@@ -167,7 +170,7 @@ class Throughput:
         self._failed_before = node.full_slots.lately.failed if node.full_slots else 0.0
         self._call_seconds = _call_seconds(node)
         self.before = _rate_of(node)
-        self._was_falling_behind = bool(node.full_slots and (node.full_slots.demand or 0.0) > 1)
+        self._was_falling_behind = (_demand(node) or 0.0) >= _KEEPING_UP
         self._changed: Status | None = None
         """The first Status with the change, or after a pause."""
         self._first: Status | None = None
@@ -192,7 +195,10 @@ class Throughput:
         self._last = status
         seconds, calls = self._span(self._first, status)
         has_rounds = seconds >= max(3.0, 4 * self._call_seconds) and calls >= max(20, 3 * self._slots_used(status))
-        if has_rounds or seconds >= max(60.0, 30 * self._call_seconds):
+        # While the slots stay full, their next figures tell whether the backlog shrinks.
+        node = status.node(self._name)
+        awaits_figures = self._was_falling_behind and (node.load or 0.0) >= _FULL and node.full_slots is None
+        if (has_rounds and not awaits_figures) or seconds >= max(60.0, 30 * self._call_seconds):
             return self._judge(self._first, status)
         return Finding("measuring", f"counting the items that come through {self._name}")
 
@@ -237,8 +243,8 @@ class Throughput:
         if gain < _GAIN:
             why = f"{other} is just as slow" if other else "each call takes longer, so the limit is not in its slots"
             return Finding("worse" if gain < 1 / _GAIN else "did not help", f"{figures}; {why}", after)
-        if self._was_falling_behind and _backlog(last, node) < _backlog(first, node):
-            return Finding("cured", f"{figures}; the backlog shrinks now", after)
+        if self._was_falling_behind and (demand := _demand(node)) is not None and demand < _KEEPING_UP:
+            return Finding("cured", f"{figures}; it catches up now", after)
         if other is not None:
             return Finding("moved", f"{figures}; now {other} is the bottleneck", after)
         return Finding("better", f"{figures}; its slots are still all in use", after)
@@ -262,5 +268,5 @@ def _rate_of(node: NodeStatus) -> float | None:
     return node.load / node.seconds_each if node.load and node.seconds_each else None
 
 
-def _backlog(status: Status, node: NodeStatus) -> int:
-    return sum(source.backlog or 0 for source in _sources_before(status, node))
+def _demand(node: NodeStatus) -> float | None:
+    return None if node.full_slots is None else node.full_slots.demand

@@ -7,6 +7,7 @@ another change comes. The figure and the verdict are those of the `Measurement` 
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import inf
 from typing import Any
 
 from streamweave_lab.status.advice.effect import Effect, Finding, Measurement
@@ -64,6 +65,8 @@ class Trial:
         if status.state != "running" or status.stale_seconds is not None:
             self._measurement.interrupt()
             return Finding("measuring", "the run is paused" if status.state == "paused" else "the run does not answer")
+        if _last_pause(status) > _last_pause(self._last):  # it may have begun and ended since the last look
+            self._measurement.interrupt()
         self._last = status
         return self._measurement.observe(status)
 
@@ -81,6 +84,11 @@ class Trial:
         before, after = measurement.before, finding.after
         before_text, after_text = ("" if value is None else measurement.text_of(value) for value in (before, after))
         return Effect(finding.verdict, finding.sentence, measurement.figure, before, after, before_text, after_text)
+
+
+def _last_pause(status: Status) -> float:
+    """Return when the run was last paused, as wall time."""
+    return next((event.at for event in status.events if event.event == "run.paused"), -inf)
 
 
 def _settings_in(status: Status) -> tuple[Any, ...]:
