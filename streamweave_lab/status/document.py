@@ -243,6 +243,8 @@ class NodeStatus(_Document):
     """Of a node that awaits: how its calls have gone since its slots became full; None while they have room."""
     still_seconds: float | None = None
     """Of a source whose event time waits for a quiet split: for how long it has not advanced."""
+    stands_for: float | None = None
+    """Of a source whose lag was raised: the seconds of event time until its watermark moves again."""
 
     @property
     def is_away(self) -> bool:

@@ -380,6 +380,10 @@ FAMILIES = (
         "progress_lag_seconds", "gauge", "Newest event time seen minus frontier.", NODE, frontier_lags, "s", "max"
     ),
     Family(
+        "progress_stands_for_seconds", "gauge", "Event time until a source's watermark moves after a raise of its lag.",
+        NODE, of_nodes("stands_for"), "s", "max",
+    ),
+    Family(
         "progress_standstill", "info", "The source whose event time does not advance, and the cause.",
         (*NODE, "cause"), standstill, "", "max",
     ),

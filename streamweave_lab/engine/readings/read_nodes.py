@@ -89,13 +89,14 @@ class NodeReader:
         usage = self._diagnosis.nodes[runner.index] if self._diagnosis.nodes else None
 
         # These apply only to sources.
-        position = backlog = total = expected = backlog_growth = quiet_seconds = still_seconds = None
+        position = backlog = total = expected = backlog_growth = quiet_seconds = still_seconds = stands_for = None
         if isinstance(runner, SourceRunner):
             position, backlog, total = [read_count(runner.source, name) for name in ("position", "backlog", "total")]
             expected = run.progress.expected(runner)
             backlog_growth = runner.backlog_growth(backlog)
             if self._is_live and not runner.ended:
                 quiet_seconds = max(0.0, now - runner.quiet_since)
+                stands_for = runner.stands_for
                 if splits is not None and splits.holder is not None and splits.holder.state == "quiet":
                     still_seconds = run.core.recent.seconds_without_progress(runner)
 
@@ -172,6 +173,7 @@ class NodeReader:
             hangs_after=hangs_after,
             full_slots=run.core.recent.full_slots(runner) if self._is_live else None,
             still_seconds=still_seconds,
+            stands_for=stands_for,
         )
 
     def _state(self, runner: NodeRunner) -> NodeState:

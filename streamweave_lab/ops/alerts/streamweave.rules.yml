@@ -24,12 +24,17 @@ groups:
       - record: port:streamweave_channel_blocked:ratio_rate5m
         expr: rate(streamweave_channel_blocked_seconds_total[5m])
 
-      # The frontiers that have not moved for 10 minutes, and are at least that old.
+      # The sources whose lag was raised, and whose event time is on its way to the watermark that they had promised.
+      - record: node:streamweave_progress_stands_for_seconds:falling
+        expr: delta(streamweave_progress_stands_for_seconds[10m]) < 0
+
+      # The frontiers that have not moved for 10 minutes, and are at least that old. Those sources do not count.
       - record: node:streamweave_progress_frontier:standing
         expr: |
           streamweave_progress_frontier
             and changes(streamweave_progress_frontier[10m]) == 0
             and streamweave_progress_frontier offset 10m
+            unless node:streamweave_progress_stands_for_seconds:falling
 
       # The highest frontier among the sources that have brought nothing new for 10 minutes. A source is a node that
       # receives no items.
@@ -290,6 +295,8 @@ groups:
               node:streamweave_progress_frontier:standing
             and
               sum without (port) (rate(streamweave_channel_blocked_seconds_total[10m])) > 0.5
+            unless on (job, instance, graph_id)
+              node:streamweave_progress_stands_for_seconds:falling
           )
             or
           (

@@ -13,7 +13,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from streamweave_lab.showing import how_many, instant
+from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 from streamweave_lab.status.lag import falls_behind
 
@@ -233,6 +233,12 @@ def _explain_source(status: Status, node: NodeStatus) -> Finding:
         if ahead and standstill.cause == "silent source" and node.splits is None:
             text += f"; with idle_after= the run would continue with {', '.join(ahead)} alone"
         return Finding(standstill.cause, text, facts | {"ahead": ahead})
+    if node.stands_for is not None:
+        text = (
+            f"{node.name} sends items, and its watermark moves again after {duration(node.stands_for)} of event time: "
+            "it was promised under a smaller lag or at a drain, and never goes back"
+        )
+        return Finding("source at work", text, facts | {"ahead": ahead, "stands_for": node.stands_for})
     if (split := status.frontier_split) is not None and split.source == node.name:
         return Finding("source at work", split.sentence, facts | {"ahead": ahead})
     text = f"{node.name} is furthest behind, and sends items" if ahead else f"it follows {node.name}, which sends items"

@@ -295,6 +295,7 @@ def _combine_node(
         delivery=delivery,
         full_slots=longest_of(each.full_slots for each in parts),
         still_seconds=_max_known(each.still_seconds for each in holding),
+        stands_for=_max_known(each.stands_for for each in parts),
         **counts,
     )
 

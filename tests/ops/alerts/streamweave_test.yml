@@ -213,6 +213,24 @@ tests:
         eval_time: 30m
         exp_samples: [{labels: '{graph_id="g", node_id="merged"}', value: 1}]
 
+  - name: a frontier that stands after a raise of the lag is not stuck, as long as event time advances
+    interval: 1m
+    input_series:
+      - {series: 'streamweave_progress_frontier{graph_id="g", node_id="rows"}', values: '3600x30'}
+      - {series: 'streamweave_progress_frontier{graph_id="g", node_id="slow"}', values: '3600x30'}
+      - {series: 'streamweave_progress_lag_seconds{graph_id="g", node_id="rows"}', values: '0+60x30'}
+      - {series: 'streamweave_progress_lag_seconds{graph_id="g", node_id="slow"}', values: '0+60x30'}
+      - {series: 'streamweave_progress_stands_for_seconds{graph_id="g", node_id="rows"}', values: '3600-60x30'}
+      - {series: 'streamweave_items_in_total{graph_id="g", node_id="slow", port="in"}', values: '0+60x30'}
+      - {series: 'streamweave_channel_blocked_seconds_total{graph_id="g", node_id="slow", port="in"}', values: '0+50x30'}
+      - {series: 'streamweave_progress_frontier{graph_id="h", node_id="hung"}', values: '3600x30'}
+      - {series: 'streamweave_progress_stands_for_seconds{graph_id="h", node_id="rows"}', values: '3600x30'}
+      - {series: 'streamweave_channel_blocked_seconds_total{graph_id="h", node_id="hung", port="in"}', values: '0+60x30'}
+    promql_expr_test:
+      - expr: count by (node_id) (ALERTS{alertname="StreamweaveFrontierStuck", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{node_id="hung"}', value: 1}]
+
   - name: a frontier is stuck at a node that keeps its senders waiting, or that never had one
     interval: 1m
     input_series:

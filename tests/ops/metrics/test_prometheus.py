@@ -39,6 +39,7 @@ LABELS = {
     "streamweave_node_time_seconds_total": {"graph_id", "node_id", "state"},
     "streamweave_progress_frontier": {"graph_id", "node_id"},
     "streamweave_progress_lag_seconds": {"graph_id", "node_id"},
+    "streamweave_progress_stands_for_seconds": {"graph_id", "node_id"},
     "streamweave_progress_newest": {"graph_id", "node_id"},
     "streamweave_late_items_total": {"graph_id", "node_id"},
     "streamweave_node_restarts_total": {"graph_id", "node_id"},
@@ -124,7 +125,7 @@ def everything(document: Document) -> Status:
     splits = SplitsStatus(counts={}, lags=(SplitLag("flights-0", 12, 3.0),))
     outside = {"backlog": 12, "backlog_seconds": 3.0, "splits": splits, "server": ServerStatus("kafka:9092", True)}
     delivery = {"role": "sink", "delivery": Delivery("effectively once", "effectively once")}
-    quiet, call = {"quiet_seconds": 2.0, "quiet_limit": 1800.0}, {"slots": 4}
+    quiet, call = {"quiet_seconds": 2.0, "quiet_limit": 1800.0, "stands_for": 60.0}, {"slots": 4}
     nodes = (source.model_copy(update=outside | quiet), *steps, sink.model_copy(update=delivery | call))
     return document(
         checkpoint=KEPT,
