@@ -69,7 +69,7 @@ class Setting:
     node: str = ""
     """The node of which it is an argument; "" for a field of the Config. See `tuning_form.py`."""
     unit: str = ""
-    """Such as "calls at once"."""
+    """Shown after the value, such as "at once"."""
 
 
 @dataclass(frozen=True)

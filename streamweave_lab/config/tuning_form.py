@@ -22,9 +22,9 @@ _ARGUMENTS = (
     Setting(
         "concurrency",
         "integer",
-        description="How many items it works on",
+        description="How many calls may be under way",
         limits={"ge": 1, "le": MAX_CONCURRENCY},
-        unit="calls at once",
+        unit="at once",
     ),
     Setting("timeout", "duration", description="A call that takes longer fails", optional=True, limits={"gt": 0}),
     Setting("lag", "duration", description="How long it waits for items that are out of order", limits={"ge": 0}),
@@ -37,7 +37,7 @@ _ARGUMENTS = (
     ),
     Setting("speed", "number", description="How fast event time is replayed", limits={"gt": 0}, unit="× real time"),
     Setting("every", "duration", description="The time from one item to the next", limits={"gt": 0}),
-    Setting("items", "integer", description="How many items pass in each period", limits={"ge": 1}, unit="items"),
+    Setting("items", "integer", description="How many items it lets pass", limits={"ge": 1}, unit="in each period"),
     Setting("seconds", "duration", description="The length of a period", limits={"gt": 0}),
 )
 _BY_NAME = {each.name: each for each in _ARGUMENTS}

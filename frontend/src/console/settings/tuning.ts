@@ -15,7 +15,7 @@ export function tuningList(nodes: GraphNode[], draft: Draft, changed: () => void
   const search = h("input", { type: "search", class: "sw-input", placeholder: "Find a node or argument" });
   search.setAttribute("aria-label", search.placeholder);
   search.addEventListener("input", changed);
-  const how = h("span", { class: "sw-set-hint" }, "durations as in 70s or 2min");
+  const how = h("span", { class: "sw-set-hint" }, "· write times as 70s or 2min");
   const more = h("p", { class: "sw-set-hint", role: "status" });
   const element = h(
     "div",
