@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.interfaces import BLOCKED, Timer, Turns
-from streamweave_lab.engine.core.node_rates import Gain, Speed
+from streamweave_lab.engine.core.node_rates import Gain, Load, Speed
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.runners.selective import SelectiveRunner
@@ -50,6 +50,8 @@ _LONG_CALL_SECONDS = 1.0
 """No items wait for calls that take longer, because a barrier would have to wait for two rounds of calls."""
 _FEW_SLOTS = 4
 """A node with so few slots gets one item to spare, so that a source that it keeps up with never waits."""
+_FULL_LOAD = 0.98
+"""A node that works for this share of its time does not keep up. If its calls are long, it gets no item to spare."""
 _START_SECONDS = 0.5
 """For so long after the first item, a node whose speed is not known yet counts as slow."""
 _REVIEW_SECONDS = 0.1
@@ -120,6 +122,8 @@ class _Receiver:
         self.is_limited = is_limited
         """Whether the node's speed limits the sources."""
         self.speed = Speed()
+        self.load = Load()
+        """Measured only while its calls are long."""
         self.ports = [
             (port, [channel for channel in runner.ins if channel.port == port], _outs_of(runner))
             for port in dict.fromkeys(channel.port for channel in runner.ins)
@@ -263,7 +267,7 @@ class Admission:
         done, unfinished = runner.done, runner.unfinished  # counts of the items that the node has taken
         slots = runner.slot_count or 1
         per_item = receiver.speed.seconds_per_item(runner.seconds_run(now), done, slots) if done else None
-        allowed, rate, cost, batch = self._allowance(receiver, per_item, done)
+        allowed, rate, cost, batch = self._allowance(receiver, per_item, done, now)
         # A selective node, such as Zip, refuses some of its inputs at times.
         read_inputs = [
             c for c in runner.ins if not c.ended and not (isinstance(runner, SelectiveRunner) and runner.refuses(c))
@@ -297,7 +301,7 @@ class Admission:
                     is_sized = channel.is_sized and sized_capacity > 0 and (after.is_sized or not is_limited_later)
                     rooms[channel] = Room(items, min(rate, after.rate), cost + after.cost, edge, is_sized)
 
-    def _allowance(self, receiver: _Receiver, per_item: float | None, done: int) -> _Allowance:
+    def _allowance(self, receiver: _Receiver, per_item: float | None, done: int, now: float) -> _Allowance:
         """Return what a node can take that has finished `done` items.
 
         `per_item` is its seconds of work for an item; None until it has finished one.
@@ -326,6 +330,9 @@ class Admission:
             is_quick = per_item is not None and per_item * slots <= _LONG_CALL_SECONDS
             waiting = int(min(rate * self._queue_seconds, ramp)) if is_quick else 0
             spare = 1 if slots <= _FEW_SLOTS else 0
+            if spare and per_item is not None and not is_quick:
+                receiver.load.note(runner.seconds_run(now), now, period=2 * per_item * slots)
+                spare = int(receiver.load.share < _FULL_LOAD)
             if slots < runner.slot_count and isinstance(runner, AsyncRunner):
                 slots = max(slots, runner.in_flight)  # calls that have begun need no slot afterwards
             return _Allowance(slots + max(waiting, spare), rate)

@@ -57,6 +57,27 @@ class Speed:
         self._seconds = seconds - (seconds - self._seconds) * factor
 
 
+class Load:
+    """The share of its time in which a node has lately been working."""
+
+    __slots__ = ("_began", "_seconds", "share")
+
+    def __init__(self) -> None:
+        self.share = 0.0
+        self._began: float | None = None
+        self._seconds = 0.0
+        """The time, and the node's seconds of work, when the present measurement began."""
+
+    def note(self, seconds: float, now: float, period: float) -> None:
+        """Take the node's total `seconds` of work. A measurement lasts `period` seconds at least."""
+        if self._began is not None:
+            if now - self._began < period:
+                return
+            self.share = (seconds - self._seconds) / (now - self._began)
+        self._began = now
+        self._seconds = seconds
+
+
 class _Counts(NamedTuple):
     taken: int
     sent: int
