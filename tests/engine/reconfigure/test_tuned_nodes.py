@@ -403,7 +403,7 @@ def test_tuning_holds_after_a_restart() -> None:
 
     async def main() -> None:
         path = numbers() >> FailsOnce("tax", service) >> sw.Count("all")
-        run = sw.Graph("g", path, supervise=sw.Supervision("restart")).start()
+        run = sw.Graph("g", path, supervise={"tax": "restart"}).start()
         await run.tune("tax", concurrency=9)
         await asyncio.sleep(8)
         assert (run.status().node("tax").restarts, max(service.at_starts[-20:])) == (1, 9)
