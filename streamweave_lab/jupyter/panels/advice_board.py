@@ -213,7 +213,7 @@ def _outcome(row: Row) -> dict[str, str]:
     if row.version is None or effect is None:
         return {"stage": "applying", "verdict": "applying…"}
     if row.is_undone:
-        return {"stage": "undone", "verdict": "undone"}
+        return {"stage": "undone", "verdict": "undone", "figure": f"{_values_text(row.before)} again"}
     if not row.is_in_force:
         return {"stage": "replaced", "verdict": f"changed again since, to {_values_text(row.values)}"}
     stage, verdict = _STAGES[effect.verdict]

@@ -147,5 +147,6 @@ def test_late_rows_are_cured_in_the_tab_late(lab: Lab) -> None:
     console.get_by_role("button", name="Late?").click()
     console.locator(".sw-late").get_by_role("button", name="Raise lag to").click()
     expect(console.locator(".sw-strip [data-stage=helped]")).to_contain_text("late items")
+    expect(console.locator(".sw-reasons")).to_be_hidden()  # it no longer says to raise the lag
     assert book.problems == []
     book.shut_down()

@@ -53,8 +53,9 @@ export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
   const keep = h(
     "div",
     { class: "sw-advice-keep" },
-    h("div", {}, h("span", { class: "sw-soft" }, "In code"), code.element),
-    h("div", {}, h("span", { class: "sw-soft" }, "or in the file"), file.element),
+    h("span", { class: "sw-advice-lead sw-soft" }, "To keep it after this run:"),
+    h("div", {}, h("span", { class: "sw-soft" }, "Code"), code.element),
+    h("div", {}, h("span", { class: "sw-soft" }, "File"), file.element),
   );
   const trouble = h("p", { class: "sw-advice-refusal", role: "alert", hidden: true });
   const element = h(
