@@ -208,36 +208,42 @@ def stream(first: int, last: int, behind: int) -> list[float]:
     return [time - behind - 5 if time % 10 == 9 else time for time in range(first, last)]
 
 
-@pytest.mark.parametrize("other", [None, "ahead", "awaits"])
+@pytest.mark.parametrize("other", [None, "ahead", "awaits", "ahead, and awaits"])
 def test_the_advice_goes_only_by_what_the_present_lag_would_lose(other: str | None) -> None:
     async def main() -> None:
         rows, more = Fed(lag=0), Fed("more", lag=0)
         graph = tens(rows, more) if other == "ahead" else tens(rows)
         if other == "awaits":
             graph = tens(rows >> sw.MapAsync("wait", wait, concurrency=4))
+        elif other == "ahead, and awaits":  # the gauge cannot tell from which source an item is
+            both: Any = sw.MapAsync("wait", wait, concurrency=4)
+            window: Any = sw.Window("tens", sw.count(), sw.Tumbling(seconds=10))
+            graph = sw.Graph("g", rows >> both >> window >> sw.Count("all"), more >> both)
         run = graph.start()
         await more.give(1e6)
         for second in range(100, 300, 20):
             await rows.give(*stream(second, second + 20, 50))
         before = run.lateness()
-        assert before.lags["rows"] == 50
+        lag = 60 if other == "ahead, and awaits" else 50  # there it errs by up to a window, on the safe side
+        assert before.lags["rows"] == lag
 
-        await run.tune("rows", lag=50)
+        raised = {name: {"lag": each} for name, each in before.lags.items() if each}
+        await run.tune(raised)
         assert run.status().node("tens").lateness.watermark_stands
         await rows.give(*stream(300, 500, 50))
         after, figures = run.lateness(), run.status().node("tens").lateness
         assert after.late > before.late  # those that came while the watermark stood
         assert (figures.watermark_stands, figures.still_missed) == (False, 0)
-        assert (after.delay, after.now.share, after.lags["rows"], after.rows) == (0, 1, 50, ())
-        assert "; the present lag=50 on rows" in after.sentence
+        assert (after.delay, after.now.share, after.lags["rows"], after.rows) == (0, 1, lag, ())
+        assert f"the present lag={lag} on rows" in after.sentence
         assert after.sentence.endswith("100 %")
         assert [each.sentence for each in run.explain().of("late")] == [after.sentence]
 
         await run.rollback()
-        assert (run.lateness().lags["rows"], run.lateness().now.share) == (50, before.now.share)
-        await run.tune("rows", lag=50)
+        assert (run.lateness().lags["rows"], run.lateness().now.share) == (lag, before.now.share)
+        await run.tune(raised)
         await rows.give(*stream(500, 700, 70))
-        assert run.lateness().lags["rows"] == 70
+        assert 70 <= run.lateness().lags["rows"] <= lag + 20
         await run.stop()
 
     run_virtual(main())
