@@ -51,6 +51,8 @@ _ITEM_LISTS = cast("tuple[type[list[Any]], ...]", (list, InColumns))
 """The classes in which a source returns items."""
 _SHORTEST_WAIT = 1e-6
 """Seconds. If a shorter wait were rounded away, virtual time would not move."""
+_SHORTEST_IDLE_CHECK = 0.01
+"""Seconds between two checks of a source that has been quiet for long enough, even with `idle_after=0`."""
 _LOST_INPUT_EVENTS = ("source.lines_lost", "source.file_removed", "source.gap")
 _FEW_WAITING = 8
 """If fewer items wait before the bottleneck, each one that it takes is worth a review of the credit."""
@@ -541,7 +543,7 @@ class SourceRunner(NodeRunner):
             return
         self._check_idleness()
         quiet = self.core.clock.now() - self.quiet_since
-        delay = max(_SHORTEST_WAIT, after - quiet) if quiet < after else after
+        delay = max(_SHORTEST_WAIT, after - quiet) if quiet < after else max(after, _SHORTEST_IDLE_CHECK)
         self._call_at("idle", self.core.clock.now() + delay, self._watch_for_idleness)
 
     def _check_idleness(self) -> None:

@@ -366,6 +366,19 @@ def test_idle_after_acts_on_an_input_that_is_silent_or_idle_already(kind: str, t
     run_virtual(main())
 
 
+def test_an_idle_after_of_zero_does_not_keep_the_loop_busy() -> None:
+    async def main() -> None:
+        quiet, other = Fed(), Fed("other")
+        run = tens(quiet, other).start()
+        await other.give(100)
+        await run.tune("rows", idle_after=0)
+        await asyncio.sleep(0.5)  # virtual time moves only while the loop has nothing to do
+        assert frontier(run) == 95
+        await run.stop()
+
+    run_virtual(main())
+
+
 def test_silence_moves_a_standing_watermark_only_once_the_new_lag_has_passed() -> None:
     async def main() -> None:
         rows = Fed(lag=0)
