@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
@@ -10,6 +9,7 @@ import click
 from click.core import ParameterSource
 
 from streamweave_lab.showing import printable_line
+from streamweave_lab.status.advice.offer import command_line
 
 if TYPE_CHECKING:
     from streamweave_lab.status.advice import Advice
@@ -25,16 +25,7 @@ def offer_lines(offers: Iterable[Advice], *, are_described: bool = False) -> Ite
     for offer in offers:
         if not are_described:
             yield printable_line(f"Advice: {offer.sentence}")
-        yield printable_line(f"Make the change with: {_command_line(offer)}")
-
-
-def _command_line(offer: Advice) -> str:
-    words = []
-    for node, arguments in offer.tuning.items():
-        words += [node, *(f"{argument}={value}" for argument, value in arguments.items())]
-    if any(node.startswith("-") for node in offer.tuning):  # it would be taken for an option
-        return shlex.join(["streamweave-lab", "tune", *_options_of_run(), "--", *words])
-    return shlex.join(["streamweave-lab", "tune", *words, *_options_of_run()])
+        yield printable_line(f"Make the change with: {command_line(offer, *_options_of_run())}")
 
 
 def _options_of_run() -> Iterator[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from dataclasses import dataclass
 from typing import Literal
 
@@ -67,6 +68,16 @@ def offer(status: Status, cause: Cause, node: str, *, diagnosis: str, tuning: Tu
     section = section_among(status.config.sources if status.config else (), status.tunable)
     tables = [_table(section, name, each) for name, each in tuning.items()]
     return Advice(cause, node, diagnosis, tuning, label, price, "\n".join(code), "\n\n".join(tables), f"{cause}:{node}")
+
+
+def command_line(advice: Advice, *options: str) -> str:
+    """Return the shell command that makes the change of an Advice, with further `options` such as --why."""
+    words = []
+    for node, arguments in advice.tuning.items():
+        words += [node, *(f"{argument}={value}" for argument, value in arguments.items())]
+    if any(node.startswith("-") for node in advice.tuning):  # it would be taken for an option
+        return shlex.join(["streamweave-lab", "tune", *options, "--", *words])
+    return shlex.join(["streamweave-lab", "tune", *words, *options])
 
 
 def _plain(value: float) -> float:
