@@ -101,6 +101,38 @@ def test_nothing_is_lost_or_counted_twice_when_a_worker_is_killed(tmp_path: Path
 
 
 @pytest.mark.long
+def test_shards_of_a_killed_worker_continue_with_what_was_tuned_and_every_item_arrives_once() -> None:
+    class Stamp(sw.MapAsync[int, tuple[int, int]]):
+        spread = "anywhere"
+
+        async def work(self, item: int) -> tuple[int, int]:
+            return item, self.concurrency
+
+    async def same(n: int) -> int:
+        return n
+
+    async def main() -> None:
+        spread = sw.Reduce("total", lambda _, n: n, initial=0, key=lambda n: n % 97)
+        path = Endless("numbers") >> spread >> Stamp("tax", same, concurrency=4) >> sw.Collect("all")
+        run = sw.Graph("tuned", path).start(workers=2, shards=4)
+        await until(run, received)
+        assert (await run.tune("tax", concurrency=16)).applied
+        await run.pause()  # so that the Status has the present position
+        tuned_from = run.status().node("numbers").position
+        await run.resume()
+        victim = run.status().shards[1]
+        os.kill(int(victim.worker.rpartition(":")[2]), signal.SIGKILL)
+        await until(run, lambda status: status.shards[1].epoch > victim.epoch and received(status) > tuned_from + 2000)
+        assert (await run.drain(120)).complete
+        status, items = run.status(), run["all"].items
+        assert sorted(n for n, _ in items) == [*range(status.node("numbers").position)]
+        assert {concurrency for n, concurrency in items if n >= tuned_from} == {16}
+        assert (status.tunable["tax"]["concurrency"], status.node("tax").slots) == (16, 64)
+
+    asyncio.run(main())
+
+
+@pytest.mark.long
 def test_a_profile_on_workers_has_the_text_of_a_function_that_was_sent_without_a_module(tmp_path: Path) -> None:
     (script := tmp_path / "script.py").write_text("def slow(n):\n    n += 1\n    return -n in range(9) or -n in MANY\n")
     slow = runpy.run_path(str(script), {"MANY": [*range(100_000)]}, "__main__")["slow"]

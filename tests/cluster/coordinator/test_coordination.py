@@ -48,7 +48,8 @@ def begin(scheduler, tmp_path):
     runs, store = [], sw.SqliteStore(tmp_path / "state.db")
 
     def started(graph, **options):
-        runs.append(graph.start(Settings(), **{"cluster": scheduler, "shards": 4, "store": store} | options))
+        usual = {"config": Settings(), "cluster": scheduler, "shards": 4, "store": store}
+        runs.append(graph.start(**usual | options))
         return runs[-1]
 
     yield started
@@ -192,17 +193,25 @@ def test_a_new_worker_gets_shards_and_the_configuration_and_a_drain_survives_its
     def kill(shard):
         os.kill(int(shard.worker.rpartition(":")[2]), signal.SIGKILL)
 
+    async def same(n):
+        return n
+
     async def main():
-        run = begin(endless("balanced"), store=sw.PostgresStore(postgres))
-        assert (await run.configure(mode="other")).applied
+        # The graph builds the class of its configuration, which no worker can import.
+        pack, unpack = sw.Map("pack", lambda n: {"n": n}), sw.Map("unpack", lambda row: row["n"])
+        valid = sw.Filter("valid", sw.col("n") > sw.setting("least", -1))
+        graph = endless("balanced", pack, valid, unpack, sw.MapAsync("tax", same, concurrency=4))
+        run = begin(graph, config=None, store=sw.PostgresStore(postgres))
+        assert (await run.configure(least=-2)).applied
+        assert (await run.tune("tax", concurrency=7)).applied
         kill(victim := run.status().shards[1])
 
         def is_balanced(status):
-            workers = [shard.worker for shard in status.shards if shard.config_version == 2]
+            workers = [shard.worker for shard in status.shards if shard.config_version == 3]
             return victim.worker not in workers and [workers.count(each) for each in workers] == [2] * 4
 
         await until(run, is_balanced)
-        assert run.status().cluster.workers_lost == 1
+        assert (run.status().cluster.workers_lost, run.status().node("tax").slots) == (1, 4 * 7)
         drain = run.ask("drain", 120)
         kill(run.status().shards[0])
         assert (await asyncio.wrap_future(drain)).complete

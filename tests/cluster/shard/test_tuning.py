@@ -13,7 +13,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.cluster import dask, worker
 from streamweave_lab.cluster.cluster_run import ClusterRun
-from streamweave_lab.cluster.coordinator import repairs
+from streamweave_lab.cluster.coordinator import config_target, repairs
 from streamweave_lab.cluster.messages import Job, Orders
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.shard.hosted_shard import HostedShard
@@ -146,6 +146,17 @@ def test_a_watched_tuning_that_fails_shards_is_rolled_back_and_the_run_continues
     asyncio.run(main())
 
 
+def test_a_timeout_reaches_shards_in_which_a_call_hangs(store, monkeypatch):
+    monkeypatch.setattr(config_target, "hanging_calls", lambda _: ("tax hangs",))
+
+    async def main() -> None:
+        run = await started(store)
+        assert (await run.tune("tax", timeout=5)).notes == ()
+        assert in_force(run) == (4, 8, {2})
+
+    asyncio.run(main())
+
+
 @pytest.mark.parametrize("is_late_for_the_start", [False, True])
 def test_a_shard_that_starts_without_any_orders_has_the_tuning_from_the_store(store, is_late_for_the_start):
     async def main() -> None:
@@ -170,7 +181,8 @@ def test_a_shard_that_starts_without_any_orders_has_the_tuning_from_the_store(st
     asyncio.run(main())
 
 
-@pytest.mark.parametrize("shards", [pytest.param(0, marks=pytest.mark.long), 3])
+@pytest.mark.long
+@pytest.mark.parametrize("shards", [0, 3])
 def test_tuning_from_a_file_holds_from_the_start_and_a_resume_without_it_says_what_it_drops(store, tmp_path, shards):
     (file := tmp_path / "tuned.toml").write_text("[tune.tax]\nconcurrency = 6\n")
 
