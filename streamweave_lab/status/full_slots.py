@@ -22,6 +22,8 @@ class Calls:
     """The share of the slots that was in use: 0 to 1."""
     failed: float = 0.0
     """The share of the calls that failed or timed out."""
+    count: int = 0
+    """From how many calls these figures are."""
 
     @property
     def seconds_each(self) -> float:

@@ -116,7 +116,7 @@ async def _follow_offers(run: Any, world: World, outcome: Outcome) -> None:
     outcome.labels.clear()
     while True:
         changed_at = now()
-        effect = await run.try_advice(advice, timeout=world.watch_seconds)
+        effect = await run.try_advice(advice, timeout=max(world.watch_seconds, _WAIT_SECONDS))
         await asyncio.sleep(changed_at + world.watch_seconds - now())
         outcome.labels.append(advice.label)
         outcome.verdicts.append(effect.verdict)

@@ -95,6 +95,17 @@ def test_trying_an_offer_measures_both_rates_and_gives_the_diagnosis_as_the_reas
             await run.try_advice(advice)
 
 
+def test_a_paced_replay_gets_slots_for_its_pace_and_is_cured_while_it_catches_up() -> None:
+    rows = sw.Replay("rows", range(100_000), every=0.025)
+
+    @with_offer(sw.Graph("g", rows >> sw.MapAsync("tax", _call, concurrency=4) >> sw.Count("done")), seconds=20)
+    async def _(run: Any, advice: Advice) -> None:
+        assert advice.tuning == {"tax": {"concurrency": 32}}
+        effect = await run.try_advice(advice)
+        assert effect.verdict == "cured"
+        assert "catches up" in effect.sentence
+
+
 def test_a_reason_of_the_caller_is_kept_and_a_timeout_gives_no_verdict() -> None:
     @with_offer(_graph())
     async def _(run: Any, advice: Advice) -> None:

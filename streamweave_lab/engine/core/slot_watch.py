@@ -143,7 +143,8 @@ class SlotWatch:
         if seconds <= 0 or calls <= 0:
             return None
         load = min(1.0, (last.worked - first.worked) / seconds)
-        return Calls(self._slots, calls / seconds, load, failed=min(1.0, (last.failed - first.failed) / calls))
+        failed = min(1.0, (last.failed - first.failed) / calls)
+        return Calls(self._slots, calls / seconds, load, failed, calls)
 
     def _count(self) -> _Counts:
         runner, now = self._runner, self._core.clock.now()

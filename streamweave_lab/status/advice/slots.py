@@ -126,7 +126,14 @@ def _has_been_tried(full: FullSlots) -> bool:
     if before.slots < now.slots:
         return now.seconds_each >= _SLOWER * before.seconds_each
     # It was lowered, as by an undo.
-    return before.failed >= _FAILING or before.slots / before.seconds_each < _GAIN * now.rate
+    gain = before.slots / before.seconds_each / now.rate
+    return before.failed >= _FAILING or gain < _least_gain(before.count, now.count, before.slots / now.slots)
+
+
+def _least_gain(calls: int, other_calls: int, factor: float) -> float:
+    """Return from which ratio two rates differ by more than chance, if the slots differ by `factor`."""
+    chance = 2.5 * sqrt(1 / max(1, calls) + 1 / max(1, other_calls))
+    return max(_GAIN, min(1 + chance, sqrt(factor)))
 
 
 def _offer(status: Status, node: NodeStatus, full: FullSlots) -> Iterator[Advice]:
@@ -168,6 +175,9 @@ class Throughput:
         self._name = advice.node
         node = before.node(self._name)
         self._failed_before = node.full_slots.lately.failed if node.full_slots else 0.0
+        self._calls_before = node.full_slots.lately.count if node.full_slots else 0
+        present = before.tunable.get(self._name, {}).get("concurrency")
+        self._factor = advice.tuning[self._name]["concurrency"] / (present or 1)
         self._call_seconds = _call_seconds(node)
         self.before = _rate_of(node)
         self._was_falling_behind = (_demand(node) or 0.0) >= _KEEPING_UP
@@ -240,9 +250,11 @@ class Throughput:
         has_room = (node.load or 0.0) < _FULL
         if has_room and other is None and not self._calls_are_slower(node, gain):
             return Finding("cured", f"{figures}; it keeps up now", after)
-        if gain < _GAIN:
+        # If only the rate speaks for the change, it must be clearly higher. Few calls give a rough one.
+        least_gain = _GAIN if other else _least_gain(self._calls_before, calls, self._factor)
+        if gain < least_gain:
             why = f"{other} is just as slow" if other else "each call takes longer, so the limit is not in its slots"
-            return Finding("worse" if gain < 1 / _GAIN else "did not help", f"{figures}; {why}", after)
+            return Finding("worse" if gain < 1 / least_gain else "did not help", f"{figures}; {why}", after)
         if self._was_falling_behind and (demand := _demand(node)) is not None and demand < _KEEPING_UP:
             return Finding("cured", f"{figures}; it catches up now", after)
         if other is not None:
