@@ -32,7 +32,8 @@ class ShopConfig(OrdersConfig):
 
 
 def _audit_seconds() -> float:
-    return 0.25 if Path("audits-are-slow").exists() else 0.0
+    is_slow = Path("audits-are-slow").exists() and not Path(TOTAL).exists()  # the drill's last orders need not wait
+    return 0.25 if is_slow else 0.0
 
 
 async def _audit(order: int, config: ShopConfig) -> int:
@@ -43,7 +44,7 @@ async def _audit(order: int, config: ShopConfig) -> int:
 
 def audit() -> MapAsync[int, int]:
     """Return a step that awaits an audit of each order. Audits are slow while the file `audits-are-slow` exists."""
-    return MapAsync("audit", _audit, config=ShopConfig, concurrency=1)
+    return MapAsync("audit", _audit, config=ShopConfig, concurrency=4)
 
 
 def audited() -> Graph:
@@ -106,15 +107,10 @@ def _time_of_sale(order: int) -> float:
     return SYSTEM_CLOCK.wall() - (3 if is_delayed else 0)
 
 
-def counted(lag: float = 0.5) -> Graph:
+def counted() -> Graph:
     """Return a shop that counts the orders of each second. Half come 3 s late while the file `slow-till` exists."""
     orders = Orders("orders")
     orders.time = _time_of_sale
-    orders.lag = lag
+    orders.lag = 0.5
     seconds = Window("seconds", count(), Tumbling(seconds=1))
     return Graph("shop", numbered_rows(orders), orders >> seconds >> Count("closed"))
-
-
-def counted_patiently() -> Graph:
-    """Return the repaired version of `counted`, whose windows wait long enough for the late orders."""
-    return counted(lag=4)

@@ -13,6 +13,7 @@ import streamweave_lab as sw
 from streamweave_lab.errors import UnreachableError
 from streamweave_lab.runbooks import Incident, orders, troubled_shops
 from streamweave_lab.runbooks.confirming import examine
+from streamweave_lab.runbooks.cure import Cure
 from streamweave_lab.runbooks.diagnosis import Cause
 from streamweave_lab.runbooks.questions import folded_nodes, obstacle
 from streamweave_lab.runbooks.trend import Over, Trend
@@ -148,6 +149,69 @@ def test_errors_from_before_a_change_do_not_lead_to_its_rollback():
             await incident.until("they are in its past", lambda status: status.uptime > 2.5)
             await run.configure(per_second=60)
             assert await proposed("items_are_refused", incident, repair_command="", deploy_command="") == []
+
+    asyncio.run(main())
+
+
+@pytest.mark.long
+def test_an_advised_lag_is_set_only_with_consent_and_is_not_undone_after_another_change(capsys, monkeypatch):
+    async def main():
+        source = sw.Replay("sales", (n - 30 * (n % 2) for n in itertools.count()), time=float, every=0.005)
+        tens = sw.Window("tens", sw.count(), sw.Tumbling(seconds=10))
+        async with served(sw.Graph("shop", source >> tens >> sw.Count("closed"))) as (run, incident):
+            cure = Cure(incident, "a test")
+            change = await cure.propose("late")
+            monkeypatch.setattr("builtins.input", lambda _question: "no")
+            await change.apply()
+            assert (await cure.review()).commands == ()
+            assert run.status().tunable["sales"]["lag"] == 0
+
+            monkeypatch.setattr("builtins.input", lambda _question: "yes")
+            await change.apply()
+            assert (await cure.review()).commands == ()
+            said = capsys.readouterr().out
+            assert ("cured: " in said, "[tune.sales]" in said, "config rollback" in said) == (True, True, True)
+
+            await run.configure(per_second=60)
+            assert (await cure.review()).commands == ()
+            assert "config rollback" not in capsys.readouterr().out
+
+    asyncio.run(main())
+
+
+@pytest.mark.long
+def test_more_concurrency_that_does_not_help_is_undone_once():
+    async def main():
+        server = asyncio.Semaphore(2)
+
+        async def limited(item):
+            async with server:
+                return await asyncio.sleep(0.1, item)
+
+        async with served(chain(step=sw.MapAsync("step", limited, concurrency=2))) as (run, incident):
+            incident.approve = True
+            cure = Cure(incident, "a test")
+            await (await cure.propose("slots")).apply()
+            assert run.status().tunable["step"]["concurrency"] == 8
+            await (await cure.review()).apply()
+            assert run.status().tunable["step"]["concurrency"] == 2
+            assert (await cure.review()).commands == ()
+
+    asyncio.run(main())
+
+
+@pytest.mark.long
+def test_a_slow_node_is_not_tuned_if_the_operator_has_another_remedy():
+    async def main():
+        async with served(chain(step=sw.MapAsync("step", awaiting, concurrency=2))) as (run, incident):
+            await wait_until("the run has advice", run.advice)
+            none = {"edit_command": "", "repair_command": "", "deploy_command": ""}
+            tune = "streamweave-lab tune step concurrency=8 --why 'runbook: backpressure'"
+            assert await proposed("backpressure", incident, **none) == [tune]
+            assert await proposed("backpressure", incident) == ["edit_command"]
+            write_settings("audit_every = 1000")
+            reload = "streamweave-lab reload --why 'runbook: backpressure'"
+            assert await proposed("backpressure", incident, **none) == [reload]
 
     asyncio.run(main())
 

@@ -6,8 +6,8 @@ function by its name, and prints its docstring as the story for the person who p
 
 `drill.write` creates a file in the service's folder; the drills' graphs turn their faults on when they see it.
 `drill.define` sets the command line of a further program. `drill.alert` waits until an alert fires. `drill.do` runs a
-shell command. `drill.command`, `in_folder`, `edit_command` (which replaces the settings) and `deploy_command` only
-return one. `watch_seconds` is how long the notebook watches the service for each measurement.
+shell command. `drill.command`, `in_folder` and `edit_command` (which replaces the settings) only return one.
+`watch_seconds` is how long the notebook watches the service for each measurement.
 """
 
 from __future__ import annotations
@@ -72,9 +72,9 @@ async def _end_the_feed(graph: str, alert: str) -> FireDrill:
 
 
 async def backpressure() -> FireDrill:
-    """The service awaits an audit of each order, and audits become slow: four a second, for fifty orders.
+    """The service awaits an audit of each order, and audits become slow: sixteen a second, for fifty orders.
 
-    The live setting `audit_every` can reduce them to a sample.
+    The auditor could take more of them at once.
     """
     drill = FireDrill()
     await drill.start(f"{_GRAPHS}:audited")
@@ -82,9 +82,9 @@ async def backpressure() -> FireDrill:
 
 
 async def the_lag_grows() -> FireDrill:
-    """The service reads fifty orders a second from a small broker, and its audits slow down to four a second.
+    """The service reads fifty orders a second from a small broker, and its audits slow down to sixteen a second.
 
-    The live setting `audit_every` can reduce them to a sample.
+    The auditor could take more of them at once.
     """
     drill = FireDrill()
     await start_with_broker(drill)
@@ -92,11 +92,11 @@ async def the_lag_grows() -> FireDrill:
 
 
 async def _slow_down_audits(drill: FireDrill, alert: str) -> FireDrill:
-    """Make the audits of a started service slow, and wait for `alert`. The repair is to audit only a sample."""
+    """Make the audits of a started service slow, and wait for `alert`. The repair is what the run advises."""
     drill.write("audits-are-slow", "")
     await drill.alert(alert)
     await _until_diagnosed(drill, Cause.SLOW_NODE, watch_seconds=2)
-    return drill.with_parameters(watch_seconds=2, edit_command=drill.edit_command("audit_every = 1000"))
+    return drill.with_parameters(watch_seconds=2)
 
 
 async def _until_diagnosed(drill: FireDrill, cause: Cause, watch_seconds: float) -> None:
@@ -118,16 +118,12 @@ async def items_are_refused() -> FireDrill:
 
 
 async def items_are_lost() -> FireDrill:
-    """The service counts its orders in windows of a second. Every other order begins to arrive three seconds late.
-
-    A version with a greater lag is at hand.
-    """
+    """The service counts its orders in windows of a second. Every other order begins to arrive three seconds late."""
     drill = FireDrill()
-    await drill.start(f"{_GRAPHS}:counted", "--on-term", "suspend")
+    await drill.start(f"{_GRAPHS}:counted")
     drill.write("slow-till", "")
     await drill.alert("StreamweaveItemsLate", outlasts_drill=True)  # it fires for minutes after the repair
-    deploy = drill.deploy_command("patient", f"{_GRAPHS}:counted_patiently", "--on-term", "suspend")
-    return drill.with_parameters(watch_seconds=1, deploy_command=deploy)
+    return drill.with_parameters(watch_seconds=1)
 
 
 async def a_reload_was_refused() -> FireDrill:
