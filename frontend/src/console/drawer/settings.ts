@@ -29,6 +29,7 @@ export function nodeSettings(link: Link, node: string, openTab: () => void): Req
   const latest = h("p", { class: "sw-set-hint sw-set-latest" });
   side.element.prepend(latest);
   let made: NodeSettings | null = null;
+  let needsForm = false;
   let drawn = "";
 
   const goTo = (name: string) => {
@@ -70,15 +71,17 @@ export function nodeSettings(link: Link, node: string, openTab: () => void): Req
   }
 
   const update = () => {
-    if (!made || (!made.fields.length && !Object.keys(made.tunable).length)) return;
+    if (!needsForm) return;
     run.update();
     side.tick();
     side.wait(store.live.waiting?.text);
   };
   link.request("drawer-settings", { node }, ({ settings, reason }) => {
-    setText(note, settings ? "" : `The settings are not known: ${reason}`);
-    made = settings ?? null;
-    if (made) others.replaceChildren(...otherArguments(node, made));
+    setText(note, "");
+    // Of an attached run that has ended only the form is known, which has the arguments that could be tuned.
+    made = settings ?? { arguments: {}, fields: [], tunable: {} };
+    needsForm = !settings || settings.fields.length > 0 || Object.keys(settings.tunable).length > 0;
+    others.replaceChildren(...(settings ? otherArguments(node, settings) : [`The arguments are not known: ${reason}`]));
     update();
   });
   return { element: h("div", {}, note, form, others), line, update, close: run.close };
