@@ -25,7 +25,7 @@ def test_words_can_be_read_in_every_theme(lab: Lab) -> None:
     for theme in ("dark", "contrast", "light"):
         book.theme(theme)
         book.screenshot(f"console-{theme}", of=console)
-        for part in [".sw-facts", ".sw-big", ".sw-note", "thead th", "tbody th", "[role=tab]", ".sw-button"]:
+        for part in [".sw-facts", ".sw-big", ".sw-tile .sw-note", "thead th", "tbody th", "[role=tab]", ".sw-button"]:
             assert contrast(console.locator(part).first) >= 4.5, (theme, part)
     book.shut_down()
 

@@ -60,7 +60,7 @@ def test_the_slider_shows_rates_state_events_and_charts_as_they_were(page: BareP
         page.reload(paused)
     page.find(".sw-when input").fill("3")
     page.show(seen(7.0, 251, state="paused", ready=False, events=events))
-    assert [page.text(part) for part in (".sw-pill", ".sw-big", ".sw-note")] == ["Ready", "50", "90 items in"]
+    assert [page.text(part) for part in (".sw-pill", ".sw-big", ".sw-tile .sw-note")] == ["Ready", "50", "90 items in"]
     assert page.text("[data-do='pause']") == "Resume", "buttons act on the present"
     page.tab("Charts")
     assert drawn(page, "Items") == 2
@@ -69,7 +69,7 @@ def test_the_slider_shows_rates_state_events_and_charts_as_they_were(page: BareP
     assert rows.count() == 1
     page.find("[data-do='live']").click()
     expect(rows).to_have_count(2)
-    assert page.text(".sw-note") == "251 items in"
+    assert page.text(".sw-tile .sw-note") == "251 items in"
 
 
 def test_a_zoomed_chart_stays_until_it_is_told_to_follow(page: BarePage) -> None:
