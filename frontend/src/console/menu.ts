@@ -80,7 +80,7 @@ export function menu(label: string, items: MenuItem[]) {
 
 function entryOf(item: MenuItem, close: () => void) {
   const why = h("em");
-  const about = h("span", { class: "sw-note" }, item.about, " ", why);
+  const about = h("span", { class: "sw-menu-about" }, item.about, " ", why);
   const onclick = () => {
     if (item.obstacle?.()) return;
     close();
