@@ -113,7 +113,8 @@ def test_each_fault_is_repaired_by_its_runbook_and_no_other_proposes_a_command(f
     async def main():
         own = NOTEBOOK_OF[fault]
         with closing(await start_drill(own, fault)) as drill:
-            parameters = {"repair_command": "", "deploy_command": ""}  # a runbook takes whichever of these is given
+            # A runbook takes whichever of these is given, and else the advice of the run.
+            parameters = {"edit_command": "", "repair_command": "", "deploy_command": ""}
             drill.fill_in(parameters)
             for other in sorted(catalog.RUNBOOKS.keys() - {own} - ALSO_RIGHT.get(fault, set())):
                 assert await proposed(other, **address_of(drill), wanted_workers=0) == [], capsys.readouterr().out
