@@ -32,6 +32,15 @@ class Calls:
 
 
 @dataclass(frozen=True)
+class NextLimit:
+    """The busiest of the other nodes that get more items if this one does."""
+
+    node: str
+    load: float
+    """The share of its slots, or else of the event loop's time, that it has used: 0 to 1."""
+
+
+@dataclass(frozen=True)
 class FullSlots:
     """A time in which the slots of a node have been in use without a break. "Lately" is its last 2 to 15 seconds."""
 
@@ -49,11 +58,15 @@ class FullSlots:
     demand: float | None = None
     """How many items have lately arrived there for each one that was read. Below 1 the backlog shrinks."""
     peak_demand: float | None = None
-    """The highest `demand` in all of this time."""
+    """The highest `demand` in all of this time. If a buffer has filled up, only its growth until then counts."""
     longest_burst: float = 0.0
     """The seconds of the longest such time before, which ended because the node had caught up."""
     before_tuning: Calls | None = None
     """The calls under the previous `concurrency`, if it was changed in the ten minutes before this time began."""
+    calls_kept_up: int = 0
+    """How many calls the node had made, under its present `concurrency`, when it last had time to spare."""
+    next_limit: NextLimit | None = None
+    """Measured over all of this time."""
 
 
 def longest_of(parts: Iterable[FullSlots | None]) -> FullSlots | None:

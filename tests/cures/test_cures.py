@@ -32,11 +32,11 @@ def test_slots_that_more_would_not_serve_get_no_offer(kind: str) -> None:
 
 
 @pytest.mark.long
-def test_offers_mend_at_least_95_of_100_planted_causes() -> None:
+def test_the_first_change_cures_or_moves_at_least_95_of_100_planted_causes() -> None:
     outcomes = [try_out(_name(kind), seed) for kind in CURABLE for seed in range(_CASES)]
     tried = [each for each in outcomes if each.truths]
     assert len(tried) >= 0.9 * len(outcomes)
-    assert sum(each.is_mended for each in tried) >= 0.95 * len(tried)
+    assert sum(each.truths[0] in ("cured", "moved") for each in tried) >= 0.95 * len(tried)
     assert sum(each.agrees for each in tried) >= 0.95 * len(tried)
 
 
@@ -51,6 +51,4 @@ def test_the_verdict_says_when_a_change_has_not_helped(kind: Any) -> None:
 @pytest.mark.parametrize("kind", [*HEALTHY, *OTHER_TROUBLES], ids=_name)
 def test_nothing_is_offered_where_no_change_is_needed_or_would_help(kind: Any) -> None:
     outcomes = [try_out(_name(kind), seed) for seed in range(_CASES // 2)]
-    # Without a known backlog, a long chance run of arrivals looks like an overload. docs/performance.md has this case.
-    known = [("kept_up", 8)]
-    assert [each for each in outcomes if each.offered_at is not None and (each.kind, each.seed) not in known] == []
+    assert [each for each in outcomes if each.offered_at is not None] == []

@@ -8,11 +8,12 @@ each leg renews the `FullSlots` that the Status shows. A runner drives one node,
 from __future__ import annotations
 
 from functools import partial
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.errors import user_failure
 from streamweave_lab.operators.replay.replay import Replay
-from streamweave_lab.status.full_slots import Calls, FullSlots
+from streamweave_lab.status.full_slots import Calls, FullSlots, NextLimit
 
 if TYPE_CHECKING:
     from streamweave_lab.clock import Clock
@@ -33,7 +34,7 @@ _PROBE_SECONDS = (0.037, 0.131, 0.293)
 
 
 class _Counts(NamedTuple):
-    """The totals of the node, and of the sources before it, at one moment."""
+    """The totals of the node, of the sources before it, and of the other nodes that these feed, at one moment."""
 
     at: float
     """The time on a clock that stands still during pauses."""
@@ -45,6 +46,7 @@ class _Counts(NamedTuple):
     read: int
     """Items of the sources that know their backlog."""
     backlog: int | None
+    others_worked: list[float]
 
 
 class SlotWatch:
@@ -54,6 +56,7 @@ class SlotWatch:
         self._core = core
         self._runner = runner
         self._sources = _sources_before(core, runner)
+        self._others = [each for each in _fed_by(core, self._sources) if each is not runner]
         self.figures: FullSlots | None = None
         """None unless a stretch has completed a leg. Replaced as a whole, because any thread may read it."""
         self._slots = runner.slot_count
@@ -63,6 +66,9 @@ class SlotWatch:
         self._stretch: _Counts | None = None
         """The totals at the beginning of the stretch; None while the slots have room."""
         self._leg = self._tuned
+        self._first_leg: list[_Counts] = []
+        """The totals at each note of the first leg, in which a small buffer fills up."""
+        self._calls_kept_up = 0
         self._last_full_at = 0.0
         self._longest_burst = 0.0
         self._loop_delays: list[float] = []
@@ -90,15 +96,19 @@ class SlotWatch:
         self._tuned = self._leg = counts
         self._stretch = self.figures = None
         self._longest_burst = 0.0
+        self._calls_kept_up = 0
 
     def _begin_stretch(self) -> None:
         self._stretch = self._leg = self._count()
+        self._first_leg = [self._stretch]
         self._last_full_at = self._stretch.at
         self._loop_delays.clear()
         if self._stretch.at - self._tuned.at > _REMEMBER_SECONDS:
             self._before_tuning = None
 
     def _end_stretch(self, *, has_caught_up: bool) -> None:
+        if has_caught_up:
+            self._calls_kept_up = self._runner.done - self._tuned.calls
         if self._stretch is not None and has_caught_up:
             self._longest_burst = max(self._longest_burst, self._last_full_at - self._stretch.at)
         self._stretch = self.figures = None
@@ -107,6 +117,8 @@ class SlotWatch:
         self._last_full_at = self._core.held_clock.now()
         self._probe_loop()
         leg = self._leg
+        if leg is began and self._last_full_at - began.at < _LONGEST_LEG_SECONDS:
+            self._first_leg.append(self._count())
         leg_seconds = min(max(_SHORTEST_LEG_SECONDS, (leg.at - began.at) / 2), _LONGEST_LEG_SECONDS)
         has_calls = self._runner.done - leg.calls >= max(_FEWEST_CALLS, _ROUNDS * self._slots)
         if has_calls and self._last_full_at - leg.at >= leg_seconds:
@@ -125,6 +137,8 @@ class SlotWatch:
             backlog_seconds = last.backlog / read * seconds
             demand = 1 + (last.backlog - first.backlog) / read
             peak_demand = max(demand, peak_demand or 0.0)
+            if first is began and _has_filled_up(self._first_leg):
+                peak_demand = 1 + _growth_until_full(self._first_leg) * seconds / read
         return FullSlots(
             seconds=last.at - began.at,
             calls=last.calls - began.calls,
@@ -136,7 +150,17 @@ class SlotWatch:
             peak_demand=peak_demand,
             longest_burst=self._longest_burst,
             before_tuning=self._before_tuning,
+            calls_kept_up=self._calls_kept_up,
+            next_limit=self._next_limit(began, last),
         )
+
+    def _next_limit(self, first: _Counts, last: _Counts) -> NextLimit | None:
+        limits = (
+            NextLimit(other.node.name, min(1.0, (now - then) / (last.at - first.at)))
+            for other, then, now in zip(self._others, first.others_worked, last.others_worked, strict=True)
+            if now > then and not other.finished
+        )
+        return max(limits, key=lambda each: each.load, default=None)
 
     def _calls_between(self, first: _Counts, last: _Counts) -> Calls | None:
         seconds, calls = last.at - first.at, last.calls - first.calls
@@ -158,6 +182,7 @@ class SlotWatch:
             waited=sum(channel.seconds_blocked(now) for channel in runner.ins),
             read=sum(read for read, _ in known),
             backlog=sum(backlog for _, backlog in known) if known else None,
+            others_worked=[other.seconds_run(now) for other in self._others],
         )
 
     def _probe_loop(self) -> None:
@@ -180,6 +205,32 @@ def _sources_before(core: Any, runner: NodeRunner) -> list[NodeRunner]:
         if each.index in reached:
             reached.update(channel.sender for channel in each.ins)
     return [source for source in core.sources if source.index in reached]
+
+
+def _fed_by(core: Any, sources: list[NodeRunner]) -> list[NodeRunner]:
+    """Return the runners of the nodes that the items of these sources reach, on any branch."""
+    reached = {source.index for source in sources}
+    fed = []
+    for each in core.runners:
+        if any(channel.sender in reached for channel in each.ins):
+            reached.add(each.index)
+            fed.append(each)
+    return fed
+
+
+def _has_filled_up(leg: list[_Counts]) -> bool:
+    """Return whether the backlog has ended at its highest value and stood there, as that of a full buffer does."""
+    backlogs = [each.backlog or 0 for each in leg]
+    return backlogs[-2:] == [max(backlogs)] * 2
+
+
+def _growth_until_full(leg: list[_Counts]) -> float:
+    """Return by how many items a second the backlog grew while it had room; 0 if that went too fast to be seen."""
+    rising = [(each.at, each.backlog or 0) for each in takewhile(lambda each: each.backlog != leg[-1].backlog, leg)]
+    if not rising:
+        return 0.0
+    (first_at, first), (last_at, last) = rising[0], rising[-1]
+    return (last - first) / (last_at - first_at) if last_at > first_at else 0.0
 
 
 def _backlog_of(source: Any) -> int | None:

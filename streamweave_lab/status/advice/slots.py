@@ -20,7 +20,8 @@ from streamweave_lab.status.full_slots import FullSlots
 _FACTORS = {2: "twice", 4: "four times", 8: "eight times", 16: "16 times"}
 _USUAL_FACTOR = 4
 _HEADROOM = 1.5
-"""The new slots are to manage so many times the items that arrive, so that the backlog shrinks."""
+"""The new slots are to manage so many times the items that arrive, so that the backlog shrinks. If it is not known
+how many arrive, they are to manage so many times what the next limit does."""
 _MOST_SLOTS = 2048
 """No more are offered. Beyond this, sockets and the event loop are the usual limits."""
 
@@ -44,6 +45,11 @@ _UNKNOWN_SECONDS = 8.0
 _UNKNOWN_CALLS = 150
 _PATIENCE_SECONDS = 60.0
 """Without a backlog it also takes `_UNKNOWN_CALLS` calls, or this long. Random arrivals fill the slots for fewer."""
+_CALLS_FOR_DOUBT = 10
+_MOST_DOUBT = 4.0
+_LONGEST_PATIENCE_SECONDS = 90.0
+"""A node that has kept up has had many chances of a long run of arrivals. So each `_CALLS_FOR_DOUBT` calls that it
+made in that time ask for the same patience once more, up to these limits."""
 _CATCH_UP_SECONDS = 30.0
 """Work that will be done within this time was a burst."""
 
@@ -68,8 +74,15 @@ def _is_overloaded(status: Status, node: NodeStatus, full: FullSlots) -> bool:
         return False
     if _has_large_backlog(full):
         return full.seconds >= _BACKLOG_SECONDS
-    has_lasted = full.seconds >= _UNKNOWN_SECONDS and full.calls >= _UNKNOWN_CALLS
-    return full.lately.load >= _NO_ROOM and (has_lasted or full.seconds >= _PATIENCE_SECONDS)
+    return full.lately.load >= _NO_ROOM and _outlasts_chance(full)
+
+
+def _outlasts_chance(full: FullSlots) -> bool:
+    """Return whether the slots have been full for longer than random arrivals keep those of a healthy node."""
+    doubt = min(1 + full.calls_kept_up / _CALLS_FOR_DOUBT, _MOST_DOUBT)
+    if full.seconds >= min(doubt * _PATIENCE_SECONDS, _LONGEST_PATIENCE_SECONDS):
+        return True
+    return full.seconds >= _UNKNOWN_SECONDS and full.calls >= doubt * _UNKNOWN_CALLS
 
 
 def _is_read_flat_out(status: Status, node: NodeStatus) -> bool:
@@ -147,6 +160,8 @@ def _offer(status: Status, node: NodeStatus, full: FullSlots) -> Iterator[Advice
         price += f": up to {new * shards:,} on {shards} shards"
     elif present == 1:
         price = f"{new} calls at once, no longer one after the other"
+    if (limit := full.next_limit) is not None and limit.load * min(factor, _known_demand(full) or factor) >= 1:
+        price += f"; {limit.node} {'should' if _is_read_flat_out(status, node) else 'may'} then be the limit"
     in_use = "its only slot is in use" if slots == 1 else f"its {slots:,} slots are in use"
     yield offer(
         status,
@@ -160,10 +175,23 @@ def _offer(status: Status, node: NodeStatus, full: FullSlots) -> Iterator[Advice
 
 
 def _factor(full: FullSlots) -> int:
-    """Return by how much to multiply the slots: by what arrives if the backlog shows that, else by four."""
-    if full.peak_demand is None or full.peak_demand < 1.1:  # a full buffer hides how much would arrive
-        return _USUAL_FACTOR
-    return next((each for each in _FACTORS if each >= _HEADROOM * full.peak_demand), max(_FACTORS))
+    """Return by how much to multiply the slots: by what arrives, or else to reach the next limit, or else by four."""
+    if (demand := _known_demand(full)) is not None:
+        return _factor_for(demand)
+    if full.next_limit is not None and full.next_limit.load * max(_FACTORS) >= 1:
+        # A near limit may be none: a sink with a fixed cost for each write takes more items at the same load.
+        return max(_USUAL_FACTOR, _factor_for(1 / full.next_limit.load))
+    return _USUAL_FACTOR
+
+
+def _factor_for(times: float) -> int:
+    """Return the factor with which the node manages so many times its items, with room to spare."""
+    return next((each for each in _FACTORS if each >= _HEADROOM * times), max(_FACTORS))
+
+
+def _known_demand(full: FullSlots) -> float | None:
+    """Return how many times as many items arrive as the node manages; None without a backlog that has grown."""
+    return full.peak_demand if full.peak_demand is not None and full.peak_demand >= 1.1 else None
 
 
 class Throughput:
