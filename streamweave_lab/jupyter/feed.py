@@ -344,12 +344,7 @@ class Feed:
             self._last_change, self._changed_at = change, now
 
     def _summary_message(self, summary: Summary) -> dict[str, Any]:
-        message = summary_message(summary)
-        cured = {row["node"] for row in self.advice if row["cause"] == "late" and row.get("verdict") == "cured"}
-        for loss in message["losses"]:
-            if loss["cause"] == "late" and loss["place"] in cured:
-                loss["advice"] = ""  # it says to raise the lag, which has been done
-        return {**message, "resumed": self._resumed_at, "slots": self._slots, "edited": self._edited}
+        return {**summary_message(summary), "resumed": self._resumed_at, "slots": self._slots, "edited": self._edited}
 
     def _changes_besides_numbers(self, summary: Summary) -> dict[str, Any]:
         """Return everything besides numbers that has changed since the last frame."""

@@ -156,7 +156,10 @@ def summary_message(summary: Summary) -> dict[str, Any]:
         and {"last": checkpoint.last_id, "from": checkpoint.resumed_from, "problem": checkpoint.problem},
         "ending": ended and asdict(ended),
         "shards": shards,
-        "losses": [{"cause": loss.cause, "place": loss.place, "advice": loss.advice} for loss in summary.losses],
+        "losses": [  # the header has room only for advice that still asks for something
+            {"cause": loss.cause, "place": loss.place, "advice": "" if loss.is_cured else loss.advice}
+            for loss in summary.losses
+        ],
         "drain": drain and {"phase": drain.phase, "complete": drain.complete, "dropped": drain.dropped},
     }
 

@@ -620,7 +620,11 @@ class Status(_Document):
     @property
     def losses(self) -> tuple[Loss, ...]:
         """Everything that the run has dropped, by place and cause; empty if nothing is lost."""
-        in_nodes = (loss for node in self.nodes for loss in losses_of_node(node.name, node.dropped, node.dropped_by))
+        in_nodes = (
+            loss
+            for node in self.nodes
+            for loss in losses_of_node(node.name, node.dropped, node.dropped_by, node.lateness)
+        )
         on_edges = (Loss(f"{edge.source} -> {edge.target}", "end", edge.dropped) for edge in self.edges if edge.dropped)
         return (*in_nodes, *on_edges)
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from streamweave_lab.showing import how_many
+from streamweave_lab.status.lateness.figures import LateFigures
 
 LOSS_WARNINGS = frozenset({"node.late_dropped", "node.items_dropped", "node.partly_late"})
 """The events that warn of a loss, once for each node and cause."""
@@ -65,6 +66,7 @@ _WORDING_BY_CAUSE = {
         ),
     ),
 }
+_ADVICE_AFTER_CURE = "items came too late for {0} under an earlier lag; the present lag keeps such items"
 _DEFAULT_WORDING = _Wording("in {0}", "")
 _TEXT_OF_UNCOUNTED = {"input": "{0} may have lost input", "partly_late": "items came too late for some results of {0}"}
 """The causes that add nothing to the number of dropped items, and what to say instead of a number."""
@@ -92,10 +94,14 @@ class Loss:
     - "other": an older release has counted them without a cause.
     """
     items: int
+    is_cured: bool = False
+    """Of late items: whether the lag has been tuned since, so that it keeps such items."""
 
     @property
     def advice(self) -> str:
         """What happens and how to avoid it; empty for the causes "end" and "other"."""
+        if self.is_cured:
+            return _ADVICE_AFTER_CURE.format(self.place)
         return _WORDING_BY_CAUSE.get(self.cause, _DEFAULT_WORDING).advice.format(self.place)
 
     def __str__(self) -> str:
@@ -104,11 +110,12 @@ class Loss:
         return f"{self.items:,} {_WORDING_BY_CAUSE.get(self.cause, _DEFAULT_WORDING).after_count.format(self.place)}"
 
 
-def losses_of_node(name: str, dropped: int, by_cause: Mapping[str, int]) -> Iterator[Loss]:
+def losses_of_node(name: str, dropped: int, by_cause: Mapping[str, int], late: LateFigures | None) -> Iterator[Loss]:
     """Yield the losses of a node. What `by_cause` lacks of the total, `dropped`, gets the cause "other"."""
+    is_lag_enough = late is not None and late.is_cured
     for cause, items in by_cause.items():
         if items or cause in _TEXT_OF_UNCOUNTED:
-            yield Loss(name, cause, items)
+            yield Loss(name, cause, items, is_cured=is_lag_enough and cause in ("late", "partly_late"))
     if (unexplained := dropped - sum(by_cause.values())) > 0:
         yield Loss(name, "other", unexplained)
 

@@ -16,6 +16,7 @@ from streamweave_lab.runbooks.diagnosis.ranking import judge
 from streamweave_lab.status.advice import Advice, Trial, advice_in
 from streamweave_lab.status.shards.combined import combine
 from streamweave_lab.testing.loop import run_virtual
+from tests.cures.world import Live
 
 
 async def _call(row: int) -> int:
@@ -54,6 +55,33 @@ def test_full_slots_get_an_offer_with_its_price_and_the_lines_that_keep_it() -> 
         diagnosis = judge(Observations(now=run.status().taken_at, status=run.status()))
         assert diagnosis.as_json()["advice"][0]["tuning"] == advice.tuning
         assert advice.sentence in repr(diagnosis)
+
+
+@pytest.mark.parametrize(
+    ("times", "price"),
+    [
+        (2, "four times as many calls at once; next should then be the limit"),
+        (5, "eight times as many calls at once; next should then be the limit"),
+        (30, "four times as many calls at once"),
+    ],
+)
+def test_a_table_gets_enough_slots_to_reach_the_next_limit_if_one_is_in_sight(times: int, price: str) -> None:
+    following = sw.MapAsync("next", _call, concurrency=4 * times)
+    calls = sw.Replay("rows", range(100_000)) >> sw.MapAsync("tax", _call, concurrency=4)
+
+    @with_offer(sw.Graph("g", calls >> following >> sw.Count("done")))
+    async def _(run: Any, advice: Advice) -> None:
+        assert advice.price == price
+        assert (await run.try_advice(advice)).verdict == ("moved" if "next" in price else "better")
+
+
+def test_a_small_buffer_sizes_the_offer_by_its_growth_until_it_was_full() -> None:
+    due = [number / 50 for number in range(1000)]
+    rows = Live("rows", due, due, knows=70)
+
+    @with_offer(sw.Graph("g", rows >> sw.MapAsync("tax", _call, concurrency=4) >> sw.Count("done")), seconds=10)
+    async def _(_: Any, advice: Advice) -> None:
+        assert advice.tuning == {"tax": {"concurrency": 32}}
 
 
 def test_the_lines_for_the_file_are_toml_whatever_the_node_is_called() -> None:
@@ -205,6 +233,24 @@ def test_late_items_get_the_lag_of_lateness_until_it_is_in_force() -> None:
         effect = await run.try_advice(advice)
         assert (effect.verdict, effect.before_text, effect.after_text) == ("cured", "20 %", "0 %")
         assert run.advice() == ()
+
+
+def test_the_account_of_losses_asks_for_a_greater_lag_only_while_the_present_one_is_too_small() -> None:
+    times = [100 + n - {0: 65, 5: 15}.get(n % 10, 0) for n in range(2000)]
+    rows = sw.Replay("rows", times, time=float, every=0.02)
+
+    @with_offer(sw.Graph("g", rows >> sw.Window("tens", sw.count(), sw.Tumbling("10s")) >> sw.Count("done")))
+    async def _(run: Any, advice: Advice) -> None:
+        await run.tune("rows", lag=20)
+        await asyncio.sleep(2)
+        assert "raise its lag" in run.status().losses[0].advice
+        assert "the last raise was not enough" in run.advice()[0].price
+        await run.tune("rows", lag=90)
+        await asyncio.sleep(2)
+        assert "the present lag keeps" in run.status().losses[0].advice
+        await run.tune("rows", lag=0)
+        await asyncio.sleep(4)
+        assert "raise its lag" in run.status().losses[0].advice
 
 
 def test_the_offer_of_a_lag_goes_away_when_items_no_longer_come_late() -> None:

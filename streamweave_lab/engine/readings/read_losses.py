@@ -28,7 +28,8 @@ def read_losses(core: Core) -> tuple[Loss, ...]:
     for name in core.graph.nodes:
         runner = core.by_name[name]
         if runner.dropped or runner.dropped_by:  # the count, and the counts by cause
-            losses += losses_of_node(name, runner.dropped, runner.dropped_by)
+            late = None if runner.gauge is None else runner.gauge.figures()
+            losses += losses_of_node(name, runner.dropped, runner.dropped_by, late)
     if core.halted:  # an edge drops items only when the run ends
         losses += [Loss(channel.name, "end", channel.dropped) for channel in core.channels if channel.dropped]
     return tuple(losses)

@@ -150,7 +150,8 @@ def _finding(observed: Observations, run: PastRun, node: NodeStatus, counter: _C
         sentence += " while the trouble lasted"
     if rise.before.counted:
         sentence += f", after {rise.before.counted:,} earlier ones"
-    losses = [each for each in losses_of_node(node.name, node.dropped, node.dropped_by) if each.cause in counter.losses]
+    all_losses = losses_of_node(node.name, node.dropped, node.dropped_by, node.lateness)
+    losses = [each for each in all_losses if each.cause in counter.losses]
     evidence = (
         sentence,
         *_details(run.last, node, counter.cause),

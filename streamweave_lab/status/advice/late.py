@@ -16,11 +16,10 @@ from streamweave_lab.status.diagnosis.standstill import LOSING
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.lateness.advice import lateness_in
 from streamweave_lab.status.lateness.answer import Lateness, duration_text, number_text
-from streamweave_lab.status.lateness.figures import LateFigures
+from streamweave_lab.status.lateness.figures import FEW, LateFigures
 
 _FEWEST_ITEMS = 20
-_FEW = 0.003
-"""Fewer late items, or a smaller share, are a few outliers. The advised lag itself leaves a share of 0.001."""
+"""Fewer late items are a few outliers."""
 _RECENT_SECONDS = 60.0
 """Items no longer come late if none has for this long, and for ten of their usual gaps."""
 _CURED = 0.1
@@ -42,7 +41,7 @@ def late_offers(status: Status) -> Iterator[Advice]:
 
 
 def _gets_late_items(status: Status, figures: LateFigures | None) -> bool:
-    if figures is None or figures.still_missed < max(_FEWEST_ITEMS, _FEW * figures.measured):
+    if figures is None or figures.still_missed < max(_FEWEST_ITEMS, FEW * figures.measured):
         return False
     last_at = max((sample.at for sample in figures.samples), default=status.taken_at)
     return status.taken_at - last_at < max(_RECENT_SECONDS, 10 * status.uptime / figures.still_missed)
@@ -67,6 +66,9 @@ def _is_worth_waiting(status: Status, answer: Lateness) -> bool:
 
 def _offer(status: Status, answer: Lateness, raised: dict[str, float]) -> Advice:
     lags = " and ".join(dict.fromkeys(f"{number_text(lag)} s" for lag in raised.values()))
+    price = f"results come {duration_text(answer.delay)} later"
+    if _has_been_raised(status.node(answer.node).lateness):
+        price += "; the last raise was not enough, and none will be if a producer's clock keeps falling behind"
     return offer(
         status,
         "late",
@@ -74,8 +76,13 @@ def _offer(status: Status, answer: Lateness, raised: dict[str, float]) -> Advice
         diagnosis=f"items of {' and '.join(raised)} come too late for {answer.node}",
         tuning={source: {"lag": lag} for source, lag in raised.items()},
         label=f"Raise lag to {lags}",
-        price=f"results come {duration_text(answer.delay)} later",
+        price=price,
     )
+
+
+def _has_been_raised(figures: LateFigures | None) -> bool:
+    """Return whether a lag was tuned, and the present ones keep items that an earlier one made late."""
+    return figures is not None and figures.lag_changed_at is not None and 0 in dict(figures.counts)
 
 
 class LateShare:
@@ -119,13 +126,13 @@ class LateShare:
 
     def _expected(self, first: NodeStatus, last: NodeStatus) -> float:
         """Return how many items would have come late at the share before the change."""
-        return (_items(last) - _items(first)) * (self.before or _FEW)
+        return (_items(last) - _items(first)) * (self.before or FEW)
 
     def _judge(self, first: NodeStatus, last: NodeStatus) -> Finding:
         items, late, before = _items(last) - _items(first), _missed(last) - _missed(first), self.before or 0.0
         after = late / items
         figures = f"{late:,} of {items:,} items came too late for {self._name}, and {self.text_of(before)} did before"
-        if after <= max(_CURED * before, _FEW / 2):
+        if after <= max(_CURED * before, FEW / 2):
             return Finding("cured", figures, after)
         if after <= _BETTER * before:
             return Finding("better", f"{figures}; some come later than any had before", after)

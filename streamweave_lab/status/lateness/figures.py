@@ -35,6 +35,9 @@ STEPS: tuple[float, ...] = (
 SAMPLES = 5
 """How many late items are kept for each node."""
 
+FEW = 0.003
+"""A smaller share of late items is a few outliers. The advised lag itself leaves a share of 0.001."""
+
 
 @dataclass(frozen=True)
 class LateItem:
@@ -95,6 +98,13 @@ class LateFigures:
     def still_missed(self) -> int:
         """How many of the `measured` items are too late under the present lags."""
         return self.beyond + sum(count for bound, count in self.counts if bound)
+
+    @property
+    def is_cured(self) -> bool:
+        """Whether items came late mostly under an earlier lag, and the present ones keep all but a few outliers."""
+        if self.lag_changed_at is None:
+            return False
+        return self.still_missed < min(FEW * self.measured, self.missed / 2)
 
 
 def merged_figures(parts: Iterable[LateFigures | None]) -> LateFigures | None:
