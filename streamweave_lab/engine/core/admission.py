@@ -54,6 +54,8 @@ _FULL_LOAD = 0.98
 """A node that works for this share of its time does not keep up. If its calls are long, it gets no item to spare."""
 _START_SECONDS = 0.5
 """For so long after the first item, a node whose speed is not known yet counts as slow."""
+_FIRST_CALLS_SECONDS = 2.0
+"""For so long, a node's first calls are only as many as the nodes after it can take. Then all its slots fill."""
 _REVIEW_SECONDS = 0.1
 """How long a credit holds at least."""
 _REVIEW_SECONDS_A_NODE = 0.002
@@ -124,6 +126,8 @@ class _Receiver:
         self.speed = Speed()
         self.load = Load()
         """Measured only while its calls are long."""
+        self.began = inf
+        """When a review first saw that it had taken items; inf before that."""
         self.ports = [
             (port, [channel for channel in runner.ins if channel.port == port], _outs_of(runner))
             for port in dict.fromkeys(channel.port for channel in runner.ins)
@@ -213,11 +217,11 @@ class Admission:
         self._core.mark_changed(0)  # the review may have released a source
         return any(source.credit < -1 and not source.finished for source in self._core.sources)
 
-    def slots_changed(self, runner: NodeRunner, factor: float) -> None:
-        """Note that a node has `factor` times as many slots. Its calls are taken to last as long as before."""
+    def slots_changed(self, runner: NodeRunner, factor: float, calls: int) -> None:
+        """Note that a node with `calls` under way gets `factor` times as many slots. Calls last as before."""
         for receiver in self._receivers:
             if receiver.runner is runner:
-                receiver.speed.scale(1 / factor, runner.run_seconds)
+                receiver.speed.scale(1 / factor, runner.run_seconds, runner.done, calls, runner.slot_count)
         if self._is_needed and self._began < inf:
             self.due = self._expires = -inf
 
@@ -266,6 +270,8 @@ class Admission:
             return
         done, unfinished = runner.done, runner.unfinished  # counts of the items that the node has taken
         slots = runner.slot_count or 1
+        if done or unfinished:
+            receiver.began = min(receiver.began, now)
         per_item = receiver.speed.seconds_per_item(runner.seconds_run(now), done, slots) if done else None
         allowed, rate, cost, batch = self._allowance(receiver, per_item, done, now)
         # A selective node, such as Zip, refuses some of its inputs at times.
@@ -283,7 +289,7 @@ class Admission:
             own_room = max(0, own_room) + sized_capacity
         for port, channels, outs in receiver.ports:
             passed_through = runner.items_in[port] - runner.under_way(since=-inf)  # without all that are still inside
-            after = self._room_after(runner, passed_through, outs, rooms, per_item, now)
+            after = self._room_after(receiver, passed_through, outs, rooms, per_item, now)
             later_room = after.items
             if after.is_sized:
                 # Sized edges in a row fill from the slow node backwards, until the first sender waits with one item.
@@ -348,7 +354,7 @@ class Admission:
 
     def _room_after(
         self,
-        runner: NodeRunner,
+        receiver: _Receiver,
         taken: int,
         outs: _Outs,
         rooms: dict[Channel, Room],
@@ -356,14 +362,16 @@ class Admission:
         now: float,
     ) -> Room:
         """Return the room after a node, in items that enter it. The node has finished with `taken` items so far."""
+        runner = receiver.runner
         latency = runner.latency(per_item)  # the seconds for which an item stays in the node
-        if latency is None:  # not known yet
-            latency = 0.0 if self._is_starting else inf
+        overdue = -inf if latency is None else now - 2 * latency - _TIMER_SECONDS
+        if latency is None:  # no result has shown yet how slow the later nodes are
+            latency = 0.0 if now < receiver.began + _FIRST_CALLS_SECONDS else inf
         room = self._room_of_ports(runner, taken, outs, rooms, latency, now)
         if room.items == inf:
             return room
         # Items inside the node will soon need some of that room. Calls that are overdue may hang, and do not count.
-        under_way = runner.under_way(since=now - 2 * latency - _TIMER_SECONDS)
+        under_way = runner.under_way(since=overdue)
         self._depends_on_time |= under_way > 0 and runner.slot_count > 0
         return room._replace(items=room.items - under_way) if under_way else room
 
@@ -414,8 +422,8 @@ def _after_calls(core: _Core) -> set[int]:
     """Return the indexes of the nodes without slots that come after an async source or step, or after a Delay."""
     indexes: set[int] = set()
     for runner in core.runners:
-        # Whatever the seconds per item, only a node that keeps items between its turns has a latency.
-        if runner.index in indexes or isinstance(runner, AsyncSourceRunner) or runner.latency(1.0):
+        # Only a node that keeps items between its turns has a latency, known or not.
+        if runner.index in indexes or isinstance(runner, AsyncSourceRunner) or runner.latency(None) != 0:
             indexes.update(channel.receiver for channel in runner.out_channels)
     return {index for index in indexes if not core.runners[index].slot_count}
 

@@ -164,8 +164,8 @@ class Admitting(Protocol):
     due: float
     """When the sources next get credit, the right to send more items. A source sets -inf to ask for it at once."""
 
-    def slots_changed(self, runner: Any, factor: float) -> None:
-        """Note that a node can work on `factor` times as many items at once."""
+    def slots_changed(self, runner: Any, factor: float, calls: int) -> None:
+        """Note that a node with `calls` under way can work on `factor` times as many items at once."""
 
 
 class Turns(Protocol):

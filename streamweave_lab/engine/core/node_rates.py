@@ -36,7 +36,7 @@ class Speed:
         The node works on up to `slots` items at once, so some of the seconds belong to items that are not done yet.
         """
         spent = seconds - self._seconds
-        items = done - self._done
+        items = max(0, done - self._done)
         # The first measurements are short, and each has as many items as all before it.
         is_long_enough = spent >= _ENOUGH_SECONDS or items >= min(self._done, _ENOUGH_ITEMS)
         # Calls that began together also end together, so a measurement must span two rounds of them.
@@ -50,11 +50,15 @@ class Speed:
         # The third value is the unfinished measurement, counted as if the items in progress were done.
         return max(self._before, self._last, spent / (items + slots))
 
-    def scale(self, factor: float, seconds: float) -> None:
-        """Take all measurements so far times `factor`, because the node has got another number of slots."""
-        self._before *= factor
-        self._last *= factor
-        self._seconds = seconds - (seconds - self._seconds) * factor
+    def scale(self, factor: float, seconds: float, done: int, under_way: int, slots: int) -> None:
+        """Take the estimate times `factor`, and begin a new measurement, because the number of `slots` changes.
+
+        The calls `under_way` do not count in it: 64 calls that end together would make a single slot seem quick.
+        """
+        estimate = self.seconds_per_item(seconds, done, slots) if done else seconds / max(1, under_way)
+        self._before = self._last = estimate * factor
+        self._seconds = seconds
+        self._done = done + under_way
 
 
 class Load:

@@ -1,8 +1,9 @@
 """Give the nodes of a running graph the arguments that a configuration tunes, such as `concurrency`.
 
-A setting may change the result for an item, so it travels behind the earlier items. Tuning says how a node works from
-now on. All nodes take it between the same two turns, so a slow step does not delay it, and a higher concurrency also
-serves the items that wait already.
+A setting belongs to the items: each must meet one version in all nodes, so a change travels behind the earlier items.
+Tuning can change results too: a lag decides what is late, a timeout what fails, and a Throttle's rate what is excess.
+But these go by the moment at which a node acts, and not by when an item entered. So all nodes switch at one moment,
+between the same two turns. A slow step does not delay that, and a higher concurrency also serves the items that wait.
 
 Only a lower concurrency needs a moment. The items that were let in for 64 calls at once would be many seconds of work
 for 4, and the next drain or checkpoint would wait for them. So the sources hold back first.

@@ -141,9 +141,46 @@ def test_all_slots_are_used_at_once_if_nothing_after_them_can_be_slow() -> None:
     assert status.node("slow").slots_used == 100
 
 
-def test_long_calls_wait_only_half_a_second_for_news_of_the_nodes_after_them() -> None:
-    status, _ = watched(numbers() >> calls(5.0, slots=100) >> sw.ForEach("end", id), seconds=0.6)
+def test_long_calls_wait_only_two_seconds_for_news_of_the_nodes_after_them() -> None:
+    status, _ = watched(numbers() >> calls(5.0, slots=100) >> sw.ForEach("end", id), seconds=2.1)
     assert status.node("slow").slots_used == 100
+
+
+@pytest.mark.one_case_in(3)
+@pytest.mark.parametrize("seconds", [0.7, 1.5])
+@pytest.mark.parametrize("narrow", [lambda: calls(0.5, slots=4), lambda: blocking(0.1), lambda: calls(0.1)])
+def test_the_first_calls_of_a_wide_step_do_not_flood_a_narrow_one(narrow: Any, seconds: float) -> None:
+    path = numbers() >> calls(seconds, "wide", 100) >> narrow() >> sw.Count("end")
+    assert watched(path, seconds=2 * seconds + 0.3)[1] <= 1.5 + 2 * seconds
+
+
+@pytest.mark.parametrize(
+    ("slots", "changes"), [((4, 4), [("first", 16), ("first", 64)]), ((16, 64), [("second", 1)])], ids=["up", "down"]
+)
+def test_tuning_that_moves_the_cause_to_the_second_step_does_not_flood_it(
+    slots: tuple[int, int], changes: list[tuple[str, int]]
+) -> None:
+    async def main() -> float:
+        path = numbers() >> calls(1.0, "first", slots[0]) >> calls(0.45, "second", slots[1]) >> sw.Count("end")
+        run = sw.Graph("g", path).start()
+        for node, concurrency in changes:
+            await asyncio.sleep(4.1)
+            await run.tune(node, concurrency=concurrency)
+        await asyncio.sleep(3)
+        return (await run.drain(600)).seconds
+
+    assert run_virtual(main()) <= 3
+
+
+def test_the_calls_that_end_after_a_lower_concurrency_do_not_make_the_node_seem_quick() -> None:
+    async def main() -> float:
+        run = sw.Graph("g", numbers() >> calls(0.4, "first", 64) >> calls(1.0, slots=64) >> sw.Count("end")).start()
+        await asyncio.sleep(5.1)
+        await run.tune("slow", concurrency=1)
+        await asyncio.sleep(1.7)
+        return (await run.drain(600)).seconds
+
+    assert run_virtual(main()) <= 3
 
 
 def test_calls_that_hang_do_not_keep_the_others_from_a_slow_node() -> None:

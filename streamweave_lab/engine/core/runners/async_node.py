@@ -24,6 +24,7 @@ from collections import deque
 from collections.abc import Iterable
 from functools import cached_property, partial
 from itertools import groupby, takewhile
+from math import inf
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.core.failures.contained_exits import is_loop_ending, start_task
@@ -106,6 +107,8 @@ class AsyncRunner(NodeRunner):
         """Whether a barrier waits in `slots`, so that nothing more is taken in."""
         self._cancelled = False
         self._calls_done = 0
+        self._longest_call = 0.0
+        """The seconds of the longest call that has ended."""
         self._free_marks = 0
         """How many watermarks in `slots` do not count towards `bound`."""
         self._before_checkpoint: set[_Slot] | None = None
@@ -160,8 +163,11 @@ class AsyncRunner(NodeRunner):
         return self._calls_done
 
     def latency(self, each: float | None) -> float | None:
-        """Return how long a call takes, if the node finishes an item every `each` seconds."""
-        return None if each is None else each * self.slot_count
+        """Return how long a call takes, if the node finishes an item every `each` seconds; None until one has left."""
+        if each is None or self._calls_done == len(self._finished_slots):
+            return None
+        # At first `each` is far too high, because it includes the time of calls that have not ended.
+        return min(each * self.slot_count, self._longest_call or inf)
 
     def under_way(self, since: float) -> int:
         """Return how many items in `slots` were taken in at the time `since` or later."""
@@ -306,7 +312,7 @@ class AsyncRunner(NodeRunner):
         if concurrency == self.slot_count:
             return
         self.account_work(self.core.clock.now())
-        self.core.admission.slots_changed(self, concurrency / self.slot_count)
+        self.core.admission.slots_changed(self, concurrency / self.slot_count, self.in_flight)
         self.slot_count = concurrency
         self.most_slots = max(self.most_slots, concurrency)
         self._in_use = min(self._in_use, concurrency)
@@ -404,7 +410,10 @@ class AsyncRunner(NodeRunner):
         slot.worker = None
         self._finished_slots.append(slot)
         self.core.mark_changed(self.bit)
-        if self.core.clock.now() - slot.began > SLOW_SECONDS:
+        seconds = self.core.clock.now() - slot.began
+        if seconds > self._longest_call:
+            self._longest_call = seconds
+        if seconds > SLOW_SECONDS:
             self.calls.slow_call_ended(slot.began)
 
     def _calls_under_way(self) -> Iterable[Call]:
