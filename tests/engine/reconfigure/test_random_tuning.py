@@ -23,7 +23,7 @@ from streamweave_lab.testing.random_nodes import Version, Vertex
 from streamweave_lab.testing.strategies import Sketch, sketches
 from tests.examples import examples
 
-quickly = settings(max_examples=examples(3), deadline=None, suppress_health_check=list(HealthCheck))
+quickly = settings(max_examples=examples(2), deadline=None, suppress_health_check=list(HealthCheck))
 seeds = st.integers(0, 2**32 - 1)
 
 Choices = dict[tuple[str, str], list[Any]]

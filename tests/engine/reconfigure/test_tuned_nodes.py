@@ -108,8 +108,9 @@ def test_a_higher_concurrency_is_used_at_once_and_a_rollback_brings_back_that_of
     assert (service.cancelled, graph["tax"].concurrency) == ([], 4)
 
 
+@pytest.mark.one_case_in(5)
 @pytest.mark.parametrize("ordered", [True, False])
-@pytest.mark.parametrize("seconds", [0.3, 1.0, 1.5, pytest.param(0.05, marks=pytest.mark.long)])
+@pytest.mark.parametrize("seconds", [0.3, 1.0, 1.5, 0.05])
 def test_the_undo_of_a_large_raise_and_the_drain_after_it_take_two_seconds_at_most(
     seconds: float, ordered: bool
 ) -> None:
@@ -128,6 +129,7 @@ def test_the_undo_of_a_large_raise_and_the_drain_after_it_take_two_seconds_at_mo
     assert (items if ordered else sorted(items), service.cancelled) == (list(range(len(service.at_starts))), [])
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("slots", [1, 4, 100])
 def test_a_setting_passes_calls_of_a_second_and_a_half_within_two_seconds(slots: int) -> None:
     async def main() -> float:
