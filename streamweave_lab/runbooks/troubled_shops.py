@@ -42,14 +42,14 @@ async def _audit(order: int, config: ShopConfig) -> int:
     return order
 
 
-def audit() -> MapAsync[int, int]:
+def audit(concurrency: int = 4) -> MapAsync[int, int]:
     """Return a step that awaits an audit of each order. Audits are slow while the file `audits-are-slow` exists."""
-    return MapAsync("audit", _audit, config=ShopConfig, concurrency=4)
+    return MapAsync("audit", _audit, config=ShopConfig, concurrency=concurrency)
 
 
 def audited() -> Graph:
     """Return a shop that audits its orders."""
-    return Graph("shop", numbered_rows(Orders("orders") >> audit()))
+    return Graph("shop", numbered_rows(Orders("orders") >> audit(concurrency=16)))
 
 
 def _check_price(order: int, config: ShopConfig) -> int:

@@ -72,11 +72,13 @@ async def _end_the_feed(graph: str, alert: str) -> FireDrill:
 
 
 async def backpressure() -> FireDrill:
-    """The service awaits an audit of each order, and audits become slow: sixteen a second, for fifty orders.
+    """The service awaits an audit of each order, and audits become slow: 64 a second, for 200 orders.
 
     The auditor could take more of them at once.
     """
     drill = FireDrill()
+    # This source does not know its backlog, so the run gives advice only after some hundred calls.
+    drill.write("shop.toml", "schema_version = 1\nper_second = 200\n")
     await drill.start(f"{_GRAPHS}:audited")
     return await _slow_down_audits(drill, "StreamweaveBackpressure")
 
