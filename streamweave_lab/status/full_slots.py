@@ -3,12 +3,15 @@
 A slot is room for one concurrent call. The other figures of a node span two seconds, which cannot tell a burst from an
 overload. These span the whole time for which the slots have been full, and are renewed only every few seconds, so
 that what is concluded from them is steady.
+
+Items from other shards come in waves, between which even the slots of an overloaded node run empty. There the figures
+span all the time under its present `concurrency`, and do not say by themselves that it is overloaded.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 
 @dataclass(frozen=True)
@@ -67,8 +70,17 @@ class FullSlots:
     """How many calls the node had made, under its present `concurrency`, when it last had time to spare."""
     next_limit: NextLimit | None = None
     """Measured over all of this time."""
+    is_fed_in_waves: bool = False
+    """Whether its items come from other shards."""
+    finished_on_shards: float | None = None
+    """On several shards: how many calls have lately succeeded in a second, on all that have such figures."""
 
 
 def longest_of(parts: Iterable[FullSlots | None]) -> FullSlots | None:
-    """Return the figures of the shard whose slots have been full longest; None if all have room."""
-    return max((each for each in parts if each is not None), key=lambda each: each.seconds, default=None)
+    """Return the figures of the shard whose slots have been full longest, or fullest; None if all have room."""
+    shards = [each for each in parts if each is not None]
+    if not shards:
+        return None
+    chosen = max(shards, key=lambda each: each.lately.load if each.is_fed_in_waves else each.seconds)
+    finished = sum(each.lately.rate * (1 - each.lately.failed) for each in shards)
+    return replace(chosen, seconds=max(each.seconds for each in shards), finished_on_shards=finished)

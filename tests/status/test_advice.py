@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import tomllib
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -107,6 +108,21 @@ def test_the_price_on_shards_has_the_calls_of_all() -> None:
         (offer,) = advice_in(combined)
         assert offer.tuning == advice.tuning
         assert offer.price.endswith("up to 48 on 3 shards")
+
+
+def test_slots_that_run_empty_between_waves_from_other_shards_get_an_offer_while_they_are_the_bottleneck() -> None:
+    @with_offer(_graph())
+    async def _(run: Any, advice: Advice) -> None:
+        status = run.status()
+        rows, tax, done = status.nodes
+        lately = replace(tax.full_slots.lately, load=0.7)
+        full = replace(tax.full_slots, seconds=12, lately=lately, waited=0.4, is_fed_in_waves=True)
+        shard = status.model_copy(update={"nodes": (rows, tax.model_copy(update={"full_slots": full}), done)})
+        both = combine(run.graph, {0: shard, 1: shard}).model_copy(update={"tunable": status.tunable})
+        (offer,) = advice_in(both)
+        assert offer.tuning == advice.tuning
+        assert Trial(offer, both).effect.before == pytest.approx(2 * lately.rate)
+        assert advice_in(both.model_copy(update={"bottleneck_node": None})) == ()
 
 
 def test_trying_an_offer_measures_both_rates_and_gives_the_diagnosis_as_the_reason() -> None:

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 
 _FULL = 0.9
 """Slots are full if this share of them is in use, as for the bottleneck."""
+_WAVES_SECONDS = 6.0
+"""Items from other shards come in waves. There empty slots do not end a stretch, and a leg spans a few waves."""
 _SHORTEST_LEG_SECONDS = 2.0
 _LONGEST_LEG_SECONDS = 15.0
 _ROUNDS = 3
@@ -56,7 +58,10 @@ class SlotWatch:
         self._core = core
         self._runner = runner
         self._sources = _sources_before(core, runner)
-        self._others = [each for each in _fed_by(core, self._sources) if each is not runner]
+        fed = _fed_by(core, self._sources)
+        # A node that `hears_marks` sends to other shards, and a source that `gives_marks` receives from them.
+        self._others = [each for each in fed if each is not runner and not each.node.hears_marks]
+        self._is_fed_in_waves = any(getattr(source.node, "gives_marks", False) for source in self._sources)
         self.figures: FullSlots | None = None
         """None unless a stretch has completed a leg. Replaced as a whole, because any thread may read it."""
         self._slots = runner.slot_count
@@ -77,7 +82,7 @@ class SlotWatch:
         """Note the share of its slots that the node has lately used, and that of the time in which it was not idle."""
         if self._runner.slot_count != self._slots:
             self._begin_anew()
-        elif load < _FULL or self._runner.finished:
+        elif (load < _FULL and not self._is_fed_in_waves) or self._runner.finished:
             self._end_stretch(has_caught_up=occupied < _FULL or not any(channel.queued for channel in self._runner.ins))
         elif self._stretch is None:
             self._begin_stretch()
@@ -119,8 +124,10 @@ class SlotWatch:
         leg = self._leg
         if leg is began and self._last_full_at - began.at < _LONGEST_LEG_SECONDS:
             self._first_leg.append(self._count())
-        leg_seconds = min(max(_SHORTEST_LEG_SECONDS, (leg.at - began.at) / 2), _LONGEST_LEG_SECONDS)
-        has_calls = self._runner.done - leg.calls >= max(_FEWEST_CALLS, _ROUNDS * self._slots)
+        shortest = _WAVES_SECONDS if self._is_fed_in_waves else _SHORTEST_LEG_SECONDS
+        leg_seconds = min(max(shortest, (leg.at - began.at) / 2), _LONGEST_LEG_SECONDS)
+        fewest_calls = 1 if self._is_fed_in_waves else max(_FEWEST_CALLS, _ROUNDS * self._slots)  # shards add up
+        has_calls = self._runner.done - leg.calls >= fewest_calls
         if has_calls and self._last_full_at - leg.at >= leg_seconds:
             self._leg = self._count()
             self.figures = self._figures_of(began, leg, self._leg)
@@ -152,6 +159,7 @@ class SlotWatch:
             before_tuning=self._before_tuning,
             calls_kept_up=self._calls_kept_up,
             next_limit=self._next_limit(began, last),
+            is_fed_in_waves=self._is_fed_in_waves,
         )
 
     def _next_limit(self, first: _Counts, last: _Counts) -> NextLimit | None:

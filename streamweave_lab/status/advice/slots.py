@@ -8,7 +8,7 @@ more calls cannot help. A source's backlog is the items that wait outside the gr
 from __future__ import annotations
 
 from collections.abc import Iterator
-from math import sqrt
+from math import inf, sqrt
 
 from streamweave_lab.showing import how_many
 from streamweave_lab.status.advice.effect import Finding, items_taken
@@ -52,6 +52,9 @@ _LONGEST_PATIENCE_SECONDS = 90.0
 made in that time ask for the same patience once more, up to these limits."""
 _CATCH_UP_SECONDS = 30.0
 """Work that will be done within this time was a burst."""
+_HALF = 0.5
+_WAVES_SECONDS = 10.0
+"""A node that is fed in waves must use this share of its slots for this long. Its rate takes as long to count."""
 
 
 def slot_offers(status: Status) -> Iterator[Advice]:
@@ -66,6 +69,9 @@ def slot_offers(status: Status) -> Iterator[Advice]:
 
 def _is_overloaded(status: Status, node: NodeStatus, full: FullSlots) -> bool:
     """Return whether the node gets more items than it manages, and not just for a moment."""
+    if full.is_fed_in_waves:
+        is_busy = full.seconds >= _WAVES_SECONDS and full.lately.load >= _HALF
+        return is_busy and status.bottleneck_node == node.name and _holds_sources_back(status, node)
     if (node.load or 0.0) < _MOSTLY or full.lately.load < _FULL or full.waited < _MOSTLY:
         return False
     if _is_read_flat_out(status, node):
@@ -83,6 +89,17 @@ def _outlasts_chance(full: FullSlots) -> bool:
     if full.seconds >= min(doubt * _PATIENCE_SECONDS, _LONGEST_PATIENCE_SECONDS):
         return True
     return full.seconds >= _UNKNOWN_SECONDS and full.calls >= doubt * _UNKNOWN_CALLS
+
+
+def _holds_sources_back(status: Status, node: NodeStatus) -> bool:
+    """Return whether a source before the bottleneck has far more items than it may send. Waves do not hide that."""
+    if _is_read_flat_out(status, node):
+        return True
+    return any(
+        source.blocked_seconds >= max(_CATCH_UP_SECONDS / 2, source.idle_seconds)
+        or (source.backlog or 0) > _CATCH_UP_SECONDS * (_rate_of(node) or inf)
+        for source in _sources_before(status, node)
+    )
 
 
 def _is_read_flat_out(status: Status, node: NodeStatus) -> bool:
@@ -208,6 +225,7 @@ class Throughput:
         self._factor = advice.tuning[self._name]["concurrency"] / (present or 1)
         self._call_seconds = _call_seconds(node)
         self.before = _rate_of(node)
+        self._least_seconds = _WAVES_SECONDS if node.full_slots and node.full_slots.is_fed_in_waves else 3.0
         self._was_falling_behind = (_demand(node) or 0.0) >= _KEEPING_UP
         self._changed: Status | None = None
         """The first Status with the change, or after a pause."""
@@ -232,7 +250,8 @@ class Throughput:
             return Finding("measuring", f"the new slots of {self._name} are filling")
         self._last = status
         seconds, calls = self._span(self._first, status)
-        has_rounds = seconds >= max(3.0, 4 * self._call_seconds) and calls >= max(20, 3 * self._slots_used(status))
+        has_lasted = seconds >= max(self._least_seconds, 4 * self._call_seconds)
+        has_rounds = has_lasted and calls >= max(20, 3 * self._slots_used(status))
         # While the slots stay full, their next figures tell whether the backlog shrinks.
         node = status.node(self._name)
         awaits_figures = self._was_falling_behind and (node.load or 0.0) >= _FULL and node.full_slots is None
@@ -276,7 +295,7 @@ class Throughput:
         gain = after / self.before
         other = None if last.bottleneck_node == name else last.bottleneck_node
         has_room = (node.load or 0.0) < _FULL
-        if has_room and other is None and not self._calls_are_slower(node, gain):
+        if has_room and last.bottleneck_node is None and not self._calls_are_slower(node, gain):
             return Finding("cured", f"{figures}; it keeps up now", after)
         # If only the rate speaks for the change, it must be clearly higher. Few calls give a rough one.
         least_gain = _GAIN if other else _least_gain(self._calls_before, calls, self._factor)
@@ -287,7 +306,8 @@ class Throughput:
             return Finding("cured", f"{figures}; it catches up now", after)
         if other is not None:
             return Finding("moved", f"{figures}; now {other} is the bottleneck", after)
-        return Finding("better", f"{figures}; its slots are still all in use", after)
+        still = "it is still the bottleneck" if has_room else "its slots are still all in use"
+        return Finding("better", f"{figures}; {still}", after)
 
     def _calls_are_slower(self, node: NodeStatus, gain: float) -> bool:
         return gain < _GAIN and _call_seconds(node) >= 2 * self._call_seconds
@@ -305,6 +325,8 @@ def _rate_of(node: NodeStatus) -> float | None:
     full = node.full_slots
     if full is not None and full.lately.slots == node.slots:  # on several shards it has the calls of only one
         return full.lately.rate * (1 - full.lately.failed) or None
+    if full is not None and full.is_fed_in_waves:  # its load of the last two seconds says little
+        return full.finished_on_shards or None
     return node.load / node.seconds_each if node.load and node.seconds_each else None
 
 
