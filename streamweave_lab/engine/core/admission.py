@@ -55,7 +55,10 @@ _FULL_LOAD = 0.98
 _START_SECONDS = 0.5
 """For so long after the first item, a node whose speed is not known yet counts as slow."""
 _FIRST_CALLS_SECONDS = 2.0
-"""For so long, a node's first calls are only as many as the nodes after it can take. Then all its slots fill."""
+"""For so long, a node's first calls are only as many as a later node with slots can take. Then all its slots fill.
+
+Before other nodes it waits only `_START_SECONDS`. Most of those are quick, and each start would lose a round of calls.
+"""
 _REVIEW_SECONDS = 0.1
 """How long a credit holds at least."""
 _REVIEW_SECONDS_A_NODE = 0.002
@@ -160,6 +163,7 @@ class Admission:
         """Whether any node can limit the sources."""
         self.after_calls = sum(core.runners[index].bit for index in limited & _after_calls(core))
         """A bit mask of the nodes on the loop that get items from async calls, which must go on while they work."""
+        self._before_slots = _before_slots(core)
         self._review_seconds = max(_REVIEW_SECONDS, _REVIEW_SECONDS_A_NODE * len(core.runners))
         self._began = inf
         """When a review first saw that a source had sent items; inf before that."""
@@ -366,7 +370,8 @@ class Admission:
         latency = runner.latency(per_item)  # the seconds for which an item stays in the node
         overdue = -inf if latency is None else now - 2 * latency - _TIMER_SECONDS
         if latency is None:  # no result has shown yet how slow the later nodes are
-            latency = 0.0 if now < receiver.began + _FIRST_CALLS_SECONDS else inf
+            is_cautious = runner.index in self._before_slots and now < receiver.began + _FIRST_CALLS_SECONDS
+            latency = 0.0 if self._is_starting or is_cautious else inf
         room = self._room_of_ports(runner, taken, outs, rooms, latency, now)
         if room.items == inf:
             return room
@@ -416,6 +421,15 @@ def _room_after_latency(room: Room, latency: float) -> float:
 def _is_stalled(channel: Channel, rooms: dict[Channel, Room]) -> bool:
     """Return whether this edge is full of items that wait for another input of some node."""
     return channel.queued >= channel.capacity and rooms[channel].is_stalled
+
+
+def _before_slots(core: _Core) -> set[int]:
+    """Return the indexes of the nodes whose items reach a node with slots."""
+    indexes: set[int] = set()
+    for runner in reversed(core.runners):
+        if runner.slot_count or runner.index in indexes:
+            indexes.update(channel.sender for channel in runner.ins)
+    return indexes
 
 
 def _after_calls(core: _Core) -> set[int]:

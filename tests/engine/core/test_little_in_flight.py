@@ -141,14 +141,19 @@ def test_all_slots_are_used_at_once_if_nothing_after_them_can_be_slow() -> None:
     assert status.node("slow").slots_used == 100
 
 
-def test_long_calls_wait_only_two_seconds_for_news_of_the_nodes_after_them() -> None:
-    status, _ = watched(numbers() >> calls(5.0, slots=100) >> sw.ForEach("end", id), seconds=2.1)
+def test_long_calls_wait_only_half_a_second_for_news_of_the_nodes_after_them() -> None:
+    status, _ = watched(numbers() >> calls(5.0, slots=100) >> sw.ForEach("end", id), seconds=0.6)
+    assert status.node("slow").slots_used == 100
+
+
+def test_long_calls_wait_only_two_seconds_for_news_of_later_calls() -> None:
+    status, _ = watched(numbers() >> calls(5.0, slots=100) >> calls(0.001, "next") >> sw.Count("end"), seconds=2.1)
     assert status.node("slow").slots_used == 100
 
 
 @pytest.mark.one_case_in(3)
 @pytest.mark.parametrize("seconds", [0.7, 1.5])
-@pytest.mark.parametrize("narrow", [lambda: calls(0.5, slots=4), lambda: blocking(0.1), lambda: calls(0.1)])
+@pytest.mark.parametrize("narrow", [lambda: calls(0.5, slots=4), lambda: calls(0.1)])
 def test_the_first_calls_of_a_wide_step_do_not_flood_a_narrow_one(narrow: Any, seconds: float) -> None:
     path = numbers() >> calls(seconds, "wide", 100) >> narrow() >> sw.Count("end")
     assert watched(path, seconds=2 * seconds + 0.3)[1] <= 1.5 + 2 * seconds
