@@ -12,6 +12,7 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.errors import user_failure
+from streamweave_lab.operators.clocked.throttle import Throttle
 from streamweave_lab.operators.replay.replay import Replay
 from streamweave_lab.status.full_slots import Calls, FullSlots, NextLimit
 
@@ -57,11 +58,14 @@ class SlotWatch:
     def __init__(self, core: Turns, runner: NodeRunner) -> None:
         self._core = core
         self._runner = runner
-        self._sources = _sources_before(core, runner)
-        fed = _fed_by(core, self._sources)
+        before = _runners_before(core, runner)
+        sources = [each for each in before if not each.ins]
+        self._sources = [] if any(isinstance(each.node, Throttle) for each in before) else sources
+        """The sources whose backlog waits for this node. Before a Throttle it may wait for that."""
+        fed = _fed_by(core, sources)
         # A node that `hears_marks` sends to other shards, and a source that `gives_marks` receives from them.
         self._others = [each for each in fed if each is not runner and not each.node.hears_marks]
-        self._is_fed_in_waves = any(getattr(source.node, "gives_marks", False) for source in self._sources)
+        self._is_fed_in_waves = any(getattr(source.node, "gives_marks", False) for source in sources)
         self.figures: FullSlots | None = None
         """None unless a stretch has completed a leg. Replaced as a whole, because any thread may read it."""
         self._slots = runner.slot_count
@@ -206,13 +210,13 @@ def _note_delay(delays: list[float], clock: Clock, due: float) -> None:
     delays.append(max(0.0, clock.now() - due))
 
 
-def _sources_before(core: Any, runner: NodeRunner) -> list[NodeRunner]:
-    """Return the runners of the sources whose items reach a node. `core.runners` is in topological order."""
+def _runners_before(core: Any, runner: NodeRunner) -> list[NodeRunner]:
+    """Return the runners of the nodes whose items reach a node. `core.runners` is in topological order."""
     reached = {runner.index}
     for each in reversed(core.runners):
         if each.index in reached:
             reached.update(channel.sender for channel in each.ins)
-    return [source for source in core.sources if source.index in reached]
+    return [each for each in core.runners if each.index in reached and each is not runner]
 
 
 def _fed_by(core: Any, sources: list[NodeRunner]) -> list[NodeRunner]:
