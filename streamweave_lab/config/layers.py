@@ -172,7 +172,8 @@ class Layers:
         argument = next(filter(is_argument, keys), None)
         if argument is None:
             return problem
-        return f"{problem}; the {argument} of a node is called {section_of(self.model)}.NODE.{argument}"
+        dotted_name = f"{section_of(self.model)}.NODE.{argument}"
+        return f"{problem}; the {argument} of a node is called {dotted_name}, or set with tune(NODE, {argument}=…)"
 
     def _drop_values_replaced_by(self, name: str) -> None:
         """Drop what conflicts with setting `name`: the fields inside it, and a None for a section around it."""

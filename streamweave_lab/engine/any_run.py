@@ -9,20 +9,34 @@ from __future__ import annotations
 from collections.abc import Awaitable
 from typing import TYPE_CHECKING
 
+from streamweave_lab.actor import actor
 from streamweave_lab.engine.questions.advising import Advising
 from streamweave_lab.engine.questions.asking import Asking
+from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
 from streamweave_lab.recording.past import Past
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.protocol import Run
+    from streamweave_lab.engine.reports import Reloaded
     from streamweave_lab.status.document import Status
 
 
 class AnyRun(Asking, Advising):
     """The base of every kind of run in this package. Its own bases add public methods, such as `state_of`."""
 
+    name: str
+
     def _tell(self, event: str, message: str, level: str = "info") -> None:
         """Add an event, if this is a run of this process. Any thread may call this."""
+
+    def _said_if_refused(self, report: Reloaded) -> Reloaded:
+        """Return the report of a change. In a notebook also print a refusal, because a cell shows only its last value.
+
+        The console, HTTP and the commands name themselves as authors, and show refusals in their own way.
+        """
+        if report.refused and not actor().named:
+            say_under_the_cell(self.name, f"not changed: {'; '.join(report.refused)}", is_warning=True)
+        return report
 
     def _keep_recent(self) -> None:
         """Keep the run's last ten minutes in memory from now on, because a console may attach later."""

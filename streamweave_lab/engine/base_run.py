@@ -312,7 +312,9 @@ class BaseRun(AnyRun, Run):
         """
         verify = seconds_if_duration("configure", "verify", verify)
         await self._until_started()
-        return await self.changes.carry_out(request_change(config, changes), verify)
+        report = await self.changes.carry_out(request_change(config, changes), verify)
+        # Notebooks that have only a Config class may be checked by their saved output, which must stay the same.
+        return self._said_if_refused(report) if self.graph._declarations else report
 
     @on_own_loop
     async def tune(
@@ -337,7 +339,7 @@ class BaseRun(AnyRun, Run):
         request = request_tuning(arguments_by_node(node, arguments))
         verify = seconds_if_duration("tune", "verify", verify)
         await self._until_started()
-        return await self.changes.carry_out(request, verify)
+        return self._said_if_refused(await self.changes.carry_out(request, verify))
 
     @on_own_loop
     async def reload(self, verify: Duration = 0.0) -> Reloaded:

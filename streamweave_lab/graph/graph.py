@@ -221,6 +221,8 @@ class Graph(OwnNames):
     ) -> LocalRun | ClusterRun:
         """Start this graph on the running event loop (in a notebook: the kernel's) and return its run at once.
 
+        - `config` is an instance of a Config, or the path of a file to read it from. By default each `sw.setting` has
+          the value of its environment variable, or else its default.
         - `host="thread"` starts it on an event loop of its own, in a new thread.
         - `replace` says how to end a run of the same name in this process first: "suspend", "drain" or "stop". By
           default that run is suspended if it has a store, and drained otherwise.
@@ -248,9 +250,9 @@ class Graph(OwnNames):
           any numbers of shards, and to or from one loop.
 
         Raises: RuntimeError if no event loop is running and `host` is "loop"; GraphError if a node's logic is missing
-        or async; TypeError if `config` is not an instance of a Config; StateError if the run cannot resume from the
-        checkpoint; RunFailedError or ConfigError if a node cannot be opened. A start that is refused leaves the earlier
-        run of this name working.
+        or async; TypeError if `config` is neither a Config nor a path; ConfigError if it does not fit the graph;
+        StateError if the run cannot resume from the checkpoint; RunFailedError or ConfigError if a node cannot be
+        opened. A start that is refused leaves the earlier run of this name working.
         """
         from streamweave_lab.launch.start import start
 

@@ -216,6 +216,8 @@ class Changes:
         """Return the configuration that a request leads to, and how it differs; `present` if it is refused."""
         new, planned = plan_change(lambda config: with_node_names(self._graph, request.make(config)), present)
         planned = plan_for_graph(self._graph, present, new, planned)
+        if request.restores is not None:  # it reads no file, so it cannot find that a value was removed from one
+            planned = replace(planned, notes=())
         return (present if planned.refused else new), planned
 
     def _present_config(self) -> Config:

@@ -121,6 +121,8 @@ def _tuning_problems(graph: Graph, config: Config) -> Iterator[str]:
         if node not in graph.nodes:
             hint = nearest(node, list(tunable)) if tunable else _what_can_change(tunable)
             yield f"{printable(name)}: there is no node {printable(node)!r}, {where}; {hint}"
+        elif argument in sources:
+            yield f"{printable(name)}: {argument} is a setting, {where}; change it with configure({argument}=…)"
         elif other_way := graph[node]._how_to_change(argument):
             yield f"{printable(name)}: cannot be tuned, {where}; {other_way}"
         elif node not in tunable:

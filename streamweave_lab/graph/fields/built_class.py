@@ -27,6 +27,8 @@ from streamweave_lab.config.model import Config, live
 from streamweave_lab.graph.fields.declarations import LISTS, Declaration
 
 _PREFIX = "Settings_"
+_MAX_BYTES = 2**26
+"""Of all declarations as JSON. The name may come from a store, and must not unpack to any size."""
 _MAX_EXACT = 2**53
 """Up to here, a float holds every whole number."""
 
@@ -58,7 +60,8 @@ def __getattr__(name: str) -> type[Config]:
 
 @cache
 def _class_named(qualname: str) -> type[Config]:
-    rows = json.loads(zlib.decompress(b32decode(qualname.removeprefix(_PREFIX).replace("_", "="))))
+    packed = b32decode(qualname.removeprefix(_PREFIX).replace("_", "="))
+    rows = json.loads(zlib.decompressobj().decompress(packed, _MAX_BYTES))
     declarations = [
         Declaration(name, _decoded(default), _decoded(limits), text) for name, default, limits, text in rows
     ]

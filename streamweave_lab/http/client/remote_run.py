@@ -318,7 +318,8 @@ class RemoteRun(AnyRun):
             name: {argument: _sendable(argument, value) for argument, value in each.items()}
             for name, each in arguments_by_node(node, arguments).items()
         }
-        return await self._await_report(Reloaded, self._send_verb("tune", {"nodes": nodes, "verify": verify or None}))
+        answer = self._send_verb("tune", {"nodes": nodes, "verify": verify or None})
+        return self._said_if_refused(await self._await_report(Reloaded, answer))
 
     async def reload(self, verify: Duration = 0.0) -> Reloaded:
         """Read the configuration's file and environment again, in the run's process. Apply all changes or none."""

@@ -223,3 +223,31 @@ async def test_a_resume_names_the_tuned_values_that_are_gone(file, is_undone, in
     await run.started()
     said = [event.message.partition(": ")[2] for event in run.events if event.event == "config.differs"]
     assert said == ([difference] if difference else [])
+
+
+@in_virtual_time
+async def test_a_rollback_does_not_say_that_the_file_has_lost_a_value(file):
+    file.write_text("")
+    run = shop().start(file)
+    file.write_text("[tune.tax]\nconcurrency = 8\n")
+    await run.reload()
+    report = await run.rollback()
+    assert (concurrency_of(run), report.notes) == (4, ())
+
+
+@in_virtual_time
+async def test_a_setting_that_is_given_to_tune_points_to_configure():
+    (problem,) = (await shop().start(Plant()).tune("tax", limit=3)).refused
+    assert "configure(limit=…)" in problem
+
+
+@in_virtual_time
+async def test_a_cell_is_told_of_a_refused_change_unless_its_author_shows_that(monkeypatch, capsys):
+    run = shop().start()
+    monkeypatch.setattr("streamweave_lab.engine.resuming.describe_changes.in_kernel", lambda: True)
+    await run.tune("tax", concurrency=8)
+    with sw.acting("button"):
+        await run.tune("tax", concurrency=0)
+    assert capsys.readouterr().err == ""
+    await run.tune("tax", concurrency=0)
+    assert "not changed: tune.tax.concurrency = 0" in capsys.readouterr().err
