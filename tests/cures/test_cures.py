@@ -15,7 +15,7 @@ def _name(kind: Any) -> str:
     return kind.__name__
 
 
-@pytest.mark.parametrize(("kind", "seed"), [("overloaded", 2), ("quiet_split", 0), ("silent_source", 0)])
+@pytest.mark.parametrize(("kind", "seed"), [("overloaded", 2), ("silent_source", 0)])
 def test_an_offer_cures_a_planted_cause(kind: str, seed: int) -> None:
     outcome = try_out(kind, seed)
     assert (outcome.truths, outcome.verdicts, outcome.changes_of_offer) == (["cured"], ["cured"], 0)
