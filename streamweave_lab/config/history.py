@@ -22,7 +22,7 @@ from streamweave_lab.config.migrations import migrate
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import same_value
 from streamweave_lab.config.sources import Layer
-from streamweave_lab.config.tuning import take_table
+from streamweave_lab.config.tuning import is_tuning, take_table
 from streamweave_lab.errors import ConfigError
 
 Outcome = Literal["started", "proposed", "applied", "refused", "rolled_back", "failed"]
@@ -198,7 +198,10 @@ def restore_version(present: Config, version: Version, old_config: Config | None
     layers = Layers(model)  # validates the values, with the same messages as for a file
     layers.add(Layer(values, places), f"in version {number}")
     built: Config = layers.build(f"version {number}")
-    built._origin = _restored_origin(present, _set_at_run_time(version, old_config), values, layers.merged.places)
+    run_time = _set_at_run_time(version, old_config)
+    # Tuning from a file or the environment keeps that source, so that it can be told from tuning that overrides them.
+    read = {name: place for name, place in version.sources.items() if is_tuning(model, name) and name not in run_time}
+    built._origin = _restored_origin(present, run_time, values, layers.merged.places | read)
     old_values_with_secrets = old_values if old_config is not None else None
     return built, tuple(_notes_on_secrets(present_values, old_values_with_secrets, secret_fields, number))
 
@@ -252,7 +255,8 @@ def _restored_origin(present: Config, run_time: set[str], values: dict[str, Any]
     runtime_changes = {name: value for name, value in values.items() if name in run_time}
     secret_fields = {leaf.name for leaf in leaves(type(present)) if leaf.holds_secret}
     runtime_changes |= {name: value for name, value in present_origin.runtime.items() if name in secret_fields}
-    return Origin(present_origin.path, present_origin.environ, runtime_changes, places, present_origin.files)
+    path, environ, files = present_origin.path, present_origin.environ, present_origin.files
+    return Origin(path, environ, runtime_changes, places, files, tuning_read=present_origin.tuning_read)
 
 
 def _notes_on_secrets(

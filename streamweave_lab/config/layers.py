@@ -83,6 +83,8 @@ class Origin:
     """A sentence for each value without effect: a change at run time or a variable of the process overrides it."""
     read: int = field(default_factory=partial(next, count(1)), compare=False)
     """A serial number within this process. It tells which of two configurations was read later."""
+    tuning_read: tuple[tuple[str, Any, str], ...] = field(default=(), repr=False)
+    """The name, value and place of each argument of a node in file and environment, also if it is overridden."""
 
 
 def read_config(
@@ -114,6 +116,11 @@ def read_config(
     # Keep what file and environment alone give, to report the values that changes at run time override.
     without_runtime = _try_to_build(layers, title) if origin.runtime else None
     places_without_runtime = dict(layers.merged.places)
+    tuning_read = tuple(
+        (name, value, places_without_runtime[name])
+        for name, value in layers.merged.values.items()
+        if is_tuning(model, name)
+    )
     layers.add(Layer(dict(origin.runtime), dict.fromkeys(origin.runtime, "runtime")), "given at run time")
     built = layers.build(title)
     own_file = (origin.path,) if origin.path else ()
@@ -122,7 +129,8 @@ def read_config(
         *_override_notes(layers.leaves, without_runtime, places_without_runtime, built),
         *without_effect(model, layers.merged.places, environ),  # sections that a variable of the process overrides
     )
-    return built, Origin(origin.path, origin.environ, origin.runtime, layers.merged.places, files, hidden)
+    places = layers.merged.places
+    return built, Origin(origin.path, origin.environ, origin.runtime, places, files, hidden, tuning_read=tuning_read)
 
 
 def where_from(place: str) -> str:

@@ -14,6 +14,7 @@ import hashlib
 import json
 import os
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
 from math import isfinite
 from pathlib import Path
 from typing import Any, ClassVar, Self
@@ -165,6 +166,7 @@ class Config(BaseModel):
             places=layers.merged.places,
             files=origin.files,
             hidden=override_notes,
+            tuning_read=origin.tuning_read,
         )
         return built
 
@@ -239,6 +241,24 @@ def respelt(config: Config, nodes: Collection[str]) -> Config:
     copy._origin = read_again._origin
     set_tuned_values(copy, tuned_values(read_again))
     return copy
+
+
+def untuned(config: Config, names: Collection[str]) -> Config:
+    """Return `config` with these arguments of nodes as file and environment gave them when they were last read.
+
+    One that they did not give is as in the code again. Raises: ConfigError if such a value is wrong.
+    """
+    origin = config._origin or Origin()
+    kept = Layer({name: value for name, value in values_of(config).items() if name not in names}, config.provenance())
+    for name, value, place in origin.tuning_read:
+        if name in names:
+            kept.put(name, value, place)
+    layers = Layers(type(config))
+    layers.add(kept, where="given earlier")
+    built: Config = layers.build(title="change at run time")
+    runtime = {name: value for name, value in origin.runtime.items() if name not in names}
+    built._origin = replace(origin, runtime=runtime, places=layers.merged.places, hidden=())
+    return built
 
 
 def has_same_fields(one: Config, other: Config) -> bool:

@@ -27,6 +27,9 @@ Arguments = dict[str, float | None]
 AS_IN_THE_CODE = "as in the code"
 """Stands for the value of an argument that a configuration does not tune."""
 
+DEFAULT = "default"
+"""As a value for `run.tune`, it removes what was set at run time: the file, the environment or the code holds again."""
+
 MAX_CONCURRENCY = 100_000
 """Each call that may be under way needs a task and room for its item."""
 

@@ -28,6 +28,7 @@ from streamweave_lab.engine.ended_run import EndedRun, without_frames
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.read_losses import has_no_viewer, warn_of_losses
 from streamweave_lab.engine.reconfigure.changes import Changes, RunParts
+from streamweave_lab.engine.reconfigure.fitting import tunable_arguments
 from streamweave_lab.engine.reconfigure.requests import request_change, request_reload, request_tuning
 from streamweave_lab.engine.reports import Reloaded
 from streamweave_lab.engine.verb_decorators import awaiting, on_own_loop
@@ -328,6 +329,7 @@ class BaseRun(AnyRun, Run):
         - `speed` or `every` of a paced Replay, and `items` and `seconds` of a Throttle.
 
         `status().tunable` lists them. To change several nodes at once, pass `{"a": {"lag": 5}, "b": {"lag": 9}}`.
+        The value "default" gives an argument back to the file, the environment or the code.
 
         This is a change of the configuration, also in a run that was started without one: it has a version in
         `history`, `rollback` undoes it, and `verify` is as in `reload`. Any other argument, and a wrong value, is
@@ -336,7 +338,7 @@ class BaseRun(AnyRun, Run):
 
         Raises: TypeError if no argument is given.
         """
-        request = request_tuning(arguments_by_node(node, arguments))
+        request = request_tuning(arguments_by_node(node, arguments), tunable_arguments(self.graph, None))
         verify = seconds_if_duration("tune", "verify", verify)
         await self._until_started()
         return self._said_if_refused(await self.changes.carry_out(request, verify))

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from streamweave_lab.config.history import History, Version, restore_version
-from streamweave_lab.config.model import Config, NoSettings
-from streamweave_lab.config.tuning import dotted, is_tuning, tuned_values
+from streamweave_lab.config.model import Config, NoSettings, untuned
+from streamweave_lab.config.tuning import DEFAULT, dotted, is_tuning, tuned_values
 
 
 @dataclass(frozen=True)
@@ -43,9 +43,22 @@ def request_change(config: Config | Mapping[str, Any] | None, changes: Mapping[s
     return ConfigRequest(changed, only_tunes=only_tunes and not isinstance(config, Config))
 
 
-def request_tuning(arguments_by_node: Mapping[str, Mapping[str, Any]]) -> ConfigRequest:
-    """Request other values for arguments of nodes."""
-    return ConfigRequest(lambda present: present.changed(**dotted(type(present), arguments_by_node)), only_tunes=True)
+def request_tuning(
+    arguments_by_node: Mapping[str, Mapping[str, Any]], tunable: Mapping[str, Mapping[str, Any]]
+) -> ConfigRequest:
+    """Request other values for arguments of nodes. `tunable` has the arguments that the graph can change."""
+
+    def tuned(present: Config) -> Config:
+        values, known = dotted(type(present), arguments_by_node), dotted(type(present), tunable)
+        given_back = [name for name, value in values.items() if isinstance(value, str) and value == DEFAULT]
+        for name in given_back:
+            if name in known:
+                del values[name]
+            else:
+                values[name] = 1  # every argument takes this value, so it is the wrong name that is refused
+        return (untuned(present, given_back) if given_back else present).changed(**values)
+
+    return ConfigRequest(tuned, only_tunes=True)
 
 
 def request_reload() -> ConfigRequest:

@@ -126,8 +126,10 @@ class Adviser:
         is_newest = status.config is not None and status.config.version == row.version
         self._undoing.add(row.number)
         try:
-            # A rollback also gives the argument back to the code or file, but would take later versions with it.
-            _applied(await (run.rollback(row.version - 1) if is_newest else run.tune(row.before)))
+            # A rollback would take later versions with it.
+            report = _applied(await (run.rollback(row.version - 1) if is_newest else run.tune(row.undoing)))
+            if not report.changes:  # the file has got the advised value meanwhile, so only an override undoes it
+                _applied(await run.tune(row.before))
         finally:
             self._undoing.discard(row.number)
         self._look(run)

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
+from streamweave_lab.config.tuning import DEFAULT, section_among
 from streamweave_lab.status.advice import Advice, Effect, Trial, advice_in
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.lateness.answer import number_text
@@ -59,6 +60,8 @@ class Row:
     effect: Effect | None = None
     values: dict[str, Arguments] = field(default_factory=dict)
     """The present values of the arguments that were changed. Once the row is undone, they stay."""
+    undoing: dict[str, dict[str, float | str | None]] = field(default_factory=dict)
+    """What `run.tune` needs to give each argument back to where it came from."""
     is_dismissed: bool = False
 
     @property
@@ -143,6 +146,7 @@ class Board:
         if advice is None:
             raise ValueError(f"the advice has changed meanwhile, to: {row.advice.label}")
         row.advice, row.trial = advice, Trial(advice, status)
+        row.undoing = _undoing(row.before, status)
         return True
 
     def note_outcome(self, row: Row, version: int | None, now: float) -> None:
@@ -191,6 +195,19 @@ def _values_in(status: Status, tuning: Tuning) -> dict[str, Arguments]:
     """Return the present values of the arguments that `tuning` names."""
     return {
         node: {name: status.tunable.get(node, {}).get(name) for name in arguments} for node, arguments in tuning.items()
+    }
+
+
+def _undoing(before: Tuning, status: Status) -> dict[str, dict[str, float | str | None]]:
+    """Return the values `before` that were set at run time, and "default" for the others."""
+    sources = status.config.sources if status.config else {}
+    section = section_among(sources, status.tunable)
+    return {
+        node: {
+            name: value if sources.get(f"{section}.{node}.{name}", "").startswith(("runtime", "version ")) else DEFAULT
+            for name, value in arguments.items()
+        }
+        for node, arguments in before.items()
     }
 
 

@@ -138,6 +138,35 @@ async def test_undo_leaves_later_changes_alone_and_is_refused_if_one_has_replace
     await run.stop()
 
 
+@pytest.mark.parametrize("origin", ["code", "file", "runtime", "restored"])
+def test_undo_after_another_change_gives_the_argument_back_to_where_it_came_from(tmp_path, origin):
+    file = tmp_path / "limits.toml"
+    file.write_text("" if origin == "code" else "[tune.tax]\nconcurrency = 3")
+
+    async def main():
+        run = orders().start(Limits.load(file))
+        if origin in ("runtime", "restored"):
+            await run.tune("tax", concurrency=5)
+        if origin == "restored":
+            await run.tune("tax", concurrency=1)
+            await run.rollback()
+        page, before = Page(run), concurrency(run)
+        await page.press("apply", await page.until("offer"))
+        row = await page.until("helped")
+        await run.configure(limit=20)
+        assert await page.press("undo", row) is None
+        assert concurrency(run) == before
+        file.write_text("[tune.tax]\nconcurrency = 9")
+        await run.reload()
+        assert concurrency(run) == (9 if origin in ("code", "file") else 5)
+        assert (await run.tune("tax", concurrency="default")).applied
+        assert (concurrency(run), run.config.limit) == (9, 20)
+        assert "no node 'tux'" in (await run.tune("tux", concurrency="default")).refused[0]
+        await run.stop()
+
+    run_virtual(main())
+
+
 @virtually
 async def test_a_press_that_is_stale_wrong_or_untimely_changes_nothing():
     run = orders().start()
@@ -178,9 +207,12 @@ def test_advice_is_taken_and_undone_on_every_kind_of_run(kind):
             assert await page.press("apply", offer) is None
             row = await page.until("helped")
             assert concurrency(run) == offer["tuning"]["tax"]["concurrency"]
+            await shown.tune("tax", timeout=30)
+            await page.watch(2)
             assert await page.press("undo", row) is None
             await page.until("undone")
             assert concurrency(run) == 4
+            assert run.status().config.values["tune"] == {"tax": {"timeout": 30}}
         finally:
             await run.stop()
             if server:
