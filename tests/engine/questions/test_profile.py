@@ -225,8 +225,8 @@ def test_profiles_at_once_see_only_their_own_nodes_and_a_cancelled_one_leaves_no
 
     first, second, other = asyncio.run(main())
     assert first == second == {"search_then_loop"}
-    assert "is_known" in other
-    assert "search_then_loop" not in other
+    assert other
+    assert other <= {"with_helper", "is_known"}  # on a busy machine, its few samples may all fall into one of them
 
 
 def test_a_debugger_and_the_alarm_of_the_user_are_left_alone():

@@ -141,7 +141,7 @@ def test_an_own_input_port_without_its_method_is_told_before_anything_runs() -> 
     ("config", "message"),
     [
         (Settings, wording("a class in the place of a configuration")),
-        ({"speed": 3}, r"such as Settings\(speed=60\), not {'speed': 3}"),
+        ({"speed": 3}, r"such as Settings\(speed=60\), or the path of a file, not {'speed': 3}"),
     ],
     ids=["class", "dict"],
 )
