@@ -5,7 +5,7 @@ change of a runbook, it is a command that is shown first, and so is its undoing:
 
     cure = Cure(incident, "backpressure")
     change = await cure.propose("slots")  # prints the price and the command
-    await change.apply()  # asks for "yes"
+    await change.apply()  # asks for "yes"; more concurrency is taken back if calls begin to fail within 5 s
     change = await cure.review()  # prints the figure before and after; proposes a rollback if it has not helped
     await change.apply()
 """
@@ -44,14 +44,18 @@ class Cure:
         if status is None:
             return self._incident.propose(f"The run advises no other {_ARGUMENTS[cause]}. Choose another remedy.")
         advice = _offers(status, cause)[0]
-        why = printable(f"{advice.diagnosis}\nAdvice: {advice.sentence}")
+        warning = f"\nWarning: {advice.warning}" if advice.warning else ""
+        why = printable(f"{advice.diagnosis}\nAdvice: {advice.sentence}{warning}")
         change = self._incident.propose(why, command_line(advice, *self._why))
+        change.may_be_rolled_back = True
         self._proposal = change, Trial(advice, status)
         self._version_before = _version(status)
         return change
 
     async def review(self) -> Change:
         """Measure the applied change for up to three minutes. Propose to undo it, or say how to keep it."""
+        if self._proposal is not None and self._proposal[0].rolled_back:
+            return self._incident.propose("The change made it worse, and was taken back. Choose another remedy.")
         if self._proposal is None or not self._proposal[0].applied:
             return self._incident.propose("Nothing was tuned, so there is nothing to measure.")
         trial = self._proposal[1]

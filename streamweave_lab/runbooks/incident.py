@@ -194,6 +194,10 @@ class Change:
         self._incident = incident
         self.applied = False
         """Whether all commands have succeeded."""
+        self.may_be_rolled_back = False
+        """Set this if a rollback by `--verify` is an outcome to review, and no failure."""
+        self.rolled_back = False
+        """Whether that has happened."""
         self._has_begun = False
 
     async def apply(self) -> None:
@@ -209,6 +213,10 @@ class Change:
             for command in self.commands:
                 output = await self._incident._run(command)
                 print(f"$ {masked(command)}\n{output!r}".rstrip())
+                if output.code and self.may_be_rolled_back and "rolled back after" in output.text:
+                    self.rolled_back = True
+                    self._incident.has_open_changes = False
+                    return
                 if output.code:
                     raise RuntimeError(f"`{masked(command)}` failed, so no further command was run: {output!r}")
             self.applied = True

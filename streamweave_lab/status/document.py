@@ -245,6 +245,8 @@ class NodeStatus(_Document):
     """Of a source whose event time waits for a quiet split: for how long it has not advanced."""
     stands_for: float | None = None
     """Of a source whose lag was raised: the seconds of event time until its watermark moves again."""
+    supervision: str | None = None
+    """Its policy in the graph's `supervise`, such as "restart"; None if its failure fails the run."""
 
     @property
     def is_away(self) -> bool:

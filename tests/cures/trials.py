@@ -123,7 +123,8 @@ async def _follow_offers(run: Any, world: World, outcome: Outcome) -> None:
         outcome.truths.append(world.judge(first_changed_at, now()))
         if not effect.has_helped and advice.cause == "slots":
             outcome.is_offered_again = bool(run.advice())
-            await run.rollback()
+            if "taken back" not in effect.sentence:
+                await run.rollback()
             outcome.is_offered_again |= await _is_offered_within(run, 30)
             return
         if outcome.is_mended or len(outcome.labels) == _MOST_CHANGES or not await _is_offered_within(run, 30):

@@ -34,6 +34,23 @@ def orders(concurrency: int = 4, seconds: float = 0.5, served_at_once: int = 100
     return sw.Graph("orders", source >> sw.MapAsync("tax", tax, concurrency=concurrency) >> sw.Count("taxed"))
 
 
+def refusing(seconds: float = 0.1) -> sw.Graph:
+    """A step `tax` with 4 slots and an error edge. Its server refuses calls while it has 5 already."""
+    places = asyncio.Semaphore(5)
+
+    async def call(order: int) -> int:
+        if places.locked():
+            await asyncio.sleep(0.01)
+            raise ConnectionError("429")
+        async with places:
+            return await asyncio.sleep(seconds, order)
+
+    tax = sw.MapAsync("tax", call, concurrency=4)
+    return sw.Graph(
+        "orders", sw.Replay("orders", range(10**6)) >> tax >> sw.Count("taxed"), tax.error >> sw.Count("bad")
+    )
+
+
 def slow(capacity: int | None = None, *, drain: float | None = None) -> list[sw.Status]:
     """The Status of `shop` after each of 6 seconds. With `drain`, a drain with this limit begins after the fourth."""
 

@@ -18,6 +18,7 @@ from streamweave_lab.runbooks.diagnosis import Cause
 from streamweave_lab.runbooks.questions import folded_nodes, obstacle
 from streamweave_lab.runbooks.trend import Over, Trend
 from streamweave_lab.runbooks.waiting import wait_until
+from tests.jupyter.slow import refusing
 from tests.notebooks import cells
 from tests.notebooks.cells import write_settings
 from tests.status.in_splits import Topic
@@ -201,12 +202,26 @@ def test_more_concurrency_that_does_not_help_is_undone_once():
 
 
 @pytest.mark.long
+def test_more_concurrency_that_makes_calls_fail_is_taken_back_and_the_runbook_goes_on(capsys):
+    async def main():
+        async with served(refusing()) as (run, incident):
+            incident.approve = True
+            cure = Cure(incident, "a test")
+            await (await cure.propose("slots")).apply()
+            assert run.status().tunable["tax"]["concurrency"] == 4
+            assert (await cure.review()).commands == ()
+            assert "made it worse, and was taken back" in capsys.readouterr().out
+
+    asyncio.run(main())
+
+
+@pytest.mark.long
 def test_a_slow_node_is_not_tuned_if_the_operator_has_another_remedy():
     async def main():
         async with served(chain(step=sw.MapAsync("step", awaiting, concurrency=2))) as (run, incident):
             await wait_until("the run has advice", run.advice)
             none = {"edit_command": "", "repair_command": "", "deploy_command": ""}
-            tune = "streamweave-lab tune step concurrency=8 --why 'runbook: backpressure'"
+            tune = "streamweave-lab tune step concurrency=8 --verify 5 --why 'runbook: backpressure'"
             assert await proposed("backpressure", incident, **none) == [tune]
             assert await proposed("backpressure", incident) == ["edit_command"]
             write_settings("audit_every = 1000")

@@ -18,6 +18,7 @@ from streamweave_lab.status.advice import Advice, Trial, advice_in
 from streamweave_lab.status.shards.combined import combine
 from streamweave_lab.testing.loop import run_virtual
 from tests.cures.world import Live
+from tests.jupyter.slow import refusing
 
 
 async def _call(row: int) -> int:
@@ -233,6 +234,30 @@ def test_a_change_after_which_the_node_fails_the_run_is_worse() -> None:
     @with_offer(_graph(call))
     async def _(run: Any, advice: Advice) -> None:
         assert (await run.try_advice(advice)).verdict == "worse"
+
+
+@pytest.mark.parametrize("seconds", [4, 4.1, 4.2, 4.3, 4.4])
+def test_a_change_after_which_calls_fail_is_taken_back_and_not_offered_again(seconds: float) -> None:
+    @with_offer(refusing(), seconds)
+    async def _(run: Any, advice: Advice) -> None:
+        effect = await run.try_advice(advice)
+        assert (effect.verdict, run.status().tunable["tax"]["concurrency"]) == ("worse", 4)
+        assert "taken back: tax refuses" in effect.sentence
+        for _ in range(20):
+            await asyncio.sleep(1)
+            assert run.advice() == ()
+
+
+@pytest.mark.parametrize(("policy", "is_warned"), [("escalate", True), ("skip", False)])
+def test_an_offer_warns_if_one_refused_call_would_fail_the_run(policy: Any, is_warned: bool) -> None:
+    path = sw.Replay("rows", range(100_000)) >> sw.MapAsync("tax", _call, concurrency=4) >> sw.Count("done")
+
+    @with_offer(sw.Graph("g", path, supervise={"tax": policy}))
+    async def _(run: Any, advice: Advice) -> None:
+        assert ("the run fails: connect tax.error" in str(advice)) == is_warned
+        status = run.status()
+        combined = combine(run.graph, {0: status, 1: status}).model_copy(update={"tunable": status.tunable})
+        assert advice_in(combined)[0].warning == advice.warning
 
 
 def _disordered(times: list[float], every: float = 0.02) -> sw.Graph:

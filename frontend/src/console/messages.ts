@@ -128,14 +128,15 @@ export interface Shard {
 /** An offer to change the run, or what has come of it; see jupyter/panels/advice_board.py. */
 export interface AdviceRow {
   row: number;
-  stage: "offer" | "applying" | "measuring" | "helped" | "failed" | "unknown" | "undone" | "replaced";
+  stage: "offer" | "applying" | "measuring" | "helped" | "failed" | "unknown" | "undone" | "taken-back" | "replaced";
   cause: string;
   /** The node of the diagnosis, and by node the new arguments. */
   node: string;
   tuning: Record<string, Record<string, number | null>>;
-  /** Of an offer: the text of its button, its price, and the diagnosis. */
+  /** Of an offer: the text of its button, its price, a risk, and the diagnosis. */
   label?: string;
   price?: string;
+  warning?: string;
   why?: string;
   /** Of all other stages: the old and the new value, the effect, and the lines that keep the change. */
   change?: string;

@@ -88,6 +88,11 @@ class Recent:
             worked, occupied = last.worked[index] - first.worked[index], last.occupied[index] - first.occupied[index]
             watch.note(worked / seconds, occupied / seconds)
 
+    def note_tuning(self) -> None:
+        """Note that nodes may have another number of slots from now on."""
+        for watch in self._slot_watches.values():
+            watch.note_tuning()
+
     def full_slots(self, runner: NodeRunner) -> FullSlots | None:
         """Return the figures of a node whose slots have been full for some seconds, or None. From any thread."""
         watch = self._slot_watches.get(runner.index)

@@ -93,6 +93,11 @@ class SlotWatch:
         else:
             self._continue_stretch(self._stretch)
 
+    def note_tuning(self) -> None:
+        """Note a new concurrency at once. One that `verify` takes back may come and go between two notes."""
+        if self._runner.slot_count != self._slots:
+            self._begin_anew()
+
     def _begin_anew(self) -> None:
         """Keep how the calls went until the concurrency was changed, and forget the rest."""
         counts = self._count()

@@ -15,9 +15,11 @@ from streamweave_lab.errors import ConfigError, IllegalMoveError
 from streamweave_lab.showing import show
 
 if TYPE_CHECKING:
+    from streamweave_lab.engine.reports import Reloaded
     from streamweave_lab.status.advice import Advice, Effect
     from streamweave_lab.status.document import Status
 
+_SECONDS_TO_FIRST_LOOK = 0.05
 _SECONDS_BETWEEN_LOOKS = 0.5
 
 
@@ -49,9 +51,11 @@ class Advising:
             effect = await run.try_advice(run.advice()[0])
 
         The change is an ordinary `tune`, whose reason in `history` is the diagnosis, unless `sw.acting` gives one.
-        It stays whatever the verdict is, and `rollback()` undoes it. Measuring takes about five seconds for quick
-        calls. After a greater lag it takes that lag and a window of event time. If too little was seen after `timeout`
-        seconds, or when the run ends, the verdict is "unknown".
+        A greater concurrency has `verify=5`: if calls begin to fail in that time, it is taken back, and the verdict is
+        "worse". Otherwise a change stays whatever the verdict is, and `rollback()` undoes it.
+
+        Measuring takes about five seconds for quick calls. After a greater lag it takes that lag and a window of event
+        time. If too little was seen after `timeout` seconds, or when the run ends, the verdict is "unknown".
 
         Raises: TypeError for anything but one Advice; ValueError if the run has its values, or greater ones, already;
         ConfigError if the change is refused; IllegalMoveError if the run has ended.
@@ -62,9 +66,18 @@ class Advising:
         before = self.status()
         _check(advice, before)
         trial = Trial(advice, before)
-        await _tune(self, advice)
         loop = asyncio.get_running_loop()
         deadline = loop.time() + seconds
+        tuning = loop.create_task(_tune(self, advice, min(advice.verify, seconds)))
+        try:
+            await asyncio.wait([tuning], timeout=_SECONDS_TO_FIRST_LOOK)
+            while not tuning.done():
+                trial.observe(self.status())  # measure while the change is verified
+                await asyncio.wait([tuning], timeout=_SECONDS_BETWEEN_LOOKS)
+        finally:
+            tuning.cancel()  # if the caller gives up, the run still finishes the change and its watching
+        if (report := tuning.result()).rolled_back:
+            return trial.note_rollback(report.refused)
         while not trial.observe(self.status()).is_final:
             if loop.time() >= deadline:
                 return trial.give_up(f"the timeout of {seconds:g} s was over")
@@ -89,9 +102,11 @@ def _check(advice: Advice, status: Status) -> None:
                 raise ValueError(f"{node} has {argument}={present} already; run.advice() has the present offers")
 
 
-async def _tune(run: Any, advice: Advice) -> None:
+async def _tune(run: Any, advice: Advice, verify: float) -> Reloaded:
+    """Make the change, and return its report. Raises: ConfigError if it never was in force."""
     asking = actor()
     with acting(asking.who, asking.why or advice.diagnosis, asking.request_id):
-        report = await run.tune(advice.tuning)
-    if not report.applied:
+        report: Reloaded = await run.tune(advice.tuning, verify=verify)
+    if not report.applied and not report.verified:
         raise ConfigError("try_advice", report.refused)
+    return report

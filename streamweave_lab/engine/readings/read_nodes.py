@@ -174,6 +174,7 @@ class NodeReader:
             full_slots=run.core.recent.full_slots(runner) if self._is_live else None,
             still_seconds=still_seconds,
             stands_for=stands_for,
+            supervision=_policy(runner, run),
         )
 
     def _state(self, runner: NodeRunner) -> NodeState:
@@ -221,6 +222,11 @@ def _quiet_limit(runner: NodeRunner, run: Execution) -> float | None:
     if not isinstance(runner.node, Source) or runner.ended:
         return None
     return quiet_limit(runner.node, run.graph._quiet, run.core.clock.wall())
+
+
+def _policy(runner: NodeRunner, run: Execution) -> str | None:
+    supervision = run.graph.supervise.get(runner.node.name)
+    return None if supervision is None or supervision.policy == "escalate" else supervision.policy
 
 
 def _guarantee(runner: NodeRunner, run: Execution) -> str | None:

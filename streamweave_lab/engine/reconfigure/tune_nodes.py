@@ -74,3 +74,4 @@ def tune_nodes(core: Core, config: Config) -> None:
             except user_failure() as error:
                 core.fail(runner.node.name, error)
                 return
+        core.recent.note_tuning()

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from streamweave_lab.status.document import Status
 
 _LOOK_SECONDS = 1.0
+_IN_FORCE_SECONDS = 0.2
 _NODES_A_SECOND = 50
 """Advice needs a whole Status, whose cost grows with the graph. So a larger graph than this is read less often."""
 _DONE = {"stage": "done"}
@@ -45,6 +46,8 @@ class Adviser:
         """The next look at a change that is being measured."""
         self._undoing: set[int] = set()
         """The numbers of the rows whose Undo is under way."""
+        self._verifying: set[asyncio.Future[Reloaded]] = set()
+        """Keeps the tasks of changes alive while the run verifies them."""
         feed.advice = []  # those of the run before are gone
 
     def handle(self, message: dict[str, Any]) -> None:
@@ -108,14 +111,27 @@ class Adviser:
         if not self._board.take(row, shown, status):
             return _DONE
         self._publish()
+        tuning = asyncio.ensure_future(run.tune(row.advice.tuning, verify=row.advice.verify))
         version = None
         try:
-            version = _applied(await run.tune(row.advice.tuning)).version
+            version = await _version_made(run, row, tuning, status)
         finally:
             self._board.note_outcome(row, version, SYSTEM_CLOCK.now())
             self._publish()
+        self._verifying.add(tuning)
+        if tuning.done():
+            self._note_verified(row, tuning)
+        else:
+            tuning.add_done_callback(partial(self._note_verified, row))
         self._measure()
         return _DONE
+
+    def _note_verified(self, row: Row, tuning: asyncio.Future[Reloaded]) -> None:
+        """Show it if `verify` has taken a change back. If the report got lost, the Status still shows the values."""
+        self._verifying.discard(tuning)
+        if not tuning.cancelled() and tuning.exception() is None and tuning.result().rolled_back:
+            self._board.note_rollback(row, tuning.result().refused)
+            self._publish()
 
     async def _undo(self, run: Run, row: Row, status: Status) -> dict[str, Any]:
         """Take back the change of a row, and no other."""
@@ -134,6 +150,22 @@ class Adviser:
             self._undoing.discard(row.number)
         self._look(run)
         return _DONE
+
+
+async def _version_made(run: Run, row: Row, tuning: asyncio.Future[Reloaded], before: Status) -> int:
+    """Return the version of a change as soon as it is in force, which is before `verify` ends and the report comes.
+
+    Raises: ValueError if it was refused.
+    """
+    expected = (before.config.version if before.config else 1) + 1
+    while not (await asyncio.wait([tuning], timeout=_IN_FORCE_SECONDS))[0]:
+        status = run.status()
+        if status.config is not None and status.config.version == expected and row.has_values_of(status):
+            return expected
+    report = tuning.result()
+    if not report.verified:
+        _applied(report)
+    return report.version - 1 if report.rolled_back else report.version
 
 
 def _reason(what: str, row: Row) -> str:

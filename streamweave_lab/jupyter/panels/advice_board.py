@@ -18,7 +18,7 @@ from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.lateness.answer import number_text
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
     from streamweave_lab.config.tuning import Arguments
     from streamweave_lab.status.document import Status
@@ -62,7 +62,13 @@ class Row:
     """The present values of the arguments that were changed. Once the row is undone, they stay."""
     undoing: dict[str, dict[str, float | str | None]] = field(default_factory=dict)
     """What `run.tune` needs to give each argument back to where it came from."""
+    is_taken_back: bool = False
+    """Whether `verify` has rolled the change back."""
     is_dismissed: bool = False
+
+    def has_values_of(self, status: Status) -> bool:
+        """Return whether a Status shows the advised values."""
+        return _values_in(status, self.advice.tuning) == self.advice.tuning
 
     @property
     def is_in_force(self) -> bool:
@@ -157,6 +163,11 @@ class Board:
             row.version, row.effect = version, row.trial.effect
             row.values = {node: dict(arguments) for node, arguments in row.advice.tuning.items()}
 
+    def note_rollback(self, row: Row, reasons: Sequence[str]) -> None:
+        """Note that `verify` has taken the change of a row back."""
+        if row.trial is not None:
+            row.effect, row.values, row.is_taken_back = row.trial.note_rollback(reasons), row.before, True
+
     def shown(self) -> list[dict[str, Any]]:
         """Return the rows for the pages, ready for JSON."""
         return [_message(row) for index, row in enumerate(self._rows) if self._is_shown(row, self._rows[index + 1 :])]
@@ -219,7 +230,8 @@ def _message(row: Row) -> dict[str, Any]:
     advice = row.advice
     common = {"row": row.number, "cause": advice.cause, "node": advice.node, "tuning": advice.tuning}
     if row.trial is None:
-        return common | {"stage": "offer", "label": advice.label, "price": advice.price, "why": advice.diagnosis}
+        offer = {"label": advice.label, "price": advice.price, "warning": advice.warning, "why": advice.diagnosis}
+        return common | {"stage": "offer"} | offer
     change = f"{_values_text(row.before)} → {_values_text(advice.tuning, named=False)}"
     return common | _outcome(row) | {"change": change, "code": advice.code, "file": advice.file}
 
@@ -229,6 +241,9 @@ def _outcome(row: Row) -> dict[str, str]:
     effect = row.effect
     if row.version is None or effect is None:
         return {"stage": "applying", "verdict": "applying…"}
+    if row.is_taken_back:
+        again = f"{_values_text(row.before)} again"
+        return {"stage": "taken-back", "verdict": _STAGES["worse"][1], "figure": again, "sentence": effect.sentence}
     if row.is_undone:
         return {"stage": "undone", "verdict": "undone", "figure": f"{_values_text(row.before)} again"}
     if not row.is_in_force:

@@ -22,7 +22,7 @@ class Effect:
     - "cured": the cause is gone.
     - "moved": it is gone here, and another node sets the pace or holds event time back now.
     - "better": the figure has improved, and the cause is still there.
-    - "did not help" and "worse": consider `run.rollback()`.
+    - "did not help" and "worse": consider `run.rollback()`, unless the sentence says that the change was taken back.
     - "unknown": the run ended, the time was up, or another change came, before enough was seen.
     """
     sentence: str

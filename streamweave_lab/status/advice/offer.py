@@ -15,6 +15,8 @@ from streamweave_lab.status.lateness.answer import number_text
 Cause = Literal["slots", "late", "silent"]
 Tuning = dict[str, dict[str, float]]
 
+_VERIFY_SECONDS = 5
+
 
 @dataclass(frozen=True, repr=False)
 class Advice:
@@ -37,9 +39,16 @@ class Advice:
     """The lines that keep it in a configuration file."""
     key: str
     """Names the diagnosis, such as "slots:tax". It stays the same if the advised value changes."""
+    warning: str = ""
+    """A risk besides the price, such as that one refused call fails the run; empty if none is known."""
 
     def __hash__(self) -> int:
         return hash((self.key, self.file))
+
+    @property
+    def verify(self) -> float:
+        """The `verify` with which to make the change: more calls at once may be refused, and are then taken back."""
+        return _VERIFY_SECONDS if self.cause == "slots" else 0
 
     @property
     def call(self) -> str:
@@ -56,7 +65,8 @@ class Advice:
         return f"tune {changes} while the run goes on; the price: {self.price}"
 
     def __str__(self) -> str:
-        return printable(f"{self.diagnosis}\n  change  await {self.call}\n  price   {self.price}")
+        warning = f"\n  warning {self.warning}" if self.warning else ""
+        return printable(f"{self.diagnosis}\n  change  await {self.call}\n  price   {self.price}{warning}")
 
     __repr__ = __str__
 
@@ -73,6 +83,8 @@ def offer(status: Status, cause: Cause, node: str, *, diagnosis: str, tuning: Tu
 def command_line(advice: Advice, *options: str) -> str:
     """Return the shell command that makes the change of an Advice, with further `options` such as --why."""
     words = []
+    if advice.verify:
+        options = ("--verify", f"{advice.verify:g}", *options)
     for node, arguments in advice.tuning.items():
         words += [node, *(f"{argument}={value}" for argument, value in arguments.items())]
     if any(node.startswith("-") for node in advice.tuning):  # it would be taken for an option

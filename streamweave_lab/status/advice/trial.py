@@ -6,7 +6,7 @@ another change comes. The figure and the verdict are those of the `Measurement` 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from math import inf
 from typing import Any
 
@@ -48,6 +48,11 @@ class Trial:
         """End the measuring, and return the verdict from what was seen. If that is too little, it is "unknown"."""
         if not self.effect.is_final:
             self.effect = self._effect_of(self._conclusion(why))
+        return self.effect
+
+    def note_rollback(self, reasons: Sequence[str]) -> Effect:
+        """End the measuring, because `verify` has taken the change back for these reasons."""
+        self.effect = self._effect_of(Finding("worse", f"the change was taken back: {'; '.join(reasons)}"))
         return self.effect
 
     def _finding_in(self, status: Status) -> Finding:

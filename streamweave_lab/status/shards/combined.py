@@ -270,6 +270,7 @@ def _combine_node(
         frontier=_min_known(each.frontier for each in parts),
         newest=_max_known(each.newest for each in parts),
         guarantee=next((each.guarantee for each in parts), None),
+        supervision=next((each.supervision for each in parts), None),
         dropped_by=sum_counts(each.dropped_by for each in parts),
         quiet_seconds=_min_known(each.quiet_seconds for each in parts),
         quiet_limit=_max_known(each.quiet_limit for each in parts),

@@ -14,7 +14,7 @@ from streamweave_lab.jupyter.panels.advice import Adviser
 from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.testing.loop import run_virtual
 from tests.jupyter.runs import Limits
-from tests.jupyter.slow import orders
+from tests.jupyter.slow import orders, refusing
 
 
 @pytest.fixture(autouse=True)
@@ -117,6 +117,19 @@ async def test_a_change_that_does_not_help_says_so_and_is_not_offered_again_afte
     assert (concurrency(run), page.stages, run.history.versions[0].restores) == (4, ["undone"], 1)
     await page.press("dismiss", row)
     assert page.rows == []
+    await run.stop()
+
+
+@virtually
+async def test_a_change_that_makes_calls_fail_is_taken_back_and_not_offered_again():
+    run = refusing().start()
+    page = Page(run)
+    offer = await page.until("offer")
+    assert await page.press("apply", offer) is None
+    await page.watch(30)
+    (row,) = page.rows
+    assert (offer["warning"], row["stage"], row["verdict"], concurrency(run)) == ("", "taken-back", "made it worse", 4)
+    assert "taken back: tax refuses" in row["sentence"]
     await run.stop()
 
 

@@ -12,7 +12,7 @@ const AIMS: Record<string, string> = {
   late: "To keep late items of",
   silent: "To go on without",
 };
-const TONES: Record<string, string> = { helped: "ok", failed: "warning", unknown: "lost" };
+const TONES: Record<string, string> = { helped: "ok", failed: "warning", "taken-back": "warning", unknown: "lost" };
 const COPIED = 2000; // milliseconds
 
 export type RowView = ReturnType<typeof rowView>;
@@ -72,7 +72,7 @@ export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
   const show = (next: AdviceRow, isGone: boolean) => {
     const { ended, gone } = link.store;
     const isOffer = next.stage === "offer";
-    const isInForce = !["offer", "applying", "undone", "replaced"].includes(next.stage);
+    const isInForce = !["offer", "applying", "undone", "taken-back", "replaced"].includes(next.stage);
     const [names, focused] = [Object.keys(next.tuning).join(", "), document.activeElement];
     if (next.stage !== row.stage && next.stage !== "offer") refusal = "";
     row = next;
@@ -87,8 +87,8 @@ export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
     setText(price, isGone ? "No longer advised." : `Price: ${row.price}`);
     setText(verdict, capital(row.verdict ?? ""));
     setText(figure, row.figure?.replaceAll(" %", "\u00a0%") ?? "");
-    setText(sentence, row.sentence?.replaceAll(" %", "\u00a0%") ?? "");
-    setVisible(sentence, isInForce);
+    setText(sentence, row.warning ? `Warning: ${row.warning}` : (row.sentence?.replaceAll(" %", "\u00a0%") ?? ""));
+    setVisible(sentence, isInForce || row.stage === "taken-back" || Boolean(row.warning));
     sign.setTone(TONES[row.stage] ?? "ok");
     code.show(row.code ?? "");
     file.show(row.file ?? "");
@@ -98,7 +98,7 @@ export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
     setVisible(price, isOffer);
     setVisible(said, !isOffer);
     setVisible(sign, row.stage in TONES);
-    setVisible(keep, isInForce);
+    setVisible(keep, isInForce && row.stage !== "failed");
     setVisible(undo, isInForce && !ended && !gone);
     setVisible(dismiss, !ended && !gone);
     // A button that is really disabled loses the focus, and the next key would go to the notebook.
