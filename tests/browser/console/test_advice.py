@@ -25,6 +25,7 @@ pytestmark = pytest.mark.browser
 
 ROW = {"row": 1, "cause": "slots", "node": "api", "tuning": {"api": {"concurrency": 16}}}
 OFFER = ROW | {"stage": "offer", "label": "Raise concurrency to 16", "price": HOSTILE, "why": "api is slow"}
+OFFER["warning"] = "connect api.error"
 RESULT = ROW | {
     "stage": "failed",
     "verdict": "did not help",
@@ -70,6 +71,7 @@ def test_an_offer_holds_still_under_the_mouse_and_a_press_sends_what_it_shows(pa
     page.tell({"advice": [OFFER]})
     take = page.find("[data-do=take-advice]")
     expect(page.find(".sw-advice")).to_contain_text(f"Price: {HOSTILE}")
+    expect(page.find(".sw-advice-sentence")).to_have_text("Warning: connect api.error")
     assert page.find("[data-do=drain]").bounding_box() == drain
 
     take.hover()
@@ -84,6 +86,9 @@ def test_an_offer_holds_still_under_the_mouse_and_a_press_sends_what_it_shows(pa
     page.tell({"advice": [RESULT]})
     expect(page.find(".sw-advice [role=status]")).to_have_text("Did not help 10 → 10")
     expect(page.find(".sw-advice-row")).to_be_focused()  # not the notebook, and not Undo
+    expect(page.find(".sw-advice-keep")).to_be_hidden()
+    page.tell({"advice": [RESULT | {"stage": "helped"}]})
+    expect(page.find(".sw-advice-keep")).to_be_visible()
     assert page.text(".sw-advice code") == HOSTILE
     assert findings(page.page, ".sw-advice") == []
 
