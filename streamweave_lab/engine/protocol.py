@@ -88,6 +88,13 @@ class Run(Protocol):
     async def reload(self, verify: Duration = 0.0) -> Reloaded:
         """Read the configuration's file and environment again, and apply all changes or none."""
 
+    if TYPE_CHECKING:  # so that a class written for an earlier release is still a Run to `isinstance`
+
+        async def tune(
+            self, /, node: str | Mapping[str, Mapping[str, Any]], *, verify: Duration = 0.0, **arguments: Any
+        ) -> Reloaded:
+            """Change arguments of nodes while they run."""
+
     async def rollback(self, version: int | None = None, *, verify: Duration = 0.0) -> Reloaded:
         """Restore the values of an earlier configuration version."""
 
