@@ -71,7 +71,7 @@ class KnownShard:
             return "missing"
         return "starting" if self.status is None else self.status.state
 
-    def document(self, *, has_versions: bool) -> ShardStatus:
+    def document(self, *, has_versions: bool = True) -> ShardStatus:
         """Return its part of the Status. A run `has_versions` once it has a configuration."""
         status = self.status
         config_version = self.answer.config_version if has_versions else 0
