@@ -121,6 +121,7 @@ def test_on_shards_the_nodes_before_the_exchange_stay_on_columns():
 
 
 @pytest.mark.systems
+@pytest.mark.long
 def test_the_shop_moves_from_one_loop_to_workers(tmp_path: Path):
     store = sw.SqliteStore(tmp_path / "state.db")
     shop(sw.Replay("sales", SALES[:300], time="at")).run_to_end(store=store, at_end="suspend")

@@ -394,6 +394,7 @@ def test_more_files_of_one_period_are_read_than_the_process_may_open(tmp_path):
 
 
 @pytest.mark.systems
+@pytest.mark.long
 def test_on_a_worker_a_followed_folder_closes_windows_and_a_burst_of_files_is_not_late(tmp_path):
     (tmp_path / "first.log").write_text(lines(0, 100))
     graph = windowed(JSONLines("in", tmp_path, time=time_of, follow=True, idle_after=1))
