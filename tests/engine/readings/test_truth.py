@@ -173,6 +173,7 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "full_slots": None,
         "still_seconds": None,
         "stands_for": None,
+        "supervision": None,
         "workers_lost": None,
         "partly_late": None,
         "unmatched": None,

@@ -132,7 +132,8 @@ def test_a_run_whose_place_at_a_url_has_gone_is_not_ready_before_its_next_checkp
         run = drawn().start(store=store)
         await run.checkpoint()
         assert run.status().ready
-        RemoteFiles(store.base, {}).delete(".held-g")
+        with run.checkpoints._lease._file_lock:  # a renewal that has just read the file would write it again
+            RemoteFiles(store.base, {}).delete(".held-g")
         for _ in range(500):
             if not run.status().ready:
                 break
