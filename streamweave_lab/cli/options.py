@@ -148,6 +148,11 @@ def why_option(command: F) -> F:
     )(command)
 
 
+def change_options(command: F) -> F:
+    """Add the options of a command that changes the configuration of a run in another process."""
+    return process_options(why_option(verify_option(json_option(command))))
+
+
 def process_options(command: F) -> F:
     """Add --url, --token-file and --ca, which name a run in another process."""
     for option in (
@@ -235,6 +240,7 @@ __all__ = [
     "F",
     "address_option",
     "assignment",
+    "change_options",
     "chosen_on_term",
     "config_options",
     "get_json",

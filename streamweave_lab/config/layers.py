@@ -174,7 +174,7 @@ class Layers:
             merged.put(name, value, layer.places[name])
 
     def _unknown_name_problem(self, name: str, value: Any, where: str) -> str:
-        """Return the sentence about a name that is no field, with a hint if it looks like an argument of a node."""
+        """Return the sentence about an unknown name, with a hint if it looks like an argument of a node."""
         problem = unknown_key(name, list(self.leaves), where)
         keys = list(value) if isinstance(value, Mapping) else [name.rpartition(".")[2]]
         argument = next(filter(is_argument, keys), None)

@@ -443,7 +443,7 @@ class Node(DeclaredPorts):
         return plain_attributes(self, names)
 
     def _how_to_change(self, argument: str) -> str | None:
-        """Return another way to change an argument during a run, for the refusal of `run.tune`; None if none is."""
+        """Return how else to change an argument that `run.tune` refuses; None if there is no other way."""
         return None
 
     def _tune(self, changes: Mapping[str, float | None]) -> None:

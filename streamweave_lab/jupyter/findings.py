@@ -98,7 +98,7 @@ def marks(status: Status) -> dict[str, str]:
 
 
 def change_of(event: EventStatus) -> str | None:
-    """Return what an event has changed in the configuration, for a mark in a chart; None if it is no such change."""
+    """Return what an event has changed in the configuration, for a mark in a chart; None for other events."""
     if event.event not in ("config.applied", "config.rolled_back"):
         return None
     _, _, details = event.message.partition(": ")  # it begins with the version and its epoch

@@ -22,6 +22,7 @@ from tempfile import TemporaryFile
 from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import VirtualClock
+from streamweave_lab.config.asked_class import class_of_nodes
 from streamweave_lab.config.messages import ExternalProblem, TransientProblem, all_transient
 from streamweave_lab.config.model import Config, NoSettings, overridden_in
 from streamweave_lab.config.sources import only_in_files
@@ -373,4 +374,7 @@ def _reason(error: Exception) -> str:
     return getattr(error, "strerror", None) or str(error)
 
 
-__all__ = ["BAD_CONFIG", "OK", "Validation", "validate"]
+config_class = class_of_nodes
+"""Its former name, which programs may use."""
+
+__all__ = ["BAD_CONFIG", "OK", "Validation", "config_class", "validate"]

@@ -115,7 +115,10 @@ def wrong_time(dice: Random) -> World:
 def few_outliers(dice: Random) -> World:
     """The lag covers the disorder, apart from one item in a thousand at most."""
     windows, share = Windows(dice), dice.choice([0.0002, 0.001])
-    delay = lambda _: dice.uniform(5, 500) if dice.random() < share else dice.uniform(0, 2)  # noqa: E731
+
+    def delay(_: float) -> float:
+        return dice.uniform(5, 500) if dice.random() < share else dice.uniform(0, 2)
+
     return windows.late_world(windows.source("rows", delay, lag=2))
 
 

@@ -20,13 +20,12 @@ from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.main import LazyGroup
 from streamweave_lab.cli.options import (
     assignment,
+    change_options,
     config_options,
     get_json,
     json_option,
     process_options,
     remote_run,
-    verify_option,
-    why_option,
 )
 from streamweave_lab.cli.output import put_json, put_table, say, settings, when
 from streamweave_lab.errors import ConfigError
@@ -103,10 +102,7 @@ def show(
 
 @config.command("set")
 @click.argument("words", metavar="NAME=VALUE...", nargs=-1, required=True)
-@process_options
-@why_option
-@verify_option
-@json_option
+@change_options
 def set_values(
     words: tuple[str, ...],
     url: str | None,
@@ -214,10 +210,7 @@ def history(journal: Path | None, url: str | None, token_file: Path | None, ca: 
 
 @config.command()
 @click.argument("version", type=click.IntRange(min=1), required=False)
-@process_options
-@why_option
-@verify_option
-@json_option
+@change_options
 def rollback(
     version: int | None,
     url: str | None,

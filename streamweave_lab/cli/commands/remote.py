@@ -19,10 +19,10 @@ from streamweave_lab.cli.errors import as_cli_options, fail
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.options import (
     Seconds,
+    change_options,
     json_option,
     process_options,
     remote_run,
-    verify_option,
     why_option,
 )
 from streamweave_lab.cli.output import put_json, say
@@ -122,10 +122,7 @@ def resume(url: str | None, token_file: Path | None, ca: Path | None, why: str) 
 
 
 @click.command()
-@process_options
-@why_option
-@verify_option
-@json_option
+@change_options
 def reload(
     url: str | None, token_file: Path | None, ca: Path | None, why: str, verify: float | None, as_json: bool
 ) -> None:

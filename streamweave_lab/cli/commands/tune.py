@@ -14,7 +14,11 @@ import click
 from streamweave_lab.cli.commands.remote import reload_result, request
 from streamweave_lab.cli.errors import fail, suggest
 from streamweave_lab.cli.exit_codes import Exit
-from streamweave_lab.cli.options import assignment, json_option, process_options, remote_run, verify_option, why_option
+from streamweave_lab.cli.options import (
+    assignment,
+    change_options,
+    remote_run,
+)
 from streamweave_lab.cli.output import put_json, put_table, say
 from streamweave_lab.config.form import Form
 from streamweave_lab.config.tuning_form import with_tuning
@@ -27,10 +31,7 @@ _EXAMPLE = "tune tax concurrency=16"
 
 @click.command()
 @click.argument("words", metavar="[NODE [ARGUMENT=VALUE]...]...", nargs=-1)
-@process_options
-@why_option
-@verify_option
-@json_option
+@change_options
 def tune(
     words: tuple[str, ...],
     url: str | None,

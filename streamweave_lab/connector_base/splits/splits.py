@@ -80,7 +80,7 @@ class Splits:
         self.timing = timing
         self._max_lead_seconds = max_lead_seconds
         self.limits_lead = True
-        """Whether fast splits wait for slow ones. That is no use with an infinite lag, as event time never advances."""
+        """Whether fast splits wait for slow ones. With an infinite lag they do not, as event time never advances."""
         self._ask_peers = ask_peers
         self._columns = columns
         self.merges_columns = timing is not None and columns is not None

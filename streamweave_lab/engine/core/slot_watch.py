@@ -211,7 +211,7 @@ class SlotWatch:
 
 
 def _note_delay(delays: list[float], clock: Clock, due: float) -> None:
-    """Note how late a timer has come. This is no method, so that a timer does not keep an ended run alive."""
+    """Note how late a timer has come. As a method, this would let a timer keep an ended run alive."""
     delays.append(max(0.0, clock.now() - due))
 
 

@@ -64,7 +64,7 @@ def plan_for_graph(graph: Graph, present: Config, new: Config, planned: Plan) ->
     """Return the plan of a change from `present` to `new` as it is for this graph.
 
     It is refused if `new` does not fit. An argument that is not tuned gets the value that it has in the code, so tuning
-    it to that value is no change.
+    it to that value changes nothing.
     """
     if planned.refused:
         return planned

@@ -97,7 +97,7 @@ def _field(declaration: Declaration) -> tuple[Any, Any]:
     if isinstance(default, tuple):
         sample = next((each for each in default if type(each) is float), default[0]) if default else None
         member = _TEXT_OR_NUMBER if sample is None else _annotation_like(sample, {})
-        annotation = tuple[member, ...]  # type: ignore[valid-type]
+        annotation = tuple[member, ...]  # type: ignore[valid-type]  # the type is built at run time
     elif default is not None:
         annotation = _annotation_like(default, limits)
     else:

@@ -163,7 +163,7 @@ def _checked_limit(owner: str, kind: str, limit: Any) -> Number:
 
 
 def _is_number(value: object) -> bool:
-    """Return whether a value is a finite number. True and False are none."""
+    """Return whether a value is a finite number. True and False do not count."""
     if isinstance(value, Decimal):
         return value.is_finite()
     return isfinite(value) if isinstance(value, float) else isinstance(value, int) and not isinstance(value, bool)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from math import inf
 from typing import Literal, Protocol
 
 from streamweave_lab.showing import printable
@@ -77,6 +78,11 @@ class Measurement(Protocol):
 
     def conclude(self, status: Status) -> Finding | None:
         """Return the verdict from what was seen until the run ended or the time was up; None if that is too little."""
+
+
+def frontier_of(node: NodeStatus) -> float:
+    """Return the event time that a node has reached; minus infinity if it has none yet."""
+    return -inf if node.frontier is None else node.frontier
 
 
 def items_taken(node: NodeStatus) -> int:

@@ -8,9 +8,8 @@ caught up, and until then they are as late as before.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from math import inf
 
-from streamweave_lab.status.advice.effect import Finding, Verdict
+from streamweave_lab.status.advice.effect import Finding, Verdict, frontier_of
 from streamweave_lab.status.advice.offer import Advice, offer
 from streamweave_lab.status.diagnosis.standstill import LOSING
 from streamweave_lab.status.document import NodeStatus, Status
@@ -112,7 +111,7 @@ class LateShare:
             if not (node.lateness and node.lateness.watermark_stands):
                 self._first = node
             return Finding("measuring", f"{self._name} waits until event time has caught up with the greater lag")
-        has_window = _frontier(node) - _frontier(self._first) >= self._step
+        has_window = frontier_of(node) - frontier_of(self._first) >= self._step
         if has_window and self._expected(self._first, node) >= 2 * _FEWEST_ITEMS:
             return self._judge(self._first, node)
         return Finding("measuring", f"counting the late items of {self._name}")
@@ -138,10 +137,6 @@ class LateShare:
             return Finding("better", f"{figures}; some come later than any had before", after)
         verdict: Verdict = "worse" if after > before / _BETTER else "did not help"
         return Finding(verdict, f"{figures}; they come later and later, so look at their producer", after)
-
-
-def _frontier(node: NodeStatus) -> float:
-    return -inf if node.frontier is None else node.frontier
 
 
 def _items(node: NodeStatus) -> int:

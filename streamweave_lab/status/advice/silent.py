@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from math import inf
 
 from streamweave_lab.showing import duration, show
-from streamweave_lab.status.advice.effect import Finding
+from streamweave_lab.status.advice.effect import Finding, frontier_of
 from streamweave_lab.status.advice.offer import Advice, offer
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.lateness.answer import duration_text
@@ -92,14 +92,10 @@ def _others_go_on(status: Status, source: NodeStatus, split: str | None) -> bool
 def _is_ahead(other: NodeStatus, silent: NodeStatus) -> bool:
     """Return whether a source is further in event time, and has sent items well after the other fell silent."""
     if other.state == "blocked":  # it has items, and waits for room, as before a join
-        return _frontier(other) > _frontier(silent)
+        return frontier_of(other) > frontier_of(silent)
     if other.quiet_seconds is None or other.quiet_seconds > (silent.quiet_seconds or 0.0) / 2:
         return False
-    return _frontier(other) > _frontier(silent)
-
-
-def _frontier(node: NodeStatus) -> float:
-    return -inf if node.frontier is None else node.frontier
+    return frontier_of(other) > frontier_of(silent)
 
 
 class Standing:
@@ -111,7 +107,7 @@ class Standing:
         self._name = advice.node
         self._split = before.standstill.split if before.standstill else None
         self.before: float | None = _silence_of(before.node(self._name), self._split)[0]
-        self._frontiers = {node.name: _frontier(node) for node in _waiting_nodes(before, self._name)}
+        self._frontiers = {node.name: frontier_of(node) for node in _waiting_nodes(before, self._name)}
         self._patience = advice.tuning[self._name]["idle_after"] + 10
         """A split may count its silence from the change on."""
         self._began_at = before.uptime
@@ -145,4 +141,4 @@ class Standing:
         return None
 
     def _has_moved(self, status: Status) -> bool:
-        return any(_frontier(status.node(name)) > frontier for name, frontier in self._frontiers.items())
+        return any(frontier_of(status.node(name)) > frontier for name, frontier in self._frontiers.items())

@@ -51,7 +51,7 @@ def judged_graph(items):
 async def change_twice(runs, rows):
     for rate in RATES[1:]:
         enough = rows * RATES.index(rate) // 8
-        while sum(len(run["kept"].items) for run in runs() if "kept" in run.graph.nodes) < enough:  # noqa: ASYNC110
+        while sum(len(run["kept"].items) for run in runs() if "kept" in run.graph.nodes) < enough:  # noqa: ASYNC110 - it has no event
             await asyncio.sleep(0.1)
         for report in await asyncio.gather(*(run.configure(rate=rate) for run in runs())):
             assert (report.applied, report.notes) == (True, ())

@@ -180,7 +180,7 @@ def test_the_same_items_are_late_as_in_a_plain_loop_whatever_the_batches(
         run = graph(in_code).start(store=store)
         for position, lag in list(lags.items())[1:]:
             gate[0] = position
-            while run.status().node("rows").position != gate[0]:  # noqa: ASYNC110
+            while run.status().node("rows").position != gate[0]:  # noqa: ASYNC110 - it has no event
                 await asyncio.sleep(0.1)
             way = chance.choice(["tune", "tune", "resume", "tune and resume"])
             if "tune" in way:
@@ -318,7 +318,7 @@ def test_only_what_can_be_set_is_tunable() -> None:
         lag = property(lambda _: 3.0)
 
     class Broken(Fed):
-        time = property(lambda _: 1 / 0)  # type: ignore[assignment]
+        time = property(lambda _: 1 / 0)  # type: ignore[assignment]  # wrong on purpose
 
     assert Computed()._tunable_arguments() == {"idle_after": None}
     assert Fed(idle_after="2min")._tunable_arguments() == {"lag": 5, "idle_after": 120}
@@ -342,7 +342,7 @@ def test_idle_after_acts_on_an_input_that_is_silent_or_idle_already(kind: str, t
             graph = tens(Topic({"quiet": [1], "busy": busy}))
         else:
             graph = tens(folder(tmp_path, {"quiet.log": [1], "busy.log": [0, 100]}, follow=True, idle_after=inf))
-            feed = lambda times: append(tmp_path / "busy.log", times)  # noqa: E731
+            feed = lambda times: append(tmp_path / "busy.log", times)  # noqa: E731 - each branch sets it
         run = graph.start()
 
         async def frontier_after(time: float, **arguments: Any) -> float | None:
