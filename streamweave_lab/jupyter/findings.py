@@ -11,7 +11,6 @@ import re
 from math import ceil
 from typing import TYPE_CHECKING
 
-from streamweave_lab.config.tuning import section_among
 from streamweave_lab.showing import duration, how_many
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.explain import explain
@@ -70,18 +69,6 @@ def edit_findings(status: Status) -> dict[str, str]:
     if not any(node.edited for node in status.nodes):
         return {}
     return {node: f"{each.sentence}." for each in explain(status).of("edited") for node in each.facts["nodes"]}
-
-
-def tuning_findings(status: Status) -> list[str]:
-    """Return a sentence for each node with arguments that are not those of its code, but were tuned."""
-    names = status.config.sources if status.config else {}
-    section = section_among(names, status.tunable)
-    found = []
-    for node, arguments in status.tunable.items():
-        tuned = [f"{name}={value}" for name, value in arguments.items() if f"{section}.{node}.{name}" in names]
-        if tuned:
-            found.append(f"{node} was tuned to {', '.join(tuned)}")
-    return found
 
 
 def marks(status: Status) -> dict[str, str]:

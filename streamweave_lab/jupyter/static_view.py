@@ -15,15 +15,7 @@ from streamweave_lab.config.form import Form
 from streamweave_lab.config.tuning_form import tuned_fields, with_tuning
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, Tone, draw_html_image
-from streamweave_lab.jupyter.findings import (
-    EDITED,
-    edit_findings,
-    findings,
-    guarantee_findings,
-    marks,
-    server_findings,
-    tuning_findings,
-)
+from streamweave_lab.jupyter.findings import EDITED, edit_findings, findings, guarantee_findings, marks, server_findings
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.advice import advice_in
 from streamweave_lab.status.document import shards_text
@@ -88,7 +80,6 @@ def _view(status: Status, title: str, image: str, *, numbers: bool) -> str:
     if tuned := _tuned_text(status):
         parts.append(f"<div>Tuned: {escape(tuned)}</div>")
     if numbers:
-        parts += [f"<div>{escape(text)}</div>" for text in tuning_findings(status)]
         parts.append(f'<div style="{_TABLES}">{_ports_table(status)}{_edges_table(status)}</div>')
     return f'<div style="{_BOX}">{"".join(parts)}</div>'
 

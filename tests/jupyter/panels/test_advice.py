@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 from itertools import count
 from urllib.parse import urlsplit
 
@@ -101,7 +102,7 @@ async def test_an_offer_is_taken_once_measured_without_a_page_and_kept_after_the
     await run.stop()
     page.adviser.end()
     assert page.feed.everything(run.status())["present"]["advice"] == [row]
-    assert f"tax was tuned to concurrency={tuned}" in static_view(run.status())
+    assert re.findall("(?i)tuned[^<]*", static_view(run.status())) == [f"Tuned: tax concurrency={tuned}"]
     assert await page.press("undo", row) == "the run has ended"
 
 
