@@ -180,6 +180,7 @@ class Sampler:
         old_interval = sys.getswitchinterval()
         sys.setswitchinterval(_SWITCH_SECONDS)
         our_interval = sys.getswitchinterval()  # as Python has rounded it
+        sampled_at = SYSTEM_CLOCK.now()
         while True:
             with self._lock:
                 targets = self._targets_of_sampling_thread()
@@ -188,11 +189,12 @@ class Sampler:
                         sys.setswitchinterval(old_interval)
                     self._has_sampling_thread = False
                     return
-            pause = self._random.expovariate(1 / _MEAN_PAUSE_SECONDS)
-            due_at = SYSTEM_CLOCK.now() + pause
-            never_set.wait(pause)
+            # The pause counts from the last sample, because this thread may have waited long for the GIL since then.
+            due_at = sampled_at + self._random.expovariate(1 / _MEAN_PAUSE_SECONDS)
+            never_set.wait(max(0.0, due_at - SYSTEM_CLOCK.now()))
+            sampled_at = SYSTEM_CLOCK.now()
             frames = {thread: (frame, frame.f_lasti) for thread, frame in sys._current_frames().items()}
-            seconds = _MEAN_PAUSE_SECONDS + max(0.0, SYSTEM_CLOCK.now() - due_at)
+            seconds = _MEAN_PAUSE_SECONDS + max(0.0, sampled_at - due_at)
             for subscription, thread in targets:
                 if thread in frames:
                     subscription.on_sample(thread, *frames[thread], seconds)

@@ -32,7 +32,7 @@ from streamweave_lab.engine.core.runners.pool import WorkerQueue
 from streamweave_lab.engine.core.runners.pool_map import WorkersRunner
 from streamweave_lab.engine.profiling.sampler import SAMPLER, THREAD_BLUR_SECONDS, Subscription
 from streamweave_lab.engine.profiling.sources import owner_rules_for
-from streamweave_lab.engine.profiling.stacks import Owners, Spot, SpotTime, stack_of
+from streamweave_lab.engine.profiling.stacks import Owners, Spot, SpotTime, has_gone_on, stack_of
 from streamweave_lab.engine.profiling.tracer import Tracer, is_traced, trace_this_thread
 from streamweave_lab.engine.profiling.waits import Waits
 from streamweave_lab.operators.map_process import call_each
@@ -94,6 +94,10 @@ class _Session:
         self._waits = Waits(self._owners)
         self._sampled_seconds: defaultdict[Spot, float] = defaultdict(float)
         self._sample_count = 0
+        self._own_work_on_loop: defaultdict[Spot, float] = defaultdict(float)
+        """The sampled seconds in which the loop ran none of the user's code, for a node that also has threads."""
+        self._unplaced_seconds = 0.0
+        """The seconds of samples in which a thread of the node was at work, but went on before its line was read."""
         self._seconds_in_tasks = 0.0
         """The part of the sampled seconds in which a task of the node computed on the loop."""
         self._blur_seconds = 0.0
@@ -108,9 +112,11 @@ class _Session:
         run_seconds_before = runner.seconds_run(began)
         trace_seconds = min(_TRACED_SHARE * seconds, _MAX_TRACE_SECONDS)
 
+        used_before = SYSTEM_CLOCK.used_by_thread()
         await self._sample(seconds - trace_seconds)
+        loop_seconds = SYSTEM_CLOCK.used_by_thread() - used_before
         sampling_seconds = (self._clock.now() - began) or 1.0  # it is divided by, and is 0 if the node ended at once
-        samples, waits = dict(self._sampled_seconds), self._waits.seconds
+        samples, waits = self._samples(loop_seconds), self._waits.seconds
         if self._sample_count < _MIN_SAMPLES and sum(samples.values()) < sampling_seconds / 10:
             samples = {}
         busy_by_samples = (sum(samples.values()) + sum(waits.values())) / max(1, runner.slot_count)
@@ -153,19 +159,34 @@ class _Session:
         finally:
             SAMPLER.remove(subscription)
 
+    def _samples(self, loop_seconds: float) -> dict[Spot, float]:
+        """Return the sampled seconds of each spot. The loop's thread has used a processor for `loop_seconds`."""
+        # The dicts are copied, because the sampling thread may still add to them.
+        samples, own_work = dict(self._sampled_seconds), dict(self._own_work_on_loop)
+        placed_seconds = sum(samples.values())
+        samples = _scaled(samples, placed_seconds + self._unplaced_seconds)
+        # The loop often loses the GIL to the node's threads, whose samples have that time already. Our own code does
+        # not block the loop, so it cannot have worked for longer than the loop has computed.
+        own_work = _scaled(own_work, min(sum(own_work.values()), loop_seconds))
+        return {spot: samples.get(spot, 0.0) + own_work.get(spot, 0.0) for spot in samples | own_work}
+
     async def _trace(self, samples: dict[Spot, float], seconds: float) -> list[SpotTime]:
         """Trace the node for `seconds`, and return the sampled times, moved to the lines that have caused them."""
         tracer = Tracer(samples, self._owners, self._is_at_work)
         threads = _threads_of(self._runner)
+        longest_seconds = seconds / _TRACED_SHARE  # a long call that blocks the loop is traced for more than `seconds`
         try:
             if samples:
-                # Only an upper limit: a long call that blocks the loop is traced for more than `seconds`.
-                tracer.begin(seconds / _TRACED_SHARE)
+                tracer.begin(longest_seconds)
                 trace_this_thread()
                 for thread in threads:
                     thread.before_call = trace_this_thread
-            end = self._clock.now() + seconds
-            while self._clock.now() < end and self._node_is_running():  # noqa: ASYNC110 - a node's end has no event
+            began = self._clock.now()
+            while self._node_is_running():
+                # A short trace may fall between two turns of the node, so it waits a little for one.
+                wanted_seconds = min(longest_seconds, _MAX_TRACE_SECONDS) if tracer.has_missed_the_node() else seconds
+                if self._clock.now() >= began + wanted_seconds:
+                    break
                 await asyncio.sleep(_MAX_POLL_SECONDS)
         finally:
             tracer.end()
@@ -191,9 +212,14 @@ class _Session:
                 return
             self._seconds_in_tasks += seconds
         spot = self._owners.spot_of(stack_of(frame))
-        if frame.f_lasti != instruction:  # its thread has got the GIL back, and has gone on
+        if thread != threading.get_ident() and has_gone_on(frame, instruction):  # its thread has got the GIL back
+            if thread != self._loop_thread:  # the loop may have worked for another node then
+                self._unplaced_seconds += seconds
             return
-        self._sampled_seconds[spot] += seconds
+        if thread == self._loop_thread and spot.code is None and len(self._threads) > 1:
+            self._own_work_on_loop[spot] += seconds
+        else:
+            self._sampled_seconds[spot] += seconds
         self._sample_count += 1
         if thread != threading.get_ident():
             self._blur_seconds = THREAD_BLUR_SECONDS
@@ -224,6 +250,14 @@ class _Session:
         if isinstance(runner, AsyncSourceRunner):
             return [runner.task] if runner.task else []
         return runner.workers if isinstance(runner, AsyncRunner) else []
+
+
+def _scaled(samples: dict[Spot, float], total_seconds: float) -> dict[Spot, float]:
+    """Return the samples with the same shares, but so that they add up to `total_seconds`."""
+    if not total_seconds:
+        return {}
+    sampled_seconds = sum(samples.values())
+    return {spot: total_seconds * seconds / sampled_seconds for spot, seconds in samples.items()}
 
 
 def _threads_of(runner: NodeRunner) -> list[OwnThread | WorkerQueue]:

@@ -7,7 +7,7 @@ user's that has called it. `sources.py` knows which folders have which owner.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dis import opmap
+from dis import opmap, opname
 from types import CodeType, FrameType
 from typing import NamedTuple
 
@@ -22,6 +22,7 @@ OwnerRules = tuple[tuple[str, str], ...]
 
 _RESUME = opmap["RESUME"]
 """The instruction with which a function begins, or continues after `await` or `yield`."""
+_RETURNS = ("RETURN_VALUE", "RETURN_CONST")
 
 
 class Spot(NamedTuple):
@@ -82,6 +83,11 @@ def stack_of(frame: FrameType | None) -> Iterator[FrameType]:
     while frame is not None:
         yield frame
         frame = frame.f_back
+
+
+def has_gone_on(frame: FrameType, instruction: int) -> bool:
+    """Return whether a frame has left the `instruction` at which another thread saw it, or had returned by then."""
+    return frame.f_lasti != instruction or opname[frame.f_code.co_code[instruction]] in _RETURNS
 
 
 def _line_of(frame: FrameType) -> int:

@@ -128,6 +128,10 @@ class Tracer:
             trace = self._trace_by_thread[thread] = _ThreadTrace(self)
         return trace.enter(frame, now)
 
+    def has_missed_the_node(self) -> bool:
+        """Return whether the samples have lines of the user's, but the trace has not come to a frequent point yet."""
+        return self._has_seen_user_code() and not any(self.steps_before.values())
+
     def corrected_times(self, blur_seconds: float) -> list[SpotTime]:
         """Divide the time of each sample point among the steps that lead to it, in proportion to their traced times.
 

@@ -83,8 +83,8 @@ class Asking:
         """Watch a node for `seconds`, at most 60, and return the lines of your code with their share of its time.
 
         The profile should span several calls of the node. For its last half second the node is several times slower;
-        at other times it costs nothing. An idle, paused or ended run gives a profile without lines, whose `summary`
-        says why. Read the others like this:
+        at other times it costs nothing. A short profile may take up to 0.4 s longer, to see one more call. An idle,
+        paused or ended run gives a profile without lines, whose `summary` says why. Read the others like this:
 
         - A line of yours has its own time and that of the libraries it calls. Your helper functions have their own
           lines. Work that you hand to a thread or process of your own shows as the line that waits for it.

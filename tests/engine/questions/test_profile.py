@@ -9,11 +9,14 @@ import sys
 import threading
 import time
 from contextlib import asynccontextmanager
+from itertools import cycle
 
 import pytest
 from pydantic import SecretStr
 
 import streamweave_lab as sw
+from streamweave_lab.engine.core.runners import pool_map
+from streamweave_lab.engine.profiling import session
 from streamweave_lab.engine.profiling.sources import own_sources
 from streamweave_lab.engine.questions.settings import code_without_passwords
 from streamweave_lab.graph.items.dict_rows import _loop_for
@@ -183,6 +186,32 @@ def test_the_slow_line_comes_first(case):
     assert first.file == "test_profile.py"
 
 
+def test_the_time_in_which_the_loop_waits_for_the_nodes_thread_is_not_counted_again(monkeypatch):
+    hand_out = pool_map.WorkersRunner.hand_out
+
+    def hand_out_and_wait(*arguments):
+        hand_out(*arguments)
+        time.sleep(0.02)  # stands for waiting for the GIL
+
+    hand_out_and_wait.__code__ = hand_out_and_wait.__code__.replace(co_filename=pool_map.__file__)  # not the user's
+    monkeypatch.setattr(pool_map.WorkersRunner, "hand_out", hand_out_and_wait)
+    profile = profile_of(sw.Map("slow", sleeps, workers=1, on="threads"))
+    assert sum(line.share for line in profile.lines if line.line == 0) < 0.3, profile
+
+
+def test_the_lines_have_all_busy_time_of_a_thread_that_often_goes_on_before_its_line_is_read(monkeypatch):
+    answers = cycle([True, True, True, False])
+    monkeypatch.setattr(session, "has_gone_on", lambda *_: next(answers))
+    profile = profile_of(sw.Map("slow", sleeps, workers=1, on="threads"))
+    assert sum(line.seconds for line in profile.lines) > 0.6 * profile.busy * profile.seconds, profile
+
+
+def test_a_short_profile_waits_for_the_next_turn_of_the_node_to_find_the_exact_line():
+    bursts = sw.Replay("bursts", [range(40)] * 9, every=0.35), sw.FlatMap("items", list)
+    profile = profile_of(*bursts, sw.Map("slow", with_helper), loop=run_virtual)  # no burst is in its last 0.1 s
+    assert profile.lines[0].function == "is_known", profile
+
+
 def test_the_thread_of_a_sink_is_seen():
     profile = profile_of(sw.Replay("rows", range(9), every=0.05), Ledger("slow"), seconds=30)
     assert profile.lines[0].text.endswith("# slow"), profile
@@ -225,8 +254,7 @@ def test_profiles_at_once_see_only_their_own_nodes_and_a_cancelled_one_leaves_no
 
     first, second, other = asyncio.run(main())
     assert first == second == {"search_then_loop"}
-    assert other
-    assert other <= {"with_helper", "is_known"}  # on a busy machine, its few samples may all fall into one of them
+    assert {"is_known"} <= other <= {"with_helper", "is_known"}
 
 
 def test_a_debugger_and_the_alarm_of_the_user_are_left_alone():
