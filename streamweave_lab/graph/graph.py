@@ -8,7 +8,7 @@ of the graph, on which the attributes marked "Of a shard" are set.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from difflib import get_close_matches
 from os import PathLike
 from typing import TYPE_CHECKING, Any, Literal, overload
@@ -35,7 +35,16 @@ if TYPE_CHECKING:
     from streamweave_lab.graph.drawing.mermaid.export import Style
     from streamweave_lab.graph.drawing.mermaid.registry import Registry
     from streamweave_lab.graph.fields.uses import FieldUses
-    from streamweave_lab.launch.types import Checkpoint, Cluster, ClusterRun, LocalRun, ShardedRun, SpreadPlan, Store
+    from streamweave_lab.launch.types import (
+        Checkpoint,
+        Cluster,
+        ClusterRun,
+        LocalRun,
+        ShardedRun,
+        SpreadPlan,
+        Store,
+        Trace,
+    )
 
 # The engine, the drawing and Mermaid are imported in the methods that need them: a program that only draws a graph, or
 # never shows one, then starts faster.
@@ -345,6 +354,37 @@ class Graph(OwnNames):
                 shards=shards,
                 record=record,
             )
+        except StreamweaveError as error:
+            raise without_own_frames(error) from error.__cause__
+
+    def trace(
+        self,
+        config: Config | str | PathLike[str] | None = None,
+        *,
+        items: int = 1000,
+        inputs: Mapping[str, Iterable[Any]] | None = None,
+    ) -> Trace:
+        """Run the first `items` items one at a time, and return what became of each. Show it to see event time.
+
+        `trace.follow(item)` gives the way of an item, and `trace.why(result)` the items that made a result.
+
+        A trace writes to no sink and touches no run. It does call the functions of steps; if one fails, the trace ends
+        there and says so. Its time is virtual, and with one source its results are those of `run_to_end()` on the same
+        items. Several sources take turns by event time, which is one possible order.
+
+        - `items` counts the items of all sources together, and is at most 10,000.
+        - `inputs={"rows": [...]}` gives the items of a source, as a list or a table. They get its `time` and `lag`.
+        - `config` is as for `start`.
+
+        Raises: GraphError for an async step, and for a source that is live or can be read only once, unless `inputs`
+        has its items; ValueError for wrong arguments, or if the trace would have more than 300,000 steps;
+        RunFailedError or ConfigError if a node cannot be opened.
+        """
+        from streamweave_lab.launch.start import trace
+
+        check_start(self.name, self, config)
+        try:
+            return trace(self, config, items, {} if inputs is None else inputs)
         except StreamweaveError as error:
             raise without_own_frames(error) from error.__cause__
 

@@ -1,13 +1,13 @@
 """Start a graph on one event loop or on workers, as its options ask.
 
-`Graph.start` and `Graph.run_to_end` check the graph and then call these functions; their docstrings describe the
+`Graph.start`, `run_to_end` and `trace` check the graph and then call these functions; their docstrings describe the
 options. On workers, a graph runs as several shards: copies that each handle some of the keys. The code for each way to
 run is imported only when it is chosen, because that for workers is large and needs optional packages.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from streamweave_lab.engine.readings.read_losses import warn_of_losses
 from streamweave_lab.engine.reconfigure.fitting import config_for_start
@@ -15,11 +15,12 @@ from streamweave_lab.engine.starting.given_store import given_store
 from streamweave_lab.launch.resume import find_resume
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
     from os import PathLike
 
     from streamweave_lab.config.model import Config
     from streamweave_lab.graph.graph import Graph
-    from streamweave_lab.launch.types import Checkpoint, Cluster, ClusterRun, LocalRun, ShardedRun
+    from streamweave_lab.launch.types import Checkpoint, Cluster, ClusterRun, LocalRun, ShardedRun, Trace
     from streamweave_lab.state.find_store import StoreOrPlace
 
 
@@ -119,3 +120,11 @@ def run_to_end(
     warn_of_losses(graph.name, losses, own_frames=2)  # point at the caller of `Graph.run_to_end`
     run._has_warned = True  # so that `run.done()` does not warn again
     return run
+
+
+def trace(graph: Graph, config: Config | str | PathLike[str] | None, items: int, inputs: Mapping[str, Any]) -> Trace:
+    """Trace the first items of the graph in this process."""
+    from streamweave_lab.engine.tracing.running import record
+    from streamweave_lab.engine.tracing.trace import Trace
+
+    return Trace(record(graph, config_for_start(graph, config), items, inputs))

@@ -8,6 +8,7 @@ from streamweave_lab.cluster.find_scheduler import Cluster
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.virtual import ShardedRun
 from streamweave_lab.engine.local_run import LocalRun
+from streamweave_lab.engine.tracing.trace import Trace
 from streamweave_lab.http.server.access import Limits
 from streamweave_lab.http.server.server import Server
 from streamweave_lab.ops.config.watch import Watch
@@ -25,5 +26,6 @@ __all__ = [
     "ShardedRun",
     "SpreadPlan",
     "Store",
+    "Trace",
     "Watch",
 ]

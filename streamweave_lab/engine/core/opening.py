@@ -63,32 +63,35 @@ def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
     # A node that this module cannot import, such as a Queue, makes its own runner.
     if make := getattr(type(node), "_engine_runner", None):
         return cast("NodeRunner", make(node, core, index))
-    if isinstance(node, PacedAsyncReplay):
-        return PacedAsyncRunner(core, index, node)
-    if isinstance(node, AsyncSource):
-        return AsyncSourceRunner(core, index, node)
-    if isinstance(node, InSplits):
-        return SplitsRunner(core, index, node)
-    if isinstance(node, Source):  # `gives_marks`: it receives items and watermarks from other shards
-        return ReceivingEndRunner(core, index, node) if node.gives_marks else SourceRunner(core, index, node)
-    if isinstance(node, DestinationSink):
-        return DestinationRunner(core, index, node)
-    if node.hears_marks:  # it sends items and watermarks to other shards
-        return SendingEndRunner(core, index, node)
-    if isinstance(node, Map) and node.workers and core.clock is SYSTEM_CLOCK:  # virtual time has no workers
-        from streamweave_lab.engine.core.runners.pool_map import WorkersRunner  # processes are rare, and slow to import
-
-        return WorkersRunner(core, index, node)
-    if isinstance(node, WaitingStep):
-        return AsyncRetryRunner(core, index, node) if node.awaits else WaitingRunner(core, index, node)
-    if node.choosy:  # it decides from which inputs it takes items
-        return SelectiveRunner(core, index, node)
-    if node.awaits:  # it has a coroutine for each item
-        return AsyncRunner(core, index, node)
-    runner = NodeRunner(core, index, node)
+    runner = runner_class(core, node)(core, index, node)
     if type(node) is FlatMap:
         runner.cost = FlatMapCost(runner.items_in, runner.items_out)  # also limits a turn by its output
     return runner
+
+
+def runner_class(core: Turns, node: Node) -> type[NodeRunner]:
+    """Return the class of the runner for a node that does not make its own."""
+    if isinstance(node, PacedAsyncReplay):
+        return PacedAsyncRunner
+    if isinstance(node, AsyncSource):
+        return AsyncSourceRunner
+    if isinstance(node, InSplits):
+        return SplitsRunner
+    if isinstance(node, Source):  # `gives_marks`: it receives items and watermarks from other shards
+        return ReceivingEndRunner if node.gives_marks else SourceRunner
+    if isinstance(node, DestinationSink):
+        return DestinationRunner
+    if node.hears_marks:  # it sends items and watermarks to other shards
+        return SendingEndRunner
+    if isinstance(node, Map) and node.workers and core.clock is SYSTEM_CLOCK:  # virtual time has no workers
+        from streamweave_lab.engine.core.runners.pool_map import WorkersRunner  # processes are rare, and slow to import
+
+        return WorkersRunner
+    if isinstance(node, WaitingStep):
+        return AsyncRetryRunner if node.awaits else WaitingRunner
+    if node.choosy:  # it decides from which inputs it takes items
+        return SelectiveRunner
+    return AsyncRunner if node.awaits else NodeRunner  # `awaits`: it has a coroutine for each item
 
 
 def create_channel(runners: Mapping[str, NodeRunner], edge: Edge, channel_class: type[Channel]) -> Channel:

@@ -126,7 +126,7 @@ class Core(BarrierTracker):
         """The multiples of `granularity`."""
 
         ordered = sorted(nodes, key=lambda node: not isinstance(node, Source))
-        self.runners = [create_runner(self, index, node) for index, node in enumerate(ordered)]
+        self.runners = [self._create_runner(index, node) for index, node in enumerate(ordered)]
         self.by_name: dict[str, NodeRunner] = {runner.node.name: runner for runner in self.runners}
         self.sources = [runner for runner in self.runners if isinstance(runner, SourceRunner)]
         self.sinks = {runner.index for runner in self.runners if isinstance(runner.node, Sink)}
@@ -134,7 +134,7 @@ class Core(BarrierTracker):
         self.progress = Frontier(self.sinks)
         """The frontier of the run: the event time that all sinks have reached."""
         tell_of_uses(nodes, graph._field_uses_under(config))  # sources of texts learn which fields to convert
-        self.columns = ColumnPlan(ordered, graph.edges)
+        self.columns = self._plan_columns(ordered)
         """Says which nodes get whole columns instead of rows."""
         self.channels = [create_channel(self.by_name, edge, self.columns.channel_class(edge)) for edge in graph.edges]
         self._finish_wiring()
@@ -151,6 +151,14 @@ class Core(BarrierTracker):
         self.clean_ups: CleanUps = CleanUps(graph.error_shown)
         jitter = Random(0 if batch_size else None)  # noqa: S311 - only for the waits before restarts
         self.restarts = Restarts(self, Supervisor(graph.supervise, jitter))
+
+    # The core of a trace overrides the next three methods.
+
+    def _create_runner(self, index: int, node: Node) -> NodeRunner:
+        return create_runner(self, index, node)
+
+    def _plan_columns(self, nodes: Sequence[Node]) -> ColumnPlan:
+        return ColumnPlan(nodes, self.graph.edges)
 
     def _finish_wiring(self) -> None:
         """Set up what needs all channels: work on columns, the measuring of late items, and fused chains."""

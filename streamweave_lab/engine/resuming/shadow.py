@@ -184,13 +184,18 @@ class _Silent(Source[Any]):
 
 def _copy_or_stand_in(original: Node, items: int, *, is_left_out: bool) -> Node:
     if isinstance(original, Sink):
-        return _make_stand_in(original, _Sink)
+        return sink_stand_in(original)
     if is_left_out:
         return _make_stand_in(original, _Silent if isinstance(original, Source) else _Step)
     node = throwaway_copy(original)
     if isinstance(node, Source):
         node.__class__ = _limited_subclass(type(node), items)
     return node
+
+
+def sink_stand_in(original: Node) -> Node:
+    """Return a sink with the name and the ports of `original`, which writes nothing."""
+    return _make_stand_in(original, _Sink)
 
 
 def _make_stand_in(original: Node, kind: type[Node]) -> Node:

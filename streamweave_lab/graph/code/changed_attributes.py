@@ -11,6 +11,7 @@ import dis
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from types import CodeType
+from typing import Generic
 from weakref import WeakKeyDictionary
 
 from streamweave_lab.graph.code.name_uses import NameUses
@@ -47,7 +48,7 @@ def changed_attributes(kind: type) -> ChangedAttributes:
     """Return what the user's own methods of a class change. Those of this package do not count."""
     if (cached := _CACHE.get(kind)) is not None:
         return cached
-    user_classes = [base for base in kind.__mro__ if not is_package_module(base.__module__)]
+    user_classes = [base for base in kind.__mro__ if base is not Generic and not is_package_module(base.__module__)]
     # `as_defined` is `vars` of a class as its body has defined it, without what this package has added.
     members = [
         (name, member)

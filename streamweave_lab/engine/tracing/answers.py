@@ -1,0 +1,203 @@
+"""The answers of a trace: the way of one item to its ends, and the origin of one result.
+
+Their attributes have the items themselves. Their text has only what the graph's `redact` allows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from streamweave_lab.engine.tracing.steps import End, Move, Recording, Step
+from streamweave_lab.showing import how_many, instant
+
+_SHOWN = 10
+"""The most items that a text lists."""
+
+
+class SourceItem(NamedTuple):
+    """An item of a source, with its number in the order of arrival, and its event time in seconds if it has one."""
+
+    n: int
+    source: str
+    item: Any
+    time: float | None
+
+
+@dataclass(frozen=True, repr=False)
+class ItemWay:
+    """What became of one item of a source. Show it to read its way."""
+
+    n: int
+    item: Any
+    became: dict[str, list[Any]]
+    """By port, such as "parse.out", in the order in which it got there: the items that were made of it."""
+    results: dict[str, list[Any]]
+    """By sink: the results that it is in."""
+    ends: dict[str, str]
+    """By node at which a branch of its way has ended: "sink", "dropped", "late", "partly late", "refused", "unused" or
+    "unfinished". The text says why."""
+    closed_by: SourceItem | None
+    """If it was late: the item that had closed its window; None if no item did."""
+    is_exact: bool
+    """False if it has passed a node of your own that keeps something. It is then in at most these results."""
+    text: str
+
+    @property
+    def ports(self) -> list[str]:
+        """The ports that it has passed."""
+        return list(self.became)
+
+    @property
+    def is_late(self) -> bool:
+        """Whether it, or something that was made of it, came too late for a node, wholly or in part."""
+        return not {"late", "partly late"}.isdisjoint(self.ends.values())
+
+    def __repr__(self) -> str:
+        return self.text
+
+
+@dataclass(frozen=True, repr=False)
+class ResultOrigin:
+    """Where one result came from. Show it to read the items."""
+
+    n: int
+    sink: str
+    result: Any
+    items: list[Any]
+    """The items of the sources that made it, in the order of their arrival."""
+    numbers: list[int]
+    """Their numbers, for `follow(n=…)`."""
+    is_exact: bool
+    """False if a node of your own has kept something on the way. It is then made of at most these items."""
+    closed_by: SourceItem | None
+    """The item that closed its window; None if it has none, or something else did, such as the end of the input."""
+    too_late: list[Any]
+    """The items of the sources that belong in its windows, and are missing because they were late."""
+    is_cut_short: bool
+    """Whether the trace has closed one of its windows by cutting a source short, so that it may lack items."""
+    text: str
+
+    def __repr__(self) -> str:
+        return self.text
+
+
+def way_of(recording: Recording, first: Step) -> ItemWay:
+    """Return the way of an item of a source."""
+    steps = _reached([first], lambda step: step.children)
+    certain = set(_reached([first], lambda step: (child for child in step.children if child.is_exact)))
+    by_port: dict[str, list[Step]] = {}
+    ends: dict[tuple[str, str], list[End]] = {}
+    for step in steps:
+        if step.port:
+            by_port.setdefault(step.port, []).append(step)
+        for end in step.ends:
+            ends.setdefault((end.node, end.kind), []).append(end)
+    lines = [f"Item {first.n} of {first.node}{_at(first)}"]
+    width = max(map(len, by_port), default=0)
+    for port, (step, *others) in by_port.items():
+        more = f", and {len(others):,} more" if others else ""
+        lines.append(f"  {port:{width}}  {_maybe(step, certain)}{recording.shown(step)}{more}")
+    if not by_port.get(first.port):
+        lines.insert(1, f"  {recording.shown(first)}")
+    for end, *other_ends in ends.values():
+        times = f" ({len(other_ends) + 1:,} times)" if other_ends else ""
+        lines.append(f"End: {_maybe(end.step, certain)}{end.text}{times}.")
+    moves = (end.closed_at for group in ends.values() for end in group if end.closed_at)
+    return ItemWay(
+        n=first.n,
+        item=first.item,
+        became={port: [step.item for step in group] for port, group in by_port.items()},
+        results={node: [end.step.item for end in group] for (node, kind), group in ends.items() if kind == "sink"},
+        ends=dict(sorted(ends, key=lambda end: "late" in end[1])),  # being late says most about a node with several
+        closed_by=_item_of(next(moves, None)),
+        is_exact=all(step in certain for step in steps if step.port),
+        text="\n".join(lines),
+    )
+
+
+def origin_of(recording: Recording, n: int) -> ResultOrigin:
+    """Return the origin of the result with this number."""
+    result = recording.results[n - 1]
+    steps = _reached([result.step], lambda step: step.parents)
+    items = [step for step in steps if step.n]
+    vague_nodes = list(dict.fromkeys(step.node for step in steps if not step.is_exact))
+    window = next((step for step in reversed(steps) if step.span), None)
+    is_cut_short = any(step.sent_at is not None and step.sent_at.kind == "cut" for step in steps)
+    too_late = _too_late(recording, steps)
+
+    lines = [f"Result {n} at {result.node}: {recording.shown(result.step)}"]
+    if vague_nodes:
+        lines.append(f"It is made of at most these {len(items):,}, because {', '.join(vague_nodes)} may keep items:")
+    else:
+        lines.append(f"It is made of {how_many(len(items), 'item')}{':' if items else '.'}")
+    lines += _listed(recording, items, "items")
+    if window is not None:
+        lines.append(f"{sending_text(window)}.")
+    if too_late:
+        lines.append("Too late for it:")
+        lines += _listed(recording, too_late, "too_late")
+    if is_cut_short:
+        lines.append("The trace was cut short, so a whole run may give another result.")
+    return ResultOrigin(
+        n=n,
+        sink=result.node,
+        result=result.step.item,
+        items=[step.item for step in items],
+        numbers=[step.n for step in items],
+        is_exact=not vague_nodes,
+        closed_by=_item_of(window.sent_at if window else None),
+        too_late=[step.item for step in too_late],
+        is_cut_short=is_cut_short,
+        text="\n".join(lines),
+    )
+
+
+def sending_text(step: Step) -> str:
+    """Return a sentence, without its full stop, on when the result of a window was sent."""
+    assert step.span is not None  # noqa: S101 - the callers have checked
+    sent = f"{step.node} sent the window {instant(step.span.start)} to {instant(step.span.end)}"
+    if step.sent_at is None:
+        return f"{sent} after item {step.arrival}, as an early result or a correction"
+    return f"{sent} when {step.sent_at}"
+
+
+def _too_late(recording: Recording, steps: list[Step]) -> list[Step]:
+    """Return the items of the sources that are missing in the windows among `steps`."""
+    late = [each for step in steps for each in recording.too_late_for(step)]
+    used = set(steps)
+    certain = _reached(late, lambda step: (parent for parent in step.parents if step.is_exact))
+    return [step for step in certain if step.n and step not in used]
+
+
+def _reached(first: Iterable[Step], neighbours: Callable[[Step], Iterable[Step]]) -> list[Step]:
+    """Return these steps and all that `neighbours` leads to, in the order in which they were recorded."""
+    waiting = list(first)
+    seen = set(waiting)
+    while waiting:
+        new = [step for step in neighbours(waiting.pop()) if step not in seen]
+        seen.update(new)
+        waiting += new
+    return sorted(seen, key=lambda step: step.index)
+
+
+def _listed(recording: Recording, items: list[Step], attribute: str) -> list[str]:
+    lines = [f"  item {step.n} of {step.node}{_at(step)}: {recording.shown(step)}" for step in items[:_SHOWN]]
+    if len(items) > _SHOWN:
+        lines.append(f"  and {len(items) - _SHOWN:,} more, which are in .{attribute}")
+    return lines
+
+
+def _at(step: Step) -> str:
+    return "" if step.time is None else f", time {instant(step.time)}"
+
+
+def _maybe(step: Step, certain: set[Step]) -> str:
+    return "" if step in certain else "maybe: "
+
+
+def _item_of(move: Move | None) -> SourceItem | None:
+    if move is None or move.item is None:
+        return None
+    return SourceItem(move.item.n, move.item.node, move.item.item, move.item.time)

@@ -1,0 +1,316 @@
+"""The runners of a trace: those of an ordinary run, which also record what their nodes take and send.
+
+A trace gives a node one item at a time, and edges keep their order. So the count of items that an edge has delivered
+says which step has come. A watermark is sent on with the `Move` that has caused it, so that a window can name the item
+that closed it, however many nodes lie in between.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Sequence
+from math import inf
+from typing import TYPE_CHECKING, Any, Literal
+
+from streamweave_lab.engine.core.channel import Channel
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.core.runners.node import NodeRunner
+from streamweave_lab.engine.core.runners.selective import SelectiveRunner
+from streamweave_lab.engine.core.runners.source import SourceRunner
+from streamweave_lab.engine.core.runners.split_source import SplitsRunner
+from streamweave_lab.engine.core.runners.waiting_node import WaitingRunner
+from streamweave_lab.engine.tracing.lineage import Made, lineage_of
+from streamweave_lab.engine.tracing.steps import Move, Span, Step
+from streamweave_lab.graph.batch import Barrier, Batch, Watermark
+from streamweave_lab.graph.node import Sink
+from streamweave_lab.graph.source import END, Wait
+from streamweave_lab.operators.combining.join import WindowJoin
+from streamweave_lab.operators.values.exact_time import plus
+from streamweave_lab.operators.windows.late_rule import LateRule, late_rule_of
+from streamweave_lab.operators.windows.sizes import Session, Sliding, Tumbling
+from streamweave_lab.operators.windows.window import Window
+from streamweave_lab.showing import instant
+
+if TYPE_CHECKING:
+    from streamweave_lab.engine.tracing.running import TracedCore
+
+_MOST_WAITS = 1000
+"""A source that may never end is cut short when it has asked to wait so many times in a row."""
+
+
+class Recorded(NodeRunner):
+    """Records a step or a sink."""
+
+    core: TracedCore
+
+    def __init__(self, core: TracedCore, index: int, node: Any) -> None:
+        super().__init__(core, index, node)
+        self.recording = core.recording
+        self.lineage = lineage_of(node, core.recording)
+        self.process = self._process
+        self.sent: dict[str, list[Step]] = {f"{node.name}.{port}": [] for port in node.outputs}
+        self.cause: Move | None = None
+        """The move behind the watermark or barrier that the node is acting on."""
+        self.ending: Move | None = None
+        """The move that has ended the node's input. If a source was cut short, it is that one."""
+        self._frontiers = core.recording.frontiers[node.name] = []
+        self._refused: Made | None = None
+
+    def sent_to(self, channel: Channel) -> list[Step]:
+        """Return all steps that were sent on an input of this node."""
+        return self.core.recorded[channel.sender].sent[channel.source]
+
+    def watch(self) -> None:
+        """Begin to record the node, which has just been opened."""
+        self.lineage.opened()
+        self.gauge = _Gauge(self)  # type: ignore[assignment]  # it has the two methods that are called from now on
+
+    def _seek_after_restart(self, kept: NodeSnapshot | None) -> None:
+        super()._seek_after_restart(kept)
+        self.watch()
+
+    # Items
+
+    def _process(self, port: str, batch: Batch) -> None:
+        step = self.sent_to(self.reading)[self.reading.received - 1]
+        name = self.node.name
+        self.cause = None
+        if isinstance(self.node, Sink):
+            self.recording.results.append(self.recording.end(step, name, "sink", f"it reached the sink {name}"))
+        else:
+            self.node.on_batch(port, Batch([self.lineage.take(step, batch.items[0])], batch.times))
+
+    def send(self, port: str, items: list[Any], times: list[float] | None = None, may_defer: bool = True) -> None:
+        """Record the items, and send them without their wrappers."""
+        if port == "error" and self._refused is not None:
+            origins = [Made(items[0], self._refused.parents)]  # the item is inside a Failure
+        else:
+            origins = [self.lineage.origin(item) for item in items]
+        if self.defers_sends and may_defer:
+            super().send(port, origins, times)  # they come here again when they leave
+            return
+        name, place = self.node.name, f"{self.node.name}.{port}"
+        for index, made in enumerate(origins):
+            time = times[index] if times else None
+            if isinstance(self.node, WindowJoin) and time is not None and self.cause is not None:
+                made = Made(made.item, made.parents, Span(*self.node._every.bounds(time)))
+            step = Step(name, place, made.item, time, made.parents, span=made.span, sent_at=self.cause)
+            self.sent[place].append(self.recording.add(step))
+            if not self.outs[port]:
+                self.recording.end(step, name, "dropped", f"nothing is drawn from {place}")
+        super().send(port, [made.item for made in origins], times, may_defer=False)
+
+    def reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
+        """Record why an item is refused, and refuse it."""
+        self._refused = made = self.lineage.left_out(item)
+        name = self.node.name
+        for step in made.parents:
+            self.recording.end(step, name, "refused", f"{name} refused it: {self.recording.texts.error(error)}")
+        try:
+            super().reject(made.item, error, time)
+        finally:
+            self._refused = None
+
+    def late(self, items: list[Any], times: list[float]) -> None:
+        """Record why items are late, and send them by the port `late`."""
+        origins = [self.lineage.left_out(item) for item in items]
+        for made, time in zip(origins, times, strict=True):
+            self.note_late("late", made, time)
+        super().late(origins, times)
+
+    def note_late(self, kind: Literal["late", "partly late"], made: Made, time: float) -> None:
+        """Record which window an item has missed, and the move that had closed it."""
+        name, rule = self.node.name, late_rule_of(self.node)
+        text, move, span = f"{kind} at {name}", None, None
+        if rule is not None and kind == "partly late" and isinstance(rule.size, Session):
+            text += ": it is in a session, but may also belong to one that had closed"
+        elif rule is not None and self._frontiers:
+            span = Span(*_missed_window(rule, time, is_partly=kind == "partly late"), self.lineage.key_of(made.item))
+            move = self._closing_move(rule, span.end)
+            if isinstance(self.node, Window | WindowJoin):
+                window = "session" if isinstance(rule.size, Session) else "window"
+                text += f": its {window} {instant(span.start)} to {instant(span.end)} closed when {move}"
+            else:
+                text += f": it takes no item before {instant(span.end)} since {move}"
+                span = None
+        for step in made.parents:
+            self.recording.end(step, name, kind, text, closed_at=move, span=span)
+
+    def _closing_move(self, rule: LateRule, end: float) -> Move:
+        """Return the first move after which a window with this end took no more items."""
+
+        def has_closed(entry: tuple[float, Move]) -> bool:
+            frontier, _ = entry
+            if isinstance(rule.size, Session) and frontier < inf:  # sessions close only at multiples of their gap
+                frontier, _ = Tumbling(seconds=rule.size.gap).bounds(frontier)
+            return frontier >= plus(end, rule.allowed_lateness)
+
+        first = bisect_left(self._frontiers, True, key=has_closed)
+        return self._frontiers[min(first, len(self._frontiers) - 1)][1]
+
+    # Watermarks and barriers
+
+    def mark(self, channel: Channel, mark: Watermark | Barrier) -> None:
+        """Note the move behind a mark, and take the mark."""
+        if isinstance(mark, Barrier):
+            self.cause = self.core.recorded[channel.sender].ending
+            self.ending = self.ending if self._is_cut() else self.cause
+        else:
+            self.cause = self.core.causes[mark]
+        if self._is_cut():  # from now on the frontier moves without an input that would have held it back
+            self.cause = self.ending
+        super().mark(channel, mark)
+
+    def advance(self) -> None:
+        """Record a new frontier, and act on it."""
+        frontier = self.progress.time
+        if frontier is not None and frontier > self.frontier and self.cause is not None:
+            self._frontiers.append((frontier, self.cause))
+        super().advance()
+
+    def _handle_wakeup(self) -> None:
+        if not self.long_work:  # a timer, and not the rest of the work for a mark
+            self.cause = None
+        super()._handle_wakeup()
+
+    def _mark_all(self, mark: Watermark | Barrier) -> None:
+        if isinstance(mark, Watermark):
+            self.core.causes[mark] = self._cause_of(mark)
+        super()._mark_all(mark)
+
+    def _cause_of(self, mark: Watermark) -> Move | None:
+        if self.cause is not None or not self._frontiers:
+            return self.cause
+        # The node has held this watermark back, as a Delay does. The move that brought it was an earlier one.
+        first = bisect_left(self._frontiers, inf if mark.time is None else mark.time, key=lambda entry: entry[0])
+        return self._frontiers[min(first, len(self._frontiers) - 1)][1]
+
+    def _is_cut(self) -> bool:
+        return self.ending is not None and self.ending.kind == "cut"
+
+
+def _missed_window(rule: LateRule, time: float, *, is_partly: bool) -> tuple[float, float]:
+    """Return the bounds of an item's last window; of its first one if it is only partly late."""
+    size = rule.size
+    if isinstance(size, Session):
+        return time, plus(time, size.gap)
+    return next(size.each_window(time)) if is_partly and isinstance(size, Sliding) else size.bounds(time)
+
+
+class _Gauge:
+    """Stands in for the gauge that measures lateness, because nodes report partly late items to that."""
+
+    def __init__(self, runner: Recorded) -> None:
+        self._runner = runner
+
+    def late(self, items: Sequence[Any], times: Sequence[float]) -> None:
+        """Do nothing: the runner has recorded them."""
+
+    def partly_late(self, items: Sequence[Any], times: Sequence[float]) -> None:
+        """Record items that the node has used, but not for all their results."""
+        for item, time in zip(items, times, strict=True):
+            self._runner.note_late("partly late", self._runner.lineage.accepted(item), time)
+
+
+class RecordedSource(Recorded, SourceRunner):
+    """Numbers the items of a source, and ends it when the trace has enough."""
+
+    def __init__(self, core: TracedCore, index: int, node: Any) -> None:
+        super().__init__(core, index, node)
+        self.poller = self
+        self._moves = core.recording.watermarks[node.name] = []
+        del core.recording.frontiers[node.name]
+        self._arriving: Step | None = None
+        self._waits = 0
+        self.cut_reason: Literal["", "full", "quiet"] = ""
+
+    def watch(self) -> None:
+        """Do nothing: a source has no lineage, and no item is late for it."""
+
+    def poll(self, limit: int) -> Any:
+        """Return the source's answer, or END. A full trace polls once more, to learn whether there are more items."""
+        answer = self.source.poll(limit)
+        is_waiting = isinstance(answer, Wait) or (answer == [] and self.empty_seconds > 0)
+        self._waits = self._waits + 1 if is_waiting else 0
+        if self._waits > _MOST_WAITS and not self.source._is_known_to_end():
+            self.cut_reason = "quiet"
+        elif isinstance(answer, list) and answer and self.core.is_full:
+            self.cut_reason = "full"
+        return END if self.cut_reason else answer
+
+    def deliver(self, items: list[Any]) -> None:
+        """Number the items, and send each by itself. A user's source may return more than it was asked for."""
+        place = f"{self.node.name}.out"
+        for item in items:
+            if (step := self._arrive(item)) is None:
+                return
+            self._arriving = step
+            sent_before = self.items_out["out"]
+            try:
+                super().deliver([item])
+            finally:
+                self._arriving = None
+            if self.items_out["out"] > sent_before:
+                step.port = place
+                step.time = None if self.source.time is None else self.latest
+                self.sent[place].append(step)
+
+    def send(self, port: str, items: list[Any], times: list[float] | None = None, may_defer: bool = True) -> None:
+        """Send what the source emits besides its answers to `poll`. Each such item is an arrival too."""
+        if self._refused is None:
+            arrivals = [(item, self._arrive(item)) for item in items]
+            items = [Made(item, (step,)) for item, step in arrivals if step is not None]
+        super().send(port, items, times and times[: len(items)], may_defer)
+
+    def reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
+        """Refuse an item that has no event time, or input that could not be read as an item."""
+        if step := self._arriving or self._arrive(item):
+            super().reject(Made(item, (step,)), error, time)
+
+    def inject(self, barrier: Barrier) -> None:
+        """End the source; a trace has no other barriers."""
+        if not self.finished:
+            self.ending = self._move("cut" if self.cut_reason else "end", max(self.newest, self.promised))
+        super().inject(barrier)
+
+    def _arrive(self, item: Any) -> Step | None:
+        """Return the step of the next item; None if the trace has enough."""
+        if self.core.is_full:
+            self.cut_reason = "full"
+            return None
+        items = self.recording.items
+        items.append(self.recording.add(Step(self.node.name, "", item, None, (), n=len(items) + 1)))
+        return items[-1]
+
+    def _cause_of(self, mark: Watermark) -> Move:
+        if mark.time is None:
+            return self._move("idle", self.promised)
+        move = self.ending or self._move("item" if self._arriving else "no item", mark.time)
+        if mark.time > (self._moves[-1].watermark if self._moves else -inf):
+            self._moves.append(move)
+        return move
+
+    def _move(self, kind: Any, watermark: float) -> Move:
+        return Move(kind, self.node.name, len(self.recording.items), watermark, self._arriving, self.source.lag)
+
+
+class _Selective(Recorded, SelectiveRunner):
+    pass
+
+
+class _Waiting(Recorded, WaitingRunner):
+    pass
+
+
+class _Splits(RecordedSource, SplitsRunner):
+    pass
+
+
+RECORDED: dict[type[NodeRunner], type[Recorded]] = {
+    NodeRunner: Recorded,
+    SelectiveRunner: _Selective,
+    WaitingRunner: _Waiting,
+    SourceRunner: RecordedSource,
+    SplitsRunner: _Splits,
+}
+"""For each kind of runner that a trace needs, the one that also records."""

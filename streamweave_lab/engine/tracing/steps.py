@@ -1,0 +1,173 @@
+"""What a trace records: the steps of items, their ends, and the moves of watermarks.
+
+A *step* is one item at one output port. Its `parents` are the steps of which its node has made it, so all steps form a
+graph without cycles, which begins with the items of the sources. These are numbered from 1 in the order of their
+*arrival*, and that number is also the clock of a trace. Event times are seconds.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, Literal, NamedTuple
+
+from streamweave_lab.engine.events.item_texts import ItemTexts
+from streamweave_lab.operators.values.copies import TooLargeError, copy_to_send
+from streamweave_lab.showing import instant
+from streamweave_lab.status.lateness.answer import duration_text, number_text
+
+MOST_STEPS = 300_000
+MOST_LINKS = 3_000_000
+"""A link leads from a step to one of its parents. An item of 60 sliding windows needs 60."""
+
+
+class TraceFull(BaseException):
+    """A trace has passed one of its limits. This is no Exception, so that no node takes it for its own failure."""
+
+
+class Span(NamedTuple):
+    """A window of event time, from `start` to before `end`, and a key in it."""
+
+    start: float
+    end: float
+    key: Any = None
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """Something that happened at a source, and let event time advance."""
+
+    kind: Literal["item", "no item", "idle", "end", "cut"]
+    """It is "cut" if the trace has ended a source that had more."""
+    source: str
+    arrival: int
+    """How many items had arrived by then."""
+    watermark: float
+    item: Step | None = None
+    lag: float = 0.0
+
+    def __str__(self) -> str:
+        """Return a clause for "… when"."""
+        moved = f"the watermark of {self.source} to {instant(self.watermark)}"
+        if self.item is not None and self.item.time is not None:
+            lag = duration_text(self.lag) if self.lag >= 60 else f"{number_text(self.lag)} s"
+            return f"item {self.item.n} (time {instant(self.item.time)}, lag {lag}) moved {moved}"
+        return {
+            "idle": f"{self.source} fell idle",
+            "end": f"{self.source} ended",
+            "cut": f"the trace cut {self.source} short",
+        }.get(self.kind, f"time without items moved {moved}")
+
+
+@dataclass(eq=False, slots=True)
+class Step:
+    """An item as it left a node. With neither `port` nor `n`, it stands for what a node remembers of its parents."""
+
+    node: str
+    port: str
+    """Such as "parse.out"; "" for an item that its source has refused."""
+    item: Any
+    time: float | None
+    parents: tuple[Step, ...]
+    is_exact: bool = True
+    """False if the node has made the item of at most these parents."""
+    n: int = 0
+    """The number of a source's item; 0 for other steps."""
+    span: Span | None = None
+    """The window of which this is a result."""
+    sent_at: Move | None = None
+    """The move that made the node send it; None if an item or the clock did."""
+    index: int = 0
+    """Its place in `Recording.steps`."""
+    arrival: int = 0
+    """How many items had arrived when it was sent."""
+    children: list[Step] = field(default_factory=list, repr=False)
+    ends: list[End] = field(default_factory=list, repr=False)
+
+    @property
+    def place(self) -> str:
+        """The port for which the graph's `redact` is asked about the item."""
+        return self.port or f"{self.node}.out"
+
+
+@dataclass(eq=False, frozen=True, slots=True)
+class End:
+    """Where and why a step went no further, or left the ordinary way."""
+
+    step: Step
+    node: str
+    kind: Literal["sink", "dropped", "late", "partly late", "refused", "unused", "unfinished"]
+    text: str
+    """A clause that may be shown, such as "valid filtered it out"."""
+    arrival: int
+    closed_at: Move | None = None
+    """Of a late item: the move from which on it was late."""
+    span: Span | None = None
+    """Of a late item: the window that it has missed."""
+
+
+@dataclass
+class Recording:
+    """All that one trace has seen."""
+
+    name: str
+    texts: ItemTexts
+    """Writes items and errors as the graph's `redact` allows, and without secrets."""
+    steps: list[Step] = field(default_factory=list)
+    """Each comes after its parents."""
+    items: list[Step] = field(default_factory=list)
+    """The items of the sources, in the order of their arrival."""
+    results: list[End] = field(default_factory=list)
+    """The arrivals at sinks. They are numbered from 1 too."""
+    sinks: list[str] = field(default_factory=list)
+    watermarks: dict[str, list[Move]] = field(default_factory=dict)
+    """By source: the moves with which its watermark rose."""
+    frontiers: dict[str, list[tuple[float, Move]]] = field(default_factory=dict)
+    """By other node: each value of its frontier, with the move that led to it."""
+    notes: list[str] = field(default_factory=list)
+    """Sentences without which the trace would mislead, such as that it was cut short."""
+    failure: str | None = None
+    is_cut: bool = False
+    """Whether a source had more items, or may get more."""
+    _links: int = 0
+    _late: dict[tuple[str, Any], list[Step]] = field(default_factory=dict)
+    """By window node and key: the steps that have missed a window."""
+
+    def add(self, step: Step) -> Step:
+        """Record a step, with a copy of its item, because a later node may change that. Raises: TraceFull."""
+        if len(self.steps) >= MOST_STEPS:
+            raise TraceFull(f"{step.node} takes it past {MOST_STEPS:,} steps (items at ports)")
+        with suppress(TooLargeError):  # copying a large value for each item could take quadratic time
+            step.item = copy_to_send(step.item)
+        step.index = len(self.steps)
+        step.arrival = step.n or len(self.items)
+        self.steps.append(step)
+        for parent in step.parents:
+            parent.children.append(step)
+        return step
+
+    def count_links(self, node: str, count: int) -> None:
+        """Note that a result of `node` has so many parents. Raises: TraceFull."""
+        self._links += count
+        if self._links > MOST_LINKS:
+            raise TraceFull(f"{node} takes it past {MOST_LINKS:,} links from a result to one of its items")
+
+    def end(self, step: Step, node: str, kind: Any, text: str, **lateness: Any) -> End:
+        """Record an end of a step. `lateness` has the further fields of End."""
+        end = End(step, node, kind, text, len(self.items), **lateness)
+        step.ends.append(end)
+        if end.span is not None:
+            self._late.setdefault((node, end.span.key), []).append(step)
+        return end
+
+    def too_late_for(self, result: Step) -> list[Step]:
+        """Return the steps that belong in the result of a window by key and time, but came too late for it."""
+        if result.span is None:
+            return []
+        start, end, key = result.span
+        late = [step for step in self._late.get((result.node, key), ()) if start <= (step.time or 0.0) < end]
+        return [step for step in late if result not in step.children]  # a partly late item is in its later windows
+
+    def shown(self, step: Step) -> str:
+        """Return the text of a step's item that may be shown."""
+        return self.texts.item(step.place, step.item)
