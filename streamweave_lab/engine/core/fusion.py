@@ -14,7 +14,6 @@ counters and channels (the queues of its edges). Sets of nodes are bit masks, wi
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator, Sequence, Sized
 from operator import length_hint
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
@@ -24,13 +23,12 @@ from streamweave_lab.engine.core.columns.plan import ColumnsChannel
 from streamweave_lab.engine.core.fused_loop import Link, Program
 from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE, Turns
 from streamweave_lab.engine.core.runners.node import NodeRunner
+from streamweave_lab.engine.core.thread_stacks import stacks_of_threads
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.operators.map import Filter, Map
 from streamweave_lab.operators.route import Route
 
 if TYPE_CHECKING:
-    from types import FrameType
-
     from streamweave_lab.config.model import Config
     from streamweave_lab.engine.core.channel import Channel
 
@@ -187,12 +185,10 @@ class Chain:
         program = self.running
         if program is None:
             return self._head
-        for top in sys._current_frames().values():
-            frame: FrameType | None = top
-            while frame is not None:
+        for stack in stacks_of_threads().values():
+            for frame in stack:
                 if frame.f_code is program.run.__code__:
                     return self.members[program.member(frame.f_lineno) or 0]
-                frame = frame.f_back
         return self._head
 
     # --- Accounting for a turn ---

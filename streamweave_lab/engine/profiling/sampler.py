@@ -24,6 +24,7 @@ from types import FrameType
 from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.engine.core.thread_stacks import stack_of, stacks_of_threads
 
 THREAD_BLUR_SECONDS = 1e-4
 """By about this much a sample of the sampling thread may come late, while that thread waits for the GIL."""
@@ -46,8 +47,8 @@ class Subscription:
 
     threads: Collection[int]
     """The idents of the threads to sample."""
-    on_sample: Callable[[int, FrameType, int, float], None]
-    """Gets a thread, its innermost frame, that frame's `f_lasti` then, and the seconds the sample stands for."""
+    on_sample: Callable[[int, list[FrameType], int, float], None]
+    """Gets a thread, its frames from the innermost on, that frame's `f_lasti` then, and the sample's seconds."""
     until: float
     """When sampling ends even if the event loop is blocked or gone."""
 
@@ -130,8 +131,9 @@ class Sampler:
         if thread is None or frame is None or not subscriptions:
             return
         try:
+            stack = list(stack_of(frame))
             for subscription in subscriptions:
-                subscription.on_sample(thread, frame, frame.f_lasti, self._timer_mean_pause + max(0.0, now - due_at))
+                subscription.on_sample(thread, stack, frame.f_lasti, self._timer_mean_pause + max(0.0, now - due_at))
             self._set_timer()
         except RecursionError:  # it would be raised in the user's function; the sampling thread takes over
             return
@@ -189,16 +191,18 @@ class Sampler:
                         sys.setswitchinterval(old_interval)
                     self._has_sampling_thread = False
                     return
+            threads = {thread for _, thread in targets}
             # The pause counts from the last sample, because this thread may have waited long for the GIL since then.
             due_at = sampled_at + self._random.expovariate(1 / _MEAN_PAUSE_SECONDS)
             never_set.wait(max(0.0, due_at - SYSTEM_CLOCK.now()))
             sampled_at = SYSTEM_CLOCK.now()
-            frames = {thread: (frame, frame.f_lasti) for thread, frame in sys._current_frames().items()}
+            stacks = stacks_of_threads(threads)
+            instructions = {thread: stack[0].f_lasti for thread, stack in stacks.items()}
             seconds = _MEAN_PAUSE_SECONDS + max(0.0, sampled_at - due_at)
             for subscription, thread in targets:
-                if thread in frames:
-                    subscription.on_sample(thread, *frames[thread], seconds)
-            del frames  # they keep the user's items alive
+                if thread in stacks:
+                    subscription.on_sample(thread, stacks[thread], instructions[thread], seconds)
+            del stacks  # they keep the user's items alive
 
 
 def _is_main_thread() -> bool:

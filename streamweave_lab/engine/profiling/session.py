@@ -32,7 +32,7 @@ from streamweave_lab.engine.core.runners.pool import WorkerQueue
 from streamweave_lab.engine.core.runners.pool_map import WorkersRunner
 from streamweave_lab.engine.profiling.sampler import SAMPLER, THREAD_BLUR_SECONDS, Subscription
 from streamweave_lab.engine.profiling.sources import owner_rules_for
-from streamweave_lab.engine.profiling.stacks import Owners, Spot, SpotTime, has_gone_on, stack_of
+from streamweave_lab.engine.profiling.stacks import Owners, Spot, SpotTime, has_gone_on
 from streamweave_lab.engine.profiling.tracer import Tracer, is_traced, trace_this_thread
 from streamweave_lab.engine.profiling.waits import Waits
 from streamweave_lab.operators.map_process import call_each
@@ -197,13 +197,13 @@ class _Session:
     def _node_is_running(self) -> bool:
         return not (self._runner.ended or self._run.lifecycle.over)
 
-    def _on_sample(self, thread: int, frame: FrameType, instruction: int, seconds: float) -> None:
+    def _on_sample(self, thread: int, stack: list[FrameType], instruction: int, seconds: float) -> None:
         """Count a sample if the node was at work. This is called in a signal handler or in another thread.
 
-        `instruction` is the `f_lasti` of the frame when it was sampled, and `seconds` is what the sample stands for.
+        `instruction` is the `f_lasti` of the innermost frame when it was sampled. The sample stands for `seconds`.
         """
         if thread != self._loop_thread:
-            if not any(each.f_code in _THREAD_ENTRY_POINTS for each in stack_of(frame)):
+            if not any(each.f_code in _THREAD_ENTRY_POINTS for each in stack):
                 return
         elif is_traced(thread):  # by another profile
             return
@@ -211,8 +211,8 @@ class _Session:
             if not self._is_in_task():
                 return
             self._seconds_in_tasks += seconds
-        spot = self._owners.spot_of(stack_of(frame))
-        if thread != threading.get_ident() and has_gone_on(frame, instruction):  # its thread has got the GIL back
+        spot = self._owners.spot_of(stack)
+        if thread != threading.get_ident() and has_gone_on(stack[0], instruction):  # its thread has got the GIL back
             if thread != self._loop_thread:  # the loop may have worked for another node then
                 self._unplaced_seconds += seconds
             return

@@ -18,7 +18,8 @@ from pathlib import Path
 from types import FunctionType, MethodType
 from typing import NamedTuple
 
-from streamweave_lab.engine.profiling.stacks import LIBRARY, PACKAGE, SCHEDULER, USER, OwnerRules, Owners, stack_of
+from streamweave_lab.engine.core.thread_stacks import stacks_of_threads
+from streamweave_lab.engine.profiling.stacks import LIBRARY, PACKAGE, SCHEDULER, USER, OwnerRules, Owners
 from streamweave_lab.graph.node import Node
 from streamweave_lab.installation import PACKAGE_FOLDER
 
@@ -61,7 +62,7 @@ def own_line_of(thread: int, node: Node | None) -> str | None:
     """Return the user's line at which a thread stands, as "shop.py, line 12, in price"; None if it is at none."""
     owners = Owners(owner_rules_for(node))
     # The spot is the innermost line of the user's code on the thread's stack.
-    spot = owners.spot_of(stack_of(sys._current_frames().get(thread)), is_running=False)
+    spot = owners.spot_of(stacks_of_threads([thread]).get(thread, ()), is_running=False)
     if spot.code is None:
         return None
     return f"{source_of(spot.code.co_filename).name}, line {spot.line}, in {spot.code.co_name}"

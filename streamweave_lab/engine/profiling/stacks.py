@@ -6,7 +6,7 @@ user's that has called it. `sources.py` knows which folders have which owner.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dis import opmap, opname
 from types import CodeType, FrameType
 from typing import NamedTuple
@@ -76,13 +76,6 @@ class Owners(dict[str, str]):
             if owner == LIBRARY:
                 library_frame = frame
         return Spot(calls=_function_name(library_frame))
-
-
-def stack_of(frame: FrameType | None) -> Iterator[FrameType]:
-    """Yield a frame and its callers."""
-    while frame is not None:
-        yield frame
-        frame = frame.f_back
 
 
 def has_gone_on(frame: FrameType, instruction: int) -> bool:

@@ -23,7 +23,8 @@ from types import CodeType, FrameType
 from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.profiling.stacks import USER, Owners, Spot, SpotTime, stack_of
+from streamweave_lab.engine.core.thread_stacks import stack_of
+from streamweave_lab.engine.profiling.stacks import USER, Owners, Spot, SpotTime
 
 _Step = tuple[int, int, bool]
 """A place in the code: the id of a code object, a line, and whether this is the entry of the function.
