@@ -9,11 +9,14 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from streamweave_lab.engine.tracing.steps import End, Move, Recording, Step
+from streamweave_lab.engine.tracing.steps import End, Move, Recording, Step, without_repeated_dates
 from streamweave_lab.showing import how_many, instant
 
 _SHOWN = 10
 """The most items that a text lists."""
+
+_Line = tuple[str, str]
+"""Our own words, in which dates may be shortened, and then a text with the user's data."""
 
 
 class SourceItem(NamedTuple):
@@ -94,16 +97,15 @@ def way_of(recording: Recording, first: Step) -> ItemWay:
             by_port.setdefault(step.port, []).append(step)
         for end in step.ends:
             ends.setdefault((end.node, end.kind), []).append(end)
-    lines = [f"Item {first.n} of {first.node}{_at(first)}"]
+    lines = [(f"Item {first.n} of {first.node}{_at(first)}", "" if first.port else f": {recording.shown(first)}")]
     width = max(map(len, by_port), default=0)
     for port, (step, *others) in by_port.items():
         more = f", and {len(others):,} more" if others else ""
-        lines.append(f"  {port:{width}}  {_maybe(step, certain)}{recording.shown(step)}{more}")
-    if not by_port.get(first.port):
-        lines.insert(1, f"  {recording.shown(first)}")
+        lines.append((f"  {port:{width}}  {_maybe(step, certain)}", recording.shown(step) + more))
     for end, *other_ends in ends.values():
         times = f" ({len(other_ends) + 1:,} times)" if other_ends else ""
-        lines.append(f"End: {_maybe(end.step, certain)}{end.text}{times}.")
+        sentence = f"End: {_maybe(end.step, certain)}{end.text}{times}."
+        lines.append(("", sentence) if end.kind == "refused" else (sentence, ""))
     moves = (end.closed_at for group in ends.values() for end in group if end.closed_at)
     return ItemWay(
         n=first.n,
@@ -113,7 +115,7 @@ def way_of(recording: Recording, first: Step) -> ItemWay:
         ends=dict(sorted(ends, key=lambda end: "late" in end[1])),  # being late says most about a node with several
         closed_by=_item_of(next(moves, None)),
         is_exact=all(step in certain for step in steps if step.port),
-        text="\n".join(lines),
+        text=_text(lines),
     )
 
 
@@ -127,19 +129,19 @@ def origin_of(recording: Recording, n: int) -> ResultOrigin:
     is_cut_short = any(step.sent_at is not None and step.sent_at.kind == "cut" for step in steps)
     too_late = _too_late(recording, steps)
 
-    lines = [f"Result {n} at {result.node}: {recording.shown(result.step)}"]
-    if vague_nodes:
-        lines.append(f"It is made of at most these {len(items):,}, because {', '.join(vague_nodes)} may keep items:")
-    else:
-        lines.append(f"It is made of {how_many(len(items), 'item')}{':' if items else '.'}")
-    lines += _listed(recording, items, "items")
+    lines = [(f"Result {n} at {result.node}: ", recording.shown(result.step))]
     if window is not None:
-        lines.append(f"{sending_text(window)}.")
+        lines.append((f"{sending_text(window)}.", ""))
+    count = how_many(len(items), "item")
+    if vague_nodes:
+        count = f"at most {count}, because {' and '.join(vague_nodes)} may keep earlier ones"
+    lines.append((f"It is made of {count}{':' if items else '.'}", ""))
+    lines += _listed(recording, items, "items")
     if too_late:
-        lines.append("Too late for it:")
+        lines.append((f"It lacks {how_many(len(too_late), 'item')} that came too late:", ""))
         lines += _listed(recording, too_late, "too_late")
     if is_cut_short:
-        lines.append("The trace was cut short, so a whole run may give another result.")
+        lines.append(("The trace was cut short, so a whole run may give another result.", ""))
     return ResultOrigin(
         n=n,
         sink=result.node,
@@ -150,7 +152,7 @@ def origin_of(recording: Recording, n: int) -> ResultOrigin:
         closed_by=_item_of(window.sent_at if window else None),
         too_late=[step.item for step in too_late],
         is_cut_short=is_cut_short,
-        text="\n".join(lines),
+        text=_text(lines),
     )
 
 
@@ -159,16 +161,21 @@ def sending_text(step: Step) -> str:
     assert step.span is not None  # noqa: S101 - the callers have checked
     sent = f"{step.node} sent the window {instant(step.span.start)} to {instant(step.span.end)}"
     if step.sent_at is None:
-        return f"{sent} after item {step.arrival}, as an early result or a correction"
-    return f"{sent} when {step.sent_at}"
+        return without_repeated_dates(f"{sent} after item {step.arrival}, as an early result or a correction")
+    return without_repeated_dates(f"{sent} when {step.sent_at}")
+
+
+def source_items_of(steps: Iterable[Step]) -> list[Step]:
+    """Return the items of the sources that are certainly in these steps."""
+    certain = _reached(steps, lambda step: step.parents if step.is_exact else ())
+    return [step for step in certain if step.n]
 
 
 def _too_late(recording: Recording, steps: list[Step]) -> list[Step]:
     """Return the items of the sources that are missing in the windows among `steps`."""
-    late = [each for step in steps for each in recording.too_late_for(step)]
+    late = source_items_of(each for step in steps for each in recording.too_late_for(step))
     used = set(steps)
-    certain = _reached(late, lambda step: (parent for parent in step.parents if step.is_exact))
-    return [step for step in certain if step.n and step not in used]
+    return [step for step in late if step not in used]
 
 
 def _reached(first: Iterable[Step], neighbours: Callable[[Step], Iterable[Step]]) -> list[Step]:
@@ -182,11 +189,19 @@ def _reached(first: Iterable[Step], neighbours: Callable[[Step], Iterable[Step]]
     return sorted(seen, key=lambda step: step.index)
 
 
-def _listed(recording: Recording, items: list[Step], attribute: str) -> list[str]:
-    lines = [f"  item {step.n} of {step.node}{_at(step)}: {recording.shown(step)}" for step in items[:_SHOWN]]
+def _listed(recording: Recording, items: list[Step], attribute: str) -> list[_Line]:
+    lines = []
+    for step in items[:_SHOWN]:
+        source = f" of {step.node}" if len(recording.watermarks) > 1 else ""
+        lines.append((f"  item {step.n}{source}{_at(step)}: ", recording.shown(step)))
     if len(items) > _SHOWN:
-        lines.append(f"  and {len(items) - _SHOWN:,} more, which are in .{attribute}")
+        lines.append((f"  and {len(items) - _SHOWN:,} more; .{attribute} has all", ""))
     return lines
+
+
+def _text(lines: list[_Line]) -> str:
+    beginnings = without_repeated_dates("\n".join(own for own, _ in lines)).split("\n")
+    return "\n".join(own + data for own, (_, data) in zip(beginnings, lines, strict=True))
 
 
 def _at(step: Step) -> str:

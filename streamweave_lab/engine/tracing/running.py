@@ -30,7 +30,7 @@ from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import Out
 from streamweave_lab.graph.source import AsyncSource, Source, ahead_of, written_options
 from streamweave_lab.operators.replay.replay import Replay
-from streamweave_lab.showing import how_many, show
+from streamweave_lab.showing import how_many, printable_line, show
 
 MOST_ITEMS = 10_000
 _MOST_JUMPS = 1_000_000
@@ -194,17 +194,17 @@ def _conclude(core: TracedCore, facts: list[Fact]) -> None:
     recording, texts = core.recording, core.recording.texts
     for fact in facts:
         if isinstance(fact, RunFailed):
-            recording.failure = f"{fact.node} failed with {texts.error(fact.error)}"
+            recording.failure = printable_line(f"{fact.node} failed with {texts.error(fact.error)}")
         elif isinstance(fact, Reported) and fact.level != "info" and fact.event not in _TOLD_BY_ENDS:
-            recording.notes.append(texts.secrets.hide(fact.message))
+            recording.notes.append(printable_line(texts.secrets.hide(fact.message)))
     _end_unused_steps(core)
     cut = [runner for runner in core.recorded if isinstance(runner, RecordedSource) and runner.cut_reason]
     recording.is_cut = bool(cut)
     for runner in cut:
-        reason = "has more items" if runner.cut_reason == "full" else "had no more items, but has not ended"
-        recording.notes.append(f"{runner.node.name} {reason}. Results that the cut has closed may lack items.")
+        reason = "has more items" if runner.cut_reason == "full" else "may get more items"
+        recording.notes.append(f"{runner.node.name} {reason}, so the last results may be incomplete.")
     if len(core.sources) > 1:
-        recording.notes.append("The sources may take turns in another order in a run; this is one possible order.")
+        recording.notes.append("In a run, the sources may take turns in another order.")
     recording.notes[:] = dict.fromkeys(recording.notes)
 
 

@@ -7,18 +7,20 @@ graph without cycles, which begins with the items of the sources. These are numb
 
 from __future__ import annotations
 
+import re
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.operators.values.copies import TooLargeError, copy_to_send
-from streamweave_lab.showing import instant
+from streamweave_lab.showing import instant, printable_line
 from streamweave_lab.status.lateness.answer import duration_text, number_text
 
 MOST_STEPS = 300_000
 MOST_LINKS = 3_000_000
 """A link leads from a step to one of its parents. An item of 60 sliding windows needs 60."""
+_DATED_TIME = re.compile(r"(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d) UTC")
 
 
 class TraceFull(BaseException):
@@ -154,6 +156,7 @@ class Recording:
 
     def end(self, step: Step, node: str, kind: Any, text: str, **lateness: Any) -> End:
         """Record an end of a step. `lateness` has the further fields of End."""
+        text = printable_line(text) if kind == "refused" else without_repeated_dates(text)  # an error has users' text
         end = End(step, node, kind, text, len(self.items), **lateness)
         step.ends.append(end)
         if end.span is not None:
@@ -169,5 +172,17 @@ class Recording:
         return [step for step in late if result not in step.children]  # a partly late item is in its later windows
 
     def shown(self, step: Step) -> str:
-        """Return the text of a step's item that may be shown."""
-        return self.texts.item(step.place, step.item)
+        """Return the text of a step's item that may be shown, in one line."""
+        return printable_line(self.texts.item(step.place, step.item))
+
+
+def without_repeated_dates(text: str) -> str:
+    """Return a text in which each time that is on the same day as the one before it has only its clock time."""
+    day = ""
+
+    def shortened(time: re.Match[str]) -> str:
+        nonlocal day
+        day_before, day = day, time[1]
+        return time[2] if day == day_before else time[0]
+
+    return _DATED_TIME.sub(shortened, text) if " UTC" in text else text

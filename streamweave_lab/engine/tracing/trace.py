@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from numbers import Integral
 from typing import Any
 
-from streamweave_lab.engine.tracing.answers import ItemWay, ResultOrigin, origin_of, way_of
+from streamweave_lab.engine.tracing.answers import ItemWay, ResultOrigin, SourceItem, origin_of, source_items_of, way_of
+from streamweave_lab.engine.tracing.finding import Finder
 from streamweave_lab.engine.tracing.steps import Recording, Step
 from streamweave_lab.extras import needing
-from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.redaction import redact_item, show_item
-from streamweave_lab.graph.values.missing import is_missing
-from streamweave_lab.operators.reshaping.base import has_keys
-from streamweave_lab.showing import how_many, show
+from streamweave_lab.showing import DATES_BEGIN, how_many, show
 
 _NOT_GIVEN: Any = object()
 
@@ -34,6 +32,10 @@ class Trace:
 
     def __init__(self, recording: Recording) -> None:
         self._recording = recording
+        self._finders = {
+            "item": Finder(dict(enumerate(recording.items, 1))),
+            "result": Finder({n: end.step for n, end in enumerate(recording.results, 1)}),
+        }
 
     @property
     def items(self) -> list[Any]:
@@ -56,49 +58,51 @@ class Trace:
     def follow(self, item: Any = _NOT_GIVEN, *, n: int | None = None) -> ItemWay:
         """Return the ports that an item of a source has passed, what it became, and its end.
 
-        Give the item, or some of its fields as a dict, such as `{"id": 17}`, or its number `n`.
+        Give the item, its row of a table, some of its fields as a dict, such as `{"id": 17}`, or its number `n`.
 
         Raises: ValueError unless exactly one item fits.
         """
-        steps = self._recording.items
-        return way_of(self._recording, steps[self._number("item", dict(enumerate(steps, 1)), item, n) - 1])
+        if isinstance(item, SourceItem):
+            return self.follow(n=item.n)
+        return way_of(self._recording, self._recording.items[self._number("item", item, n) - 1])
 
     def why(self, result: Any = _NOT_GIVEN, *, n: int | None = None, sink: str | None = None) -> ResultOrigin:
         """Return the items of the sources that made a result, and the item that closed its window.
 
-        Give the result as a sink has it, or some of its fields as a dict, or its number `n`. `sink` says where to look.
+        Give the result as a sink has it, its row of `to_pandas()`, some of its fields as a dict, or its number `n`.
+        It may be from another run of the graph. `sink` says where to look.
 
         Raises: ValueError unless exactly one result fits.
         """
         recording = self._recording
         if sink is not None and sink not in recording.sinks:
             raise ValueError(f"graph {recording.name!r} has no sink {show(sink)}; it has {', '.join(recording.sinks)}")
-        steps = {number: end.step for number, end in enumerate(recording.results, 1) if sink in (None, end.node)}
-        return origin_of(recording, self._number("result", steps, result, n))
+        return origin_of(recording, self._number("result", result, n, sink))
 
     def to_pandas(self) -> Any:
-        """Return a DataFrame with a row for each item at each port. It has what the graph's `redact` allows.
+        """Return a DataFrame with a row for each item at each port, and for each further end that it has there.
 
-        The index numbers these steps. `n` is the number of a source's item, `arrived` how many had arrived by then,
-        `time` the event time in seconds, and `end` says why an item went no further.
+        `end` is as in `follow(…).ends`, so `frame[frame.end == "late"]` has the late items, and `reason` explains it.
+        `n` is the number of the source's item, unless several have made this one, and `arrived` how many had arrived by
+        then. `item` has what the graph's `redact` allows; if the graph has secrets, it is a text without them.
         """
         with needing("to_pandas", "tables"):
             import pandas as pd
 
-        redact = self._recording.texts.redact
-        rows = [
-            {
-                "n": step.n or None,
-                "arrived": step.arrival,
-                "port": step.port or step.node,
-                "time": step.time,
-                "item": step.item if redact is show_item else redact_item(redact, step.place, step.item),
-                "end": "; ".join(end.text for end in step.ends) or None,
-            }
-            for step in self._recording.steps
-            if step.port or step.n
-        ]
-        return pd.DataFrame(rows, columns=["n", "arrived", "port", "time", "item", "end"]).astype({"n": "Int64"})
+        recording = self._recording
+        rows: list[tuple[Any, ...]] = []
+        numbers: dict[Step, int | None] = {}
+        for step in recording.steps:
+            origins = {step.n} if step.n else {numbers[parent] for parent in step.parents}
+            numbers[step] = origins.pop() if len(origins) == 1 else None
+            if step.port or step.n:
+                cells = (numbers[step], step.arrival, step.port or step.node, step.time, self._allowed(step))
+                rows += [(*cells, end.kind, end.text) for end in step.ends] or [(*cells, "", "")]
+        columns = ["n", "arrived", "port", "time", "item", "end", "reason"]
+        frame = pd.DataFrame(rows, columns=columns, dtype=object).astype({"n": "Int64", "arrived": int, "time": float})
+        if DATES_BEGIN < frame["time"].min() <= frame["time"].max() < pd.Timestamp.max.timestamp():
+            frame["time"] = pd.to_datetime(frame["time"], unit="s", utc=True).dt.round("us")
+        return frame
 
     def __repr__(self) -> str:
         recording = self._recording
@@ -106,67 +110,64 @@ class Trace:
         counts = [how_many(len(recording.items), "item"), how_many(len(recording.results), "result")]
         counts += [f"{kinds[kind]:,} {kind}" for kind in ("late", "partly late", "dropped", "refused") if kinds[kind]]
         lines = [f"Trace of {recording.name}: {', '.join(counts)}."]
+        late_steps = (step for step in recording.steps if any("late" in end.kind for end in step.ends))
+        if late := [step.n for step in source_items_of(late_steps)]:
+            lines.append(f"Late: item{'s' * (len(late) > 1)} {_some(late)}; follow(n={late[0]}) says why.")
         if recording.failure:
             lines.append(f"It ends after item {len(recording.items)}, because {recording.failure}.")
         return "\n".join(lines + recording.notes)
 
-    def _number(self, what: str, steps: Mapping[int, Step], wanted: Any, n: int | None) -> int:
-        """Return the number of the item or result that the arguments of `follow` or `why` mean."""
-        trace = f"the trace of {self._recording.name}"
+    def _allowed(self, step: Step) -> Any:
+        texts = self._recording.texts
+        if texts.secrets.any:
+            return self._recording.shown(step)
+        return step.item if texts.redact is show_item else redact_item(texts.redact, step.place, step.item)
+
+    def _number(self, what: str, wanted: Any, n: Any, sink: str | None = None) -> int:
+        """Return the number of the "item" or "result" that the arguments of `follow` or `why` mean."""
+        recording, finder = self._recording, self._finders[what]
+        trace = f"the trace of {recording.name}"
         if wanted is _NOT_GIVEN and n is None:
             raise ValueError(f"give the {what}, or its number, as in n=1")
-        if n is not None:
-            if type(n) is bool or n not in steps:
-                numbers = f"from {min(steps):,} to {max(steps):,}" if steps else "none"
-                raise ValueError(f"{trace} has no {what} with n={show(n, 80)}; its numbers are {numbers}")
-            steps = {n: steps[n]}
-        fitting = list(steps) if wanted is _NOT_GIVEN else _fitting(steps, wanted)
-        if len({steps[number] for number in fitting}) == 1:  # one step may have reached several sinks
+        if n is not None and (type(n) is bool or not isinstance(n, Integral) or n not in finder.steps):
+            numbers = f"they are numbered from 1 to {len(finder.steps):,}" if finder.steps else "it has none"
+            raise ValueError(f"{trace} has no {what} with this n; {numbers}{self._beyond()}")
+        fitting = [int(n)] if wanted is _NOT_GIVEN else [m for m in finder.numbers(wanted) if n in (None, m)]
+        fitting = [m for m in fitting if sink is None or recording.results[m - 1].node == sink]
+        if len({finder.steps[m] for m in fitting}) == 1:  # one step may have reached several sinks
             return fitting[0]
         if fitting:
-            some = ", ".join(map(str, fitting[:10])) + ", …" * (len(fitting) > 10)
-            raise ValueError(f"{trace} has {len(fitting):,} such {what}s; choose one by its number with n=: {some}")
-        raise ValueError(f"{trace} has no such {what}{self._hint(what, steps)}")
-
-    def _hint(self, what: str, steps: Mapping[int, Step]) -> str:
-        """Return help for a user whose item or result was not found. That is not quoted, as it is not redacted."""
-        recording = self._recording
-        hint = ""
-        for number, step in steps.items():
-            hint = f"; {what} {number} is {recording.shown(step)}, and some fields as a dict are enough"
-            break
-        if recording.is_cut:
-            hint += (
-                f". The trace has only the first {how_many(len(recording.items), 'item')}; trace more with items=, or "
-                f"others with inputs="
+            raise ValueError(
+                f"{trace} has {len(fitting):,} such {what}s, with the numbers {_some(fitting)}; choose one, as in "
+                f"n={fitting[0]}"
             )
-        return hint
+        where = (f" with n={n}" if n else "") + (f" at {sink}" if sink else "")
+        raise ValueError(f"{trace} has no such {what}{where}{self._hint(what, wanted)}")
+
+    def _hint(self, what: str, wanted: Any) -> str:
+        """Return help for a user whose item or result was not found. That is not quoted, as it is not redacted."""
+        finder = self._finders[what]
+        if wanted is _NOT_GIVEN or finder.numbers(wanted):
+            return "; give fewer arguments, since results are numbered across all sinks" if what == "result" else ""
+        if self._finders["item" if what == "result" else "result"].numbers(wanted):
+            if what == "result":
+                return "; that is an item of a source, so give it to .follow()"
+            return "; that is a result, so give it to .why()"
+        if not finder.steps:
+            return f"; it has no {what}s at all{self._beyond()}"
+        example = self._recording.shown(finder.steps[1])
+        return f"; {what} 1 is {example}. Give some fields as a dict, or a number, as in n=1{self._beyond()}"
+
+    def _beyond(self) -> str:
+        """Return what to do if the wanted item or result may come after the end of the trace."""
+        recording = self._recording
+        count = how_many(len(recording.items), "item")
+        if recording.failure:
+            return f". The trace ends after {count}, because {recording.failure}"
+        if recording.is_cut:
+            return f". The trace has only the first {count}; trace more with items=, or others with inputs="
+        return ""
 
 
-def _fitting(steps: Mapping[int, Step], wanted: Any) -> list[int]:
-    """Return the numbers of the steps whose items are `wanted` itself; else equal it; else have all its fields."""
-    if isinstance(wanted, dict | list) and (same := [n for n, step in steps.items() if step.item is wanted]):
-        return same  # only for these, because equal numbers, texts and tuples may be one object by chance
-    if equal := [n for n, step in steps.items() if _are_equal(step.item, wanted)]:
-        return equal
-    fields = dict(wanted) if has_keys(wanted) else None
-    return [n for n, step in steps.items() if fields and _has_fields(step.item, fields)]
-
-
-def _has_fields(item: Any, wanted: Mapping[Any, Any]) -> bool:
-    fields = fields_or_none(item) or getattr(item, "__dict__", {})
-    return all(name in fields and _are_equal(fields[name], value) for name, value in wanted.items())
-
-
-def _are_equal(one: Any, other: Any) -> bool:
-    """Return whether two values are equal. Missing values are, and so are tuples, lists and dicts that have them."""
-    if isinstance(one, dict) and isinstance(other, dict):
-        return one.keys() == other.keys() and _has_fields(one, other)
-    if isinstance(one, tuple | list) and isinstance(other, tuple | list):
-        return len(one) == len(other) and all(map(_are_equal, one, other))
-    if is_missing(one) or is_missing(other):
-        return is_missing(one) and is_missing(other)
-    try:
-        return one is other or bool(one == other)
-    except (TypeError, ValueError):  # as with an array, whose comparison is neither true nor false
-        return False
+def _some(numbers: list[int]) -> str:
+    return ", ".join(map(str, numbers[:10])) + f" and {len(numbers) - 10:,} more" * (len(numbers) > 10)

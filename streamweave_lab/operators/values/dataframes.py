@@ -102,11 +102,11 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
         return items if shown is None else [shown(item) for item in items]
 
     if isinstance(node, Collect):
-        return _columns_of_items(each_shown(node.items.copy()))
+        return columns_of_items(each_shown(node.items.copy()))
     if isinstance(node, Latest):
         latest = node.items.copy()
         key_column = list(latest) if keys and _needs_key(node._key) else None
-        return _columns_of_items(each_shown(list(latest.values())), key_column)
+        return columns_of_items(each_shown(list(latest.values())), key_column)
     if isinstance(node, TopK):
         if (best := getattr(node, "_best", None)) is None:
             raise NotRunningError(node.name, asked)
@@ -116,7 +116,7 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
             Ranking(key if has_key else None, each_shown(worst_first[::-1]))
             for key, (_, worst_first) in best.copy().items()
         ]
-        return _columns_of_items(rankings)
+        return columns_of_items(rankings)
     if shows_state_views(node):
         if (origin := node._table_origin) is None:
             raise NotRunningError(node.name, asked)
@@ -138,7 +138,7 @@ def _keyed_columns(node: Any, redact: Redact, convert_values: Callable[[list[Any
         keys.append(redaction.key(key))
         bounds.append(held.window)
         values.append(redaction.value(held.value))
-    table = _columns_of_items(convert_values(values))
+    table = columns_of_items(convert_values(values))
     to_datetime = lru_cache(maxsize=64)(as_datetime)
     if any(bounds):
         for name, index in (("end", 1), ("start", 0)):
@@ -152,13 +152,13 @@ def _needs_key(key: Callable[[Any], Any] | None) -> bool:
     return key is not None and key is not no_key and names_of(key) is None
 
 
-def _columns_of_items(items: list[Any], keys: list[Any] | None = None) -> Table:
+def columns_of_items(items: list[Any], keys: list[Any] | None = None) -> Table:
     """Return the columns of these items, after one for their keys. A Ranking has a row for each of its items."""
     if items and all(type(item) is Ranking for item in items):
         ranking_keys = [ranking.key for ranking in items for _ in ranking.items]
         ranks = [rank for ranking in items for rank in range(1, len(ranking.items) + 1)]
         table = _with_first_column(
-            "rank", ranks, _columns_of_items([item for ranking in items for item in ranking.items])
+            "rank", ranks, columns_of_items([item for ranking in items for item in ranking.items])
         )
         return _with_keys(ranking_keys, table)
     to_datetime = lru_cache(maxsize=64)(as_datetime)

@@ -1,0 +1,145 @@
+"""Find the items or results of a trace that a user means.
+
+Users seldom have the very object. They have a row of their DataFrame, a line of their file, a result of another run or
+only some fields. So an equal item is looked for first, and then any that *fits*. All are returned; none is preferred.
+"""
+
+from __future__ import annotations
+
+import csv
+from collections.abc import Hashable, Mapping
+from contextlib import suppress
+from datetime import date, datetime
+from functools import cached_property
+from math import isclose
+from numbers import Number
+from typing import Any
+
+from streamweave_lab.engine.tracing.steps import Step
+from streamweave_lab.graph.items.item_fields import fields_or_none
+from streamweave_lab.graph.values.missing import is_missing
+from streamweave_lab.operators.replay.tables import table_in
+from streamweave_lab.operators.values.dataframes import columns_of_items
+
+_MISSING_TEXTS = ("", "na", "n/a", "nan", "null")
+
+
+class Finder:
+    """Looks among the items or the results of a trace, which it gets by their numbers."""
+
+    def __init__(self, steps: Mapping[int, Step]) -> None:
+        self.steps = steps
+
+    def numbers(self, wanted: Any) -> list[int]:
+        """Return the numbers of all that `wanted` may mean. Raises: ValueError for a table without exactly one row."""
+        alike = self._by_digest.get(_digest(wanted), [])
+        same = [n for n in alike if self.steps[n].item is wanted]
+        if same and isinstance(wanted, dict | list):  # equal numbers, texts and tuples may be one object by chance
+            return same
+        if equal := [n for n in alike if _fits(self.steps[n].item, wanted)]:
+            return equal
+        if (cells := _table_row(wanted)) is not None:
+            return [n for n, rows in self._rows.items() if any(_is_row(row, cells) for row in rows)]
+        forms = ((n, [step.item, *self._rows[n]]) for n, step in self.steps.items())
+        return [n for n, values in forms if any(_fits(value, wanted) for value in values)]
+
+    @cached_property
+    def _rows(self) -> dict[int, list[dict[Any, Any]]]:
+        """The rows that each would have in `run["out"].to_pandas()`."""
+        tables = {n: columns_of_items([_with_fields(step.item)]) for n, step in self.steps.items()}
+        return {
+            n: [dict(zip(table, cells, strict=True)) for cells in zip(*table.values(), strict=True)]
+            for n, table in tables.items()
+        }
+
+    @cached_property
+    def _by_digest(self) -> dict[Hashable, list[int]]:
+        numbers: dict[Hashable, list[int]] = {}
+        for n, step in self.steps.items():
+            numbers.setdefault(_digest(step.item), []).append(n)
+        return numbers
+
+
+def _with_fields(item: Any) -> Any:
+    """Return the attributes of an object of an ordinary class, and any other item as it is."""
+    return item if fields_or_none(item) else getattr(item, "__dict__", None) or item
+
+
+def _table_row(wanted: Any) -> dict[Any, Any] | None:
+    """Return the cells of a table of one row, of a row from `iloc` or of one from `itertuples`; None for others."""
+    if (table := table_in("a trace", [] if isinstance(wanted, str) else wanted, None)) is not None:
+        if len(table) != 1:
+            raise ValueError(f"the table has {len(table):,} rows; give one, as in frame.iloc[0] or frame[:1]")
+        return next(iter(table))
+    if hasattr(wanted, "iloc"):
+        cells = {"Index": wanted.name, **wanted}
+    elif type(wanted).__name__ == "Pandas":
+        cells = wanted._asdict()
+    else:
+        return None
+    if isinstance(cells.get("Index"), Number | tuple):  # probably only its position
+        del cells["Index"]
+    return cells
+
+
+def _is_row(row: dict[Any, Any], cells: dict[Any, Any]) -> bool:
+    """Return whether these cells of a table are of this row. The table may have fewer columns, or more."""
+    if not all(_fits(row[name], cell) for name, cell in cells.items() if name in row):
+        return False
+    # A cell under another name, such as the index or `_1` of `itertuples`, must be in one of the remaining fields.
+    remaining = [value for name, value in row.items() if name not in cells]
+    others = [cell for name, cell in cells.items() if name not in row and not is_missing(cell)]
+    return not remaining or all(any(_fits(value, cell) for value in remaining) for cell in others)
+
+
+def _digest(value: Any, depth: int = 3) -> Hashable:
+    """Return a key that equal values share, and that most others do not."""
+    if isinstance(value, tuple | list):
+        return tuple(_digest(part, depth - 1) for part in value[:50] if depth)
+    if fields := fields_or_none(value):
+        return frozenset((name, _digest(part, depth - 1)) for name, part in fields.items() if depth)
+    return value if isinstance(value, Number | str | date) and not is_missing(value) else None
+
+
+def _fits(value: Any, wanted: Any) -> bool:
+    """Return whether a value is the wanted one, perhaps written in another way, or has all the wanted fields."""
+    if value is wanted:
+        return True
+    if isinstance(value, tuple | list) and isinstance(wanted, tuple | list):
+        return len(value) == len(wanted) and all(map(_fits, value, wanted))
+    fields = fields_or_none(value)
+    if wanted_fields := fields_or_none(wanted):
+        return fields is not None and all(
+            name in fields and _fits(fields[name], each) for name, each in wanted_fields.items()
+        )
+    with suppress(ArithmeticError, TypeError, ValueError, csv.Error):
+        if fields and isinstance(wanted, str | tuple | list):  # a line of a CSV file, or the cells in their order
+            return _fits([*fields.values()], next(csv.reader([wanted])) if isinstance(wanted, str) else wanted)
+        return _is_same_cell(_read_like(value, wanted), _read_like(wanted, value))
+    return False
+
+
+def _read_like(value: Any, other: Any) -> Any:
+    """Return a text as the kind of value that `other` is, and an array as a list. Raises: ValueError."""
+    if not isinstance(value, str) or isinstance(other, str):
+        return value.tolist() if getattr(value, "ndim", 0) else value
+    if value.lower() in _MISSING_TEXTS:
+        return None
+    if isinstance(other, date):
+        return datetime.fromisoformat(value)
+    if value.lower() in ("true", "false"):
+        return value.lower() == "true"
+    return int(value) if value.isdigit() else float(value)
+
+
+def _is_same_cell(one: Any, other: Any) -> bool:
+    if is_missing(one) or is_missing(other):
+        return is_missing(one) and is_missing(other)
+    if isinstance(one, date) and isinstance(other, date):
+        one, other = (datetime.fromisoformat(each.isoformat()) for each in (one, other))  # a date is its midnight
+        if one.tzinfo is None or other.tzinfo is None:
+            return bool(one.replace(tzinfo=None) == other.replace(tzinfo=None))
+    if one == other:
+        return True
+    are_fractions = all(isinstance(each, float) and not each.is_integer() for each in (one, other))
+    return are_fractions and isclose(one, other, rel_tol=1e-12)  # a run may have added them up in another order
