@@ -14,6 +14,7 @@ from streamweave_lab.showing import how_many, instant
 
 _SHOWN = 10
 """The most items that a text lists."""
+_SHOWN_AT_PORT = 3
 
 _Line = tuple[str, str]
 """Our own words, in which dates may be shortened, and then a text with the user's data."""
@@ -75,7 +76,7 @@ class ResultOrigin:
     is_exact: bool
     """False if a node of your own has kept something on the way. It is then made of at most these items."""
     closed_by: SourceItem | None
-    """The item that closed its window; None if it has none, or something else did, such as the end of the input."""
+    """The item that closed its window, or ended its wait in a join; None if no item did, as at the end of the input."""
     too_late: list[Any]
     """The items of the sources that belong in its windows, and are missing because they were late."""
     is_cut_short: bool
@@ -99,9 +100,12 @@ def way_of(recording: Recording, first: Step) -> ItemWay:
             ends.setdefault((end.node, end.kind), []).append(end)
     lines = [(f"Item {first.n} of {first.node}{_at(first)}", "" if first.port else f": {recording.shown(first)}")]
     width = max(map(len, by_port), default=0)
-    for port, (step, *others) in by_port.items():
-        more = f", and {len(others):,} more" if others else ""
-        lines.append((f"  {port:{width}}  {_maybe(step, certain)}", recording.shown(step) + more))
+    for port, group in by_port.items():
+        for step in group[:_SHOWN_AT_PORT]:
+            label = port if step is group[0] else ""
+            lines.append((f"  {label:{width}}  {_maybe(step, certain)}", recording.shown(step)))
+        if len(group) > _SHOWN_AT_PORT:
+            lines.append((f"  {'':{width}}  and {len(group) - _SHOWN_AT_PORT:,} more", ""))
     for end, *other_ends in ends.values():
         times = f" ({len(other_ends) + 1:,} times)" if other_ends else ""
         sentence = f"End: {_maybe(end.step, certain)}{end.text}{times}."
@@ -125,7 +129,8 @@ def origin_of(recording: Recording, n: int) -> ResultOrigin:
     steps = _reached([result.step], lambda step: step.parents)
     items = [step for step in steps if step.n]
     vague_nodes = list(dict.fromkeys(step.node for step in steps if not step.is_exact))
-    window = next((step for step in reversed(steps) if step.span), None)
+    held = [step for step in steps if step.span] or [step for step in steps if step.sent_at]
+    window = held[-1] if held else None
     is_cut_short = any(step.sent_at is not None and step.sent_at.kind == "cut" for step in steps)
     too_late = _too_late(recording, steps)
 
@@ -157,12 +162,12 @@ def origin_of(recording: Recording, n: int) -> ResultOrigin:
 
 
 def sending_text(step: Step) -> str:
-    """Return a sentence, without its full stop, on when the result of a window was sent."""
-    assert step.span is not None  # noqa: S101 - the callers have checked
-    sent = f"{step.node} sent the window {instant(step.span.start)} to {instant(step.span.end)}"
+    """Return a sentence, without its full stop, on when the result of a window, or a step with `sent_at`, was sent."""
+    what = "it" if step.span is None else f"the window {instant(step.span.start)} to {instant(step.span.end)}"
+    when = f"when {step.sent_at}"
     if step.sent_at is None:
-        return without_repeated_dates(f"{sent} after item {step.arrival}, as an early result or a correction")
-    return without_repeated_dates(f"{sent} when {step.sent_at}")
+        when = f"as {'an early result' if step.is_early else 'a correction'} after item {step.arrival}"
+    return without_repeated_dates(f"{step.node} sent {what} {when}")
 
 
 def source_items_of(steps: Iterable[Step]) -> list[Step]:

@@ -79,6 +79,8 @@ class Step:
     """The window of which this is a result."""
     sent_at: Move | None = None
     """The move that made the node send it; None if an item or the clock did."""
+    is_early: bool = False
+    """Whether the frontier of its node had not yet reached the end of its window."""
     index: int = 0
     """Its place in `Recording.steps`."""
     arrival: int = 0
@@ -141,6 +143,9 @@ class Recording:
             raise TraceFull(f"{step.node} takes it past {MOST_STEPS:,} steps (items at ports)")
         with suppress(TooLargeError):  # copying a large value for each item could take quadratic time
             step.item = copy_to_send(step.item)
+        if step.span is not None:
+            frontiers = self.frontiers[step.node]
+            step.is_early = not frontiers or frontiers[-1][0] < step.span.end
         step.index = len(self.steps)
         step.arrival = step.n or len(self.items)
         self.steps.append(step)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from numbers import Integral
-from typing import Any
+from typing import Any, cast
 
 from streamweave_lab.engine.tracing.answers import ItemWay, ResultOrigin, SourceItem, origin_of, source_items_of, way_of
 from streamweave_lab.engine.tracing.finding import Finder
@@ -97,7 +97,8 @@ class Trace:
             numbers[step] = origins.pop() if len(origins) == 1 else None
             if step.port or step.n:
                 cells = (numbers[step], step.arrival, step.port or step.node, step.time, self._allowed(step))
-                rows += [(*cells, end.kind, end.text) for end in step.ends] or [(*cells, "", "")]
+                ends: list[tuple[str, str]] = [(end.kind, end.text) for end in step.ends]
+                rows += [cells + end for end in ends or [("", "")]]
         columns = ["n", "arrived", "port", "time", "item", "end", "reason"]
         frame = pd.DataFrame(rows, columns=columns, dtype=object).astype({"n": "Int64", "arrived": int, "time": float})
         if DATES_BEGIN < frame["time"].min() <= frame["time"].max() < pd.Timestamp.max.timestamp():
@@ -108,6 +109,8 @@ class Trace:
         recording = self._recording
         kinds = Counter(kind for step in recording.steps for kind in {end.kind for end in step.ends})
         counts = [how_many(len(recording.items), "item"), how_many(len(recording.results), "result")]
+        if len(recording.sinks) > 1:
+            counts[1] += f" ({', '.join(f'{len(items):,} at {sink}' for sink, items in self.results.items())})"
         counts += [f"{kinds[kind]:,} {kind}" for kind in ("late", "partly late", "dropped", "refused") if kinds[kind]]
         lines = [f"Trace of {recording.name}: {', '.join(counts)}."]
         late_steps = (step for step in recording.steps if any("late" in end.kind for end in step.ends))
@@ -132,7 +135,8 @@ class Trace:
         if n is not None and (type(n) is bool or not isinstance(n, Integral) or n not in finder.steps):
             numbers = f"they are numbered from 1 to {len(finder.steps):,}" if finder.steps else "it has none"
             raise ValueError(f"{trace} has no {what} with this n; {numbers}{self._beyond()}")
-        fitting = [int(n)] if wanted is _NOT_GIVEN else [m for m in finder.numbers(wanted) if n in (None, m)]
+        fitting = [int(cast("int", n))] if wanted is _NOT_GIVEN else finder.numbers(wanted)
+        fitting = [m for m in fitting if n in (None, m)]
         fitting = [m for m in fitting if sink is None or recording.results[m - 1].node == sink]
         if len({finder.steps[m] for m in fitting}) == 1:  # one step may have reached several sinks
             return fitting[0]

@@ -213,3 +213,31 @@ def test_the_table_has_the_late_rows_with_their_numbers(frame):
     (late,) = table[table.end == "late"].itertuples()
     assert (late.n, late.port, late.time, late.item["temp"]) == (5, "copy.out", pd.Timestamp("2024-06-01 06:30Z"), 0.1)
     assert late.reason.startswith("late at hours: its window 2024-06-01 06:00:00 UTC to 07:00:00 closed when item 4")
+
+
+def test_a_result_says_whether_it_was_early_due_or_a_correction():
+    rows = sw.Replay("rows", [1, 12, 3], time=float, every=2)
+    trace = traced(rows, sw.Window("tens", sw.count(), sw.Tumbling("10s"), early=1, allowed_lateness=5))
+    first_window = [repr(trace.why(n=n)) for n, each in enumerate(trace.results["out"], 1) if each.start == 0]
+    assert [text.splitlines()[1].removeprefix("tens sent the window 0 s to 10 s ") for text in first_window] == [
+        "as an early result after item 1.",
+        "when item 2 (time 12 s, lag 0 s) moved the watermark of rows to 12 s.",
+        "as a correction after item 3.",
+    ]
+
+
+def test_an_item_without_a_partner_names_the_item_that_ended_its_wait():
+    join = sw.IntervalJoin("join", abs, abs, within=(0, 5))
+    left, right = sw.Replay("left", [1, 30], time=float), sw.Replay("right", [2, 20], time=float)
+    wires = (left >> join.left, right >> join.right, join >> sw.Count("pairs"), join.left_only >> sw.Count("alone"))
+    trace = sw.Graph("g", *wires).trace()
+    assert repr(trace).startswith("Trace of g: 4 items, 2 results (0 at pairs, 2 at alone)")
+    assert "\njoin sent it when item 4 (time 20 s, lag 0 s) moved the watermark of right to 20 s.\n" in repr(
+        trace.why(1)
+    )
+
+
+def test_a_way_lists_the_first_three_windows_of_an_item():
+    trace = traced(sw.Replay("rows", [1], time=float), sw.Window("w", sw.count(), sw.Sliding("5s", every=1)))
+    lines = repr(trace.follow(1)).splitlines()
+    assert [line[12:24] for line in lines[2:6]] == ["WindowResult"] * 3 + ["and 2 more"]
