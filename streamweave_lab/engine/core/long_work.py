@@ -91,9 +91,9 @@ class LongWork:
     def resume(self) -> None:
         """Use one turn of the node to work off the queue. Call this only if it is not empty."""
         runner = self._runner
-        runner.defers_sends = False
         runner.marking = self._is_for_mark  # a failure now counts as one in the hook that began the work
         while self._queue:
+            runner.defers_sends = False  # also after a call that has begun work, whose results must not wait for marks
             step = self._queue[0]
             if not isinstance(step, Iterator):
                 self._call(step)

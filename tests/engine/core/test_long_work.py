@@ -234,3 +234,14 @@ def test_a_node_that_its_group_restarts_just_after_it_began_long_work_still_send
         assert run["end"].items[-1] == "after"
 
     run_virtual(main())
+
+
+@pytest.mark.parametrize("capacity", [1, 3])
+def test_work_that_the_end_begins_behind_other_work_sends_all_its_results(capacity: int) -> None:
+    """The end of the second input closes the first window, and the second window waits behind that work."""
+    window = sw.Window("tens", sw.count(), sw.Tumbling("10s"), key="key")
+    rows = [{"at": at, "key": key} for at in (1, 11) for key in range(5)]
+    short = sw.Replay("short", rows, time="at", lag=100)
+    slow = sw.Replay("slow", rows[:2], time="at", lag=100, every=1)
+    graph = sw.Graph("ends", short >> window, slow >> window, (window >> sw.Collect("out")).capacity(capacity))
+    assert len(graph.run_to_end()["out"].items) == 10
