@@ -30,13 +30,14 @@ from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.controls import Controls
 from streamweave_lab.jupyter.feed import Feed, Message
 from streamweave_lab.jupyter.following import fetch_past, next_run, on_successor
+from streamweave_lab.jupyter.lab.pictures import WIDGET
 from streamweave_lab.jupyter.opened_record import OpenedRecord
 from streamweave_lab.jupyter.panels.advice import Adviser
 from streamweave_lab.jupyter.panels.drawer import DrawerService
 from streamweave_lab.jupyter.panels.questions import QuestionService
 from streamweave_lab.jupyter.panels.settings import Settings
 from streamweave_lab.jupyter.report.service import Reports
-from streamweave_lab.jupyter.static_view import WIDGET, static_view
+from streamweave_lab.jupyter.static_view import static_view
 from streamweave_lab.showing import show_error
 from streamweave_lab.status.ending import ENDED
 

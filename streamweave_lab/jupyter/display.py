@@ -15,8 +15,8 @@ from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.drawing.shape import size_text
-from streamweave_lab.jupyter.lab.pictures import MARK
-from streamweave_lab.jupyter.static_view import WIDGET, picture, static_view
+from streamweave_lab.jupyter.lab.pictures import MARK, WIDGET
+from streamweave_lab.jupyter.static_view import picture, static_view
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -29,9 +29,6 @@ if TYPE_CHECKING:
     from streamweave_lab.status.ending import Ending
 
 
-WIDGET = "application/vnd.jupyter.widget-view+json"
-"""The MIME type by which a cell's output refers to a widget."""
-
 # Inline styles, because a page that does not trust a notebook removes all others. They suit light and dark pages.
 _BOX = "font-family:system-ui,sans-serif;font-size:13px;line-height:1.5"
 _TABLES = "display:flex;flex-wrap:wrap;gap:0 56px;align-items:flex-start"

@@ -1,4 +1,4 @@
-"""Show a run or a node: as a console, a report, a table or a chart. Also connect runs to a Jupyter kernel.
+"""Show a run, a node or a trace: as a console, report, table or chart. Also connect runs to a Jupyter kernel.
 
 The package `jupyter` does the work. Each function imports its part only when it is called, so a program that shows
 nothing needs neither ipywidgets nor Bokeh.
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from pathlib import Path
     from types import FrameType
 
-    from streamweave_lab.views.types import Chart, Table
+    from streamweave_lab.views.types import Chart, Table, TracePicture
 
 
 def run_bundle(run: Any) -> Any:
@@ -45,11 +45,22 @@ def chart_of(node: Any, caller: FrameType | None, **arguments: Any) -> Chart:
     `caller` is the frame that has called `plot`. If it throws the result away, the chart is shown at once.
     """
     with needing("a chart", "console"):
-        from streamweave_lab.jupyter.charts import chart
+        from streamweave_lab.jupyter.charts import chart, discarded
 
     new_chart = chart.chart_of(node, **arguments)
-    chart.show_if_discarded(new_chart, caller)
+    discarded.show_if_discarded(new_chart, caller)
     return new_chart
+
+
+def picture_of(traces: list[Any], caller: FrameType | None) -> TracePicture:
+    """Return the picture of traces side by side. `caller` is as for a chart."""
+    with needing("the picture of a trace", "console"):
+        from streamweave_lab.jupyter.charts import discarded
+        from streamweave_lab.jupyter.trace import widget
+
+    picture = widget.TracePicture(traces)
+    discarded.show_if_discarded(picture, caller)
+    return picture
 
 
 def hook_this_kernel() -> None:

@@ -1,9 +1,10 @@
-"""The widgets that nodes name in their annotations.
+"""The widgets that nodes and traces name in their annotations.
 
 Only type checkers and documentation tools import this file, because it needs the extra `console`.
 """
 
 from streamweave_lab.jupyter.charts.chart import Chart
 from streamweave_lab.jupyter.tables.table import Table
+from streamweave_lab.jupyter.trace.widget import TracePicture
 
-__all__ = ["Chart", "Table"]
+__all__ = ["Chart", "Table", "TracePicture"]

@@ -7,6 +7,7 @@ import type { Model } from "../sink/lease.js";
 export type Part = any;
 
 export interface Library {
+  version: string;
   documents: Part[];
   embed: { embed_item(item: object, target: HTMLElement): Promise<Part> };
 }

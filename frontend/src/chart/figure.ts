@@ -18,7 +18,8 @@ export type Zoom = [low: number, high: number] | null;
 const LETTER = 7;
 
 export class Figure {
-  private readonly plot: Part;
+  readonly plot: Part;
+  readonly view: Part;
   private readonly shownAtFirst: Part[];
   private labels?: string[];
 
@@ -29,7 +30,8 @@ export class Figure {
     private readonly element: HTMLElement,
     private readonly views: Part,
   ) {
-    this.plot = views.roots.find((view: Part) => view.model.x_range).model;
+    this.view = views.roots.find((view: Part) => view.model.x_range);
+    this.plot = this.view.model;
     this.shownAtFirst = this.plot.renderers.filter((renderer: Part) => renderer.visible);
     Object.assign(element, { plot: this.plot }); // for tests, and for a look in the browser's console
   }

@@ -11,6 +11,21 @@ export function lookOf(element: HTMLElement): Look {
   return { ink: color || "black", ground: backgroundColor || "white", font: fontFamily || "sans-serif" };
 }
 
+/** Call `listener` whenever the look of an element may have changed. The result ends that. */
+export function watchLook(element: HTMLElement, listener: () => void): () => void {
+  const themes = new MutationObserver(listener);
+  const returns = new ResizeObserver(listener); // the theme may have changed while it was out of the page
+  const scheme = matchMedia("(prefers-color-scheme: dark)");
+  themes.observe(document.body, { attributes: true });
+  returns.observe(element);
+  scheme.addEventListener("change", listener);
+  return () => {
+    themes.disconnect();
+    returns.disconnect();
+    scheme.removeEventListener("change", listener);
+  };
+}
+
 /** Return a copy of a figure's JSON with that look. The JSON has only the properties that somebody has set. */
 export function themed(item: object, look: Look): object {
   const defaults = defaultsOf(look);
@@ -40,7 +55,7 @@ function defaultsOf({ ink, ground, font }: Look): Record<string, object> {
 }
 
 /** Return `share` of the ink on the ground. A canvas can read colours in every notation that a theme may use. */
-function mixed(ink: string, ground: string, share: number): string {
+export function mixed(ink: string, ground: string, share: number): string {
   const pen = new OffscreenCanvas(1, 1).getContext("2d", { willReadFrequently: true });
   if (!pen) return share ? ink : ground;
   pen.fillStyle = ground;

@@ -5,7 +5,7 @@ import { type Trouble, TroubleLines } from "../sink/trouble.js";
 import type { Delivery, Library } from "./bokeh.js";
 import { type Described, Figure, type Zoom } from "./figure.js";
 import { floats, Marks } from "./marks.js";
-import { lookOf } from "./theme.js";
+import { lookOf, watchLook } from "./theme.js";
 
 export interface About {
   name: string;
@@ -59,9 +59,7 @@ export class View {
   private owed = false;
   private closed = false;
   private settling?: ReturnType<typeof setTimeout>;
-  private readonly themes = new MutationObserver(() => this.followTheme());
-  /** The theme may have changed while the chart was out of the page. */
-  private readonly returns = new ResizeObserver(() => this.followTheme());
+  private readonly unwatch: () => void;
 
   constructor(
     about: About,
@@ -75,8 +73,7 @@ export class View {
     const parts = [top, ...this.trouble.elements, this.problem, this.area, this.note];
     this.element = h("div", { class: "sw-theme sw-sink sw-chart", tabindex: "-1" }, ...parts);
     keepKeys(this.element);
-    this.themes.observe(document.body, { attributes: true });
-    this.returns.observe(this.element);
+    this.unwatch = watchLook(this.element, () => this.followTheme());
   }
 
   show(answer: Answer, buffers: DataView[]): void {
@@ -104,8 +101,7 @@ export class View {
   close(): void {
     this.closed = true;
     clearTimeout(this.settling);
-    this.themes.disconnect();
-    this.returns.disconnect();
+    this.unwatch();
     this.figure?.remove();
   }
 

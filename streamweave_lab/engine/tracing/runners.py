@@ -63,6 +63,8 @@ class Recorded(NodeRunner):
     def watch(self) -> None:
         """Begin to record the node, which has just been opened."""
         self.lineage.opened()
+        if rule := late_rule_of(self.node):
+            self.recording.rules[self.node.name] = rule
         self.gauge = _Gauge(self)  # type: ignore[assignment]  # it has the two methods that are called from now on
 
     def _seek_after_restart(self, kept: NodeSnapshot | None) -> None:

@@ -14,6 +14,7 @@ from typing import Any, Literal, NamedTuple
 
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.operators.values.copies import TooLargeError, copy_to_send
+from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.showing import instant, printable_line
 from streamweave_lab.status.lateness.answer import duration_text, number_text
 
@@ -128,6 +129,8 @@ class Recording:
     """By source: the moves with which its watermark rose."""
     frontiers: dict[str, list[tuple[float, Move]]] = field(default_factory=dict)
     """By other node: each value of its frontier, with the move that led to it."""
+    rules: dict[str, LateRule] = field(default_factory=dict)
+    """By node at which items can be late: when its windows close."""
     notes: list[str] = field(default_factory=list)
     """Sentences without which the trace would mislead, such as that it was cut short."""
     failure: str | None = None

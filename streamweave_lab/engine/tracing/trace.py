@@ -2,16 +2,26 @@
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
+from contextlib import suppress
 from numbers import Integral
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab.engine.tracing.answers import ItemWay, ResultOrigin, SourceItem, origin_of, source_items_of, way_of
 from streamweave_lab.engine.tracing.finding import Finder
 from streamweave_lab.engine.tracing.steps import Recording, Step
+from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.items.redaction import redact_item, show_item
 from streamweave_lab.showing import DATES_BEGIN, how_many, show
+from streamweave_lab.views.display import picture_of
+
+if TYPE_CHECKING:
+    from os import PathLike
+    from pathlib import Path
+
+    from streamweave_lab.views.types import TracePicture
 
 _NOT_GIVEN: Any = object()
 
@@ -104,6 +114,30 @@ class Trace:
         if DATES_BEGIN < frame["time"].min() <= frame["time"].max() < pd.Timestamp.max.timestamp():
             frame["time"] = pd.to_datetime(frame["time"], unit="s", utc=True).dt.round("us")
         return frame
+
+    def plot(self, *, beside: Trace | None = None) -> TracePicture:
+        """Return the picture of event time against arrival, which a trace also shows as the last line of a cell.
+
+        Its slider plays the arrivals. A click on an item shows its way, and a click on a result its items. `beside` is
+        a second trace, which gets the same axes and the same slider.
+
+        Raises: MissingExtraError without the extra `console`.
+        """
+        if not isinstance(beside, Trace | None):
+            raise TypeError(f"beside= needs a trace, not a {type(beside).__name__}; graph.trace() returns one")
+        return picture_of([self] if beside is None else [self, beside], sys._getframe().f_back)
+
+    def save(self, path: str | PathLike[str]) -> Path:
+        """Write the picture to one HTML file that needs no kernel and no network. An old file is replaced.
+
+        Returns: the path. Raises: ValueError if the name does not end in .html; OSError; MissingExtraError.
+        """
+        return self.plot().save(path)
+
+    def _repr_mimebundle_(self, **_: Any) -> Any:
+        with suppress(MissingExtraError):
+            return self.plot()._repr_mimebundle_()
+        return {"text/plain": repr(self)}
 
     def __repr__(self) -> str:
         recording = self._recording

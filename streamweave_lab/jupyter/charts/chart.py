@@ -14,24 +14,19 @@ A Collect only grows, so each pass reads its new rows. Other nodes are read as a
 from __future__ import annotations
 
 from dataclasses import asdict, dataclass, field, replace
-from importlib.resources import files
 from math import inf, isfinite
 from os import PathLike
 from pathlib import Path
 from threading import RLock, current_thread
-from types import FrameType
 from typing import Any
 from weakref import finalize
 
 import bokeh
 import traitlets
-from IPython.display import display
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.errors import NotRunningError, UnreachableError
 from streamweave_lab.jupyter import assets
-from streamweave_lab.jupyter.charts.discarded import discards_result
 from streamweave_lab.jupyter.charts.figure import Figure
 from streamweave_lab.jupyter.charts.picture import picture
 from streamweave_lab.jupyter.charts.remote_reader import RemoteReader
@@ -148,9 +143,7 @@ class Chart(SinkWidget):
 
         Returns: the path. Raises: ValueError if the name does not end in .html, or the rows cannot be drawn; OSError.
         """
-        file = Path(path).expanduser()
-        if file.suffix.lower() not in (".html", ".htm"):
-            raise ValueError(f"a chart is saved as HTML, so the name {file.name!r} must end in .html")
+        file = assets.page_file(path, "a chart")
         with self._drawing_lock:
             self._read_anew(inf)
             drawing = self._drawing
@@ -197,8 +190,7 @@ class Chart(SinkWidget):
 
     def _on_message(self, widget: Any, message: dict[str, Any], buffers: Any) -> None:
         if message.get("do") == "library":  # the page gets BokehJS from the kernel, so it needs no network
-            library = files("bokeh").joinpath("server", "static", "js", "bokeh.min.js").read_bytes()
-            self.send({"library": bokeh.__version__}, [library])
+            self.send({"library": bokeh.__version__}, [assets.bokeh_library()])
         else:
             super()._on_message(widget, message, buffers)
 
@@ -331,9 +323,3 @@ def chart_of(node: Any, *, x: Any, y: Any, by: Any, kind: Any, bins: Any, option
         return Chart(node, origin, asked, options)
     except MisfitError as error:
         raise ValueError(f"the chart of {node!r}: {origin.secrets.hide(str(error))}") from None
-
-
-def show_if_discarded(chart: Chart, caller: FrameType | None) -> None:
-    """Show a chart in the notebook if the caller of `plot` throws it away, as in the middle of a cell."""
-    if in_kernel() and caller is not None and discards_result(caller):
-        display(chart)  # type: ignore[no-untyped-call]  # IPython has not annotated it

@@ -8,6 +8,16 @@ from __future__ import annotations
 from opcode import opmap
 from types import FrameType
 
+from IPython.display import display
+
+from streamweave_lab.engine.event_loop import in_kernel
+
+
+def show_if_discarded(widget: object, caller: FrameType | None) -> None:
+    """Show a widget in the notebook if the caller of `plot` throws it away, as in the middle of a cell."""
+    if in_kernel() and caller is not None and discards_result(caller):
+        display(widget)  # type: ignore[no-untyped-call]  # IPython has not annotated it
+
 
 def discards_result(caller: FrameType) -> bool:
     """Return whether the call that a frame is making is a statement of its own.

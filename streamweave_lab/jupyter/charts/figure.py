@@ -38,16 +38,11 @@ from bokeh.models.annotations.legends import Legend, LegendItem
 from bokeh.models.renderers.glyph_renderer import GlyphRenderer
 from bokeh.plotting import figure
 
+from streamweave_lab.jupyter.charts.canvas import COLOURS
 from streamweave_lab.showing import show
 from streamweave_lab.tables.charts.drawing import Drawing
 from streamweave_lab.tables.charts.plan import MisfitError, Plan
 from streamweave_lab.tables.charts.values import natural_order
-
-COLOURS = (
-    "#2f8fdd", "#f28e2b", "#3aa655", "#e15759", "#9a77d1", "#17b0c4", "#e377c2", "#c9a400", "#a9745b", "#8a94a0",
-    "#5a62e0", "#c75b12", "#8cc152", "#c2357f", "#0f8f7d", "#7fb8e6", "#f4978e", "#7d8c1f", "#bb55dd", "#5fcfa8",
-)  # fmt: skip
-"""One for each series. All can be seen on white and on black."""
 
 _LEGEND: dict[str, Any] = {
     "click_policy": "hide",

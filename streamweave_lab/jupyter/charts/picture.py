@@ -7,29 +7,19 @@ chart, and in `by` the columns that divide the rows into series; it may be None.
 
 from __future__ import annotations
 
-from base64 import b64encode
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime, timedelta
 from html import escape
-from math import ceil, floor, log10
 
 import numpy as np
 
+from streamweave_lab.jupyter.charts.canvas import GREY, Axis, image
 from streamweave_lab.jupyter.tables.table import captioned_html
 from streamweave_lab.showing import how_many
 from streamweave_lab.tables.charts.drawing import Drawing
-from streamweave_lab.tables.charts.values import Floats
 
 _WIDTH, _HEIGHT = 820, 320
 _LEFT, _RIGHT, _TOP, _BOTTOM = 72, _WIDTH - 36, 10, _HEIGHT - 46
 """The edges of the plot area within the image, in pixels."""
-_GREY = "#7c8490"
-"""A picture cannot know the theme of its page, and this can be read on white and on black."""
-_TICKS = 7
-"""An axis has about this many ticks."""
-_CLOCK_STEPS = (1, 2, 5, 15, 30, 60, 120, 300, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200)
-"""The round distances between the ticks of a time axis, in seconds."""
-_DAY = 86_400
 _LETTER_PIXELS = 7
 
 
@@ -42,11 +32,10 @@ def picture(name: str, title: str, drawing: Drawing, colours: Sequence[str]) -> 
     _, _, y, _ = drawing.marks
     if drawing.plan is None or np.isnan(y).all():
         return captioned_html(name, caption)
-    image = b64encode(_svg(drawing, colours).encode()).decode()
-    described = escape(f"{drawing.y_label} over {drawing.x_label}")
+    described = f"{drawing.y_label} over {drawing.x_label}"
     parts = [
         f"<div><strong>{escape(title)}</strong></div>" if title else "",
-        f'<div><img alt="{described}" style="max-width:100%" src="data:image/svg+xml;base64,{image}"></div>',
+        image(_svg(drawing, colours), _WIDTH, _HEIGHT, described),
     ]
     if drawing.plan.by or len(drawing.series) > 1:
         legend_entries = (
@@ -57,80 +46,23 @@ def picture(name: str, title: str, drawing: Drawing, colours: Sequence[str]) -> 
     return captioned_html(name, caption, "".join(parts))
 
 
-class _Axis:
-    """Maps the range of `values`, widened by the share `padding`, to the pixels from `begin` to `end`."""
-
-    def __init__(self, values: Floats, begin: int, end: int, padding: float) -> None:
-        low, high = float(np.nanmin(values)), float(np.nanmax(values))
-        margin = (high - low) * padding
-        if not margin:  # all values are equal
-            margin = max(abs(low) * 1e-6, 1.0)
-        self.low, self.high = low - margin, high + margin
-        self._begin, self._end = begin, end
-
-    def pixel(self, value: float) -> float:
-        return round(self._begin + (value - self.low) / (self.high - self.low) * (self._end - self._begin), 1)
-
-    def _multiples(self, step: float) -> list[float]:
-        return [each * step for each in range(ceil(self.low / step), floor(self.high / step) + 1)]
-
-    def number_ticks(self) -> list[tuple[float, str]]:
-        """Return the value and the label of each tick."""
-        return [(each, f"{each:,.12g}") for each in self._multiples(_round_step((self.high - self.low) / _TICKS))]
-
-    def time_ticks(self) -> list[tuple[float, str]]:
-        """Return the value and the label of each tick of a time axis, as far as a datetime can hold it."""
-        step = _time_step((self.high - self.low) / _TICKS / 1000)
-        epoch = datetime(1970, 1, 1, tzinfo=UTC)
-        first, last = (
-            (edge.replace(tzinfo=UTC) - epoch).total_seconds() * 1000 for edge in (datetime.min, datetime.max)
-        )
-        ticks = [each for each in self._multiples(1000 * step) if first < each < last]
-        return [(each, format(epoch + timedelta(milliseconds=each), _time_format(step))) for each in ticks]
-
-
-def _time_step(min_seconds: float) -> float:
-    """Return a round number of seconds that is at least `min_seconds`."""
-    if min_seconds < 1:
-        return _round_step(min_seconds)
-    for step in _CLOCK_STEPS:
-        if step >= min_seconds:
-            return step
-    return _DAY * _round_step(min_seconds / _DAY)
-
-
-def _time_format(step_seconds: float) -> str:
-    if step_seconds >= _DAY:
-        return "%Y-%m-%d"
-    if step_seconds >= 60:
-        return "%b %d %H:%M"
-    return "%H:%M:%S" if step_seconds >= 1 else "%H:%M:%S.%f"
-
-
-def _round_step(least: float) -> float:
-    """Return the smallest number that is at least `least`, and 1, 2 or 5 times a power of ten."""
-    power = 10.0 ** floor(log10(least))
-    return next(step * power for step in (1, 2, 5, 10, 20) if step * power >= least)
-
-
 def _svg(drawing: Drawing, colours: Sequence[str]) -> str:
     series_numbers, x, y, width = drawing.marks
-    x_axis = _Axis(np.concatenate([x - width / 2, x + width / 2]), _LEFT, _RIGHT, padding=0.02)
-    y_axis = _Axis(np.append(y, 0) if width.any() else y, _BOTTOM, _TOP, padding=0.04)  # bars begin at 0
+    heights = np.append(y, 0) if width.any() else y  # bars begin at 0
+    x_axis = Axis(float(np.nanmin(x - width / 2)), float(np.nanmax(x + width / 2)), _LEFT, _RIGHT, padding=0.02)
+    y_axis = Axis(float(np.nanmin(heights)), float(np.nanmax(heights)), _BOTTOM, _TOP, padding=0.04)
     parts = list(_axes(drawing, x_axis, y_axis))
     for series, colour in enumerate(colours):
         of_series = np.array([x, y, width])[:, series_numbers == series]
         marks = of_series[:, np.argsort(of_series[0], kind="stable")].T.tolist()  # (x, y, width), from left to right
         parts.append(_series_path(drawing.plan.kind if drawing.plan else "", marks, escape(colour), x_axis, y_axis))
-    size = f'width="{_WIDTH}" height="{_HEIGHT}" viewBox="0 0 {_WIDTH} {_HEIGHT}"'
-    text = f'font-family="sans-serif" font-size="12" fill="{_GREY}" text-anchor="middle"'
-    return f'<svg xmlns="http://www.w3.org/2000/svg" {size} {text}>{"".join(parts)}</svg>'
+    return "".join(parts)
 
 
-def _axes(drawing: Drawing, x_axis: _Axis, y_axis: _Axis) -> Iterator[str]:
+def _axes(drawing: Drawing, x_axis: Axis, y_axis: Axis) -> Iterator[str]:
     """Yield the SVG elements of the grid lines, the labels of the ticks, and the titles of both axes."""
     for value, text in y_axis.number_ticks():
-        yield f'<path d="M{_LEFT} {y_axis.pixel(value)}H{_RIGHT}" stroke="{_GREY}" stroke-opacity="0.25"/>'
+        yield f'<path d="M{_LEFT} {y_axis.pixel(value)}H{_RIGHT}" stroke="{GREY}" stroke-opacity="0.25"/>'
         yield f'<text x="{_LEFT - 6}" y="{y_axis.pixel(value) + 4:.1f}" text-anchor="end">{text}</text>'
     if drawing.labels:  # names under the bars at x = 0, 1, …, each cut to the letters that fit
         letters = max(3, (_RIGHT - _LEFT) // len(drawing.labels) // _LETTER_PIXELS)
@@ -147,7 +79,7 @@ def _axes(drawing: Drawing, x_axis: _Axis, y_axis: _Axis) -> Iterator[str]:
     yield f'<text transform="translate(12 {(_TOP + _BOTTOM) // 2}) rotate(-90)">{escape(drawing.y_label)}</text>'
 
 
-def _series_path(kind: str, marks: list[list[float]], colour: str, x_axis: _Axis, y_axis: _Axis) -> str:
+def _series_path(kind: str, marks: list[list[float]], colour: str, x_axis: Axis, y_axis: Axis) -> str:
     """Return one series as an SVG path. A point is a line of length zero (`h0`), whose round cap makes a dot."""
     steps, continues_line = [], False
     for x, y, width in marks:

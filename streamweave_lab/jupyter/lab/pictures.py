@@ -25,7 +25,8 @@ MARK = "streamweave"
 MODEL = "[0-9a-f]{32}"
 """The pattern of a widget's id."""
 
-_WIDGET = "application/vnd.jupyter.widget-view+json"
+WIDGET = "application/vnd.jupyter.widget-view+json"
+"""The MIME type by which a cell's output refers to a widget."""
 _DRAW_SECONDS = 2.0
 _MOST_PICTURES = 1000
 
@@ -36,7 +37,7 @@ def add_pictures(folder: Path, notebook: dict[str, Any]) -> None:
         (model, output)
         for cell in notebook.get("cells", ())
         for output in cell.get("outputs", ())
-        if re.fullmatch(MODEL, model := str(output.get("data", {}).get(_WIDGET, {}).get("model_id")))
+        if re.fullmatch(MODEL, model := str(output.get("data", {}).get(WIDGET, {}).get("model_id")))
     ]
     html_by_model = pictures(folder, {model for model, _ in outputs})
     for model, output in outputs:

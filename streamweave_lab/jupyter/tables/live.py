@@ -25,7 +25,7 @@ from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.display import keep_picture
 from streamweave_lab.jupyter.following import on_successor
 from streamweave_lab.jupyter.lab.kernel import add_widget
-from streamweave_lab.jupyter.static_view import WIDGET
+from streamweave_lab.jupyter.lab.pictures import WIDGET
 from streamweave_lab.operators.values.tabular import ATTACH_AGAIN, Origin, Tabular
 
 LEASE_SECONDS = 60.0

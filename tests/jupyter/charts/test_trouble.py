@@ -10,7 +10,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.errors import RunFailedError
-from streamweave_lab.jupyter.charts import chart
+from streamweave_lab.jupyter.charts import discarded
 from tests.jupyter.charts.page import Page, holding
 from tests.jupyter.charts.test_live import Fed
 from tests.jupyter.tables.test_sink_widget import on_a_loop, until
@@ -117,8 +117,8 @@ def test_a_chart_shows_itself_only_if_a_cell_discards_it(
     monkeypatch: pytest.MonkeyPatch, code: str, mode: str, in_kernel: bool, times: int
 ) -> None:
     shown: list[Any] = []
-    monkeypatch.setattr(chart, "in_kernel", lambda: in_kernel)
-    monkeypatch.setattr(chart, "display", shown.append)
+    monkeypatch.setattr(discarded, "in_kernel", lambda: in_kernel)
+    monkeypatch.setattr(discarded, "display", shown.append)
     monkeypatch.setattr("sys.displayhook", id)
     exec(compile(code, "cell", mode), {"t": holding([1])})
     assert len(shown) == times

@@ -1,0 +1,268 @@
+// What the figure of a trace shows at one tick: bands, lines, marks and labels.
+//
+// Only what is in view is drawn, and of things that would cover each other only one. So 10,000 items cost Bokeh about as
+// much as a few hundred, and labels appear as soon as a zoom makes room for them.
+
+import type { Answer } from "./answers.js";
+import { LABEL_SIZE, type Viewport } from "./figure.js";
+import { type Band, lookAt, type Mark, type Scene, type Step, type Whole } from "./scene.js";
+
+export interface State {
+  tick: number;
+  chosen?: Mark;
+  answer?: Answer;
+  /** The node whose windows are drawn, and the number of their key unless all are. */
+  windows: { node: string; key?: number; steps?: Set<Step> };
+}
+
+export interface Canvas extends Viewport {
+  width: number;
+  height: number;
+  ink: string;
+  ground: string;
+  measure(text: string): number;
+}
+
+type Row = Record<string, unknown>;
+type Point = [x: number, y: number];
+export const DASHES = [[], [7, 3], [2, 3]];
+const MOST_LABELS = 45;
+const MOST_LINKS = 60;
+const FADED = 0.25;
+
+export function pixelOf({ x, y, width, height }: Canvas, across: number, up: number): Point {
+  return [((across - x[0]) / (x[1] - x[0])) * width, ((y[1] - up) / (y[1] - y[0])) * height];
+}
+
+export class Layers {
+  readonly bands: Row[] = [];
+  readonly lines: Row[] = [];
+  readonly marks: Row[] = [];
+  readonly labels: Row[] = [];
+  /** The marks in view that have happened. */
+  readonly shown: Mark[];
+  private readonly isFew: boolean;
+  private readonly drawn = new Set<string>();
+  /** The boxes in pixels that a label must not cover. */
+  private readonly taken: number[][] = [];
+
+  constructor(
+    private readonly whole: Whole,
+    private readonly scene: Scene,
+    private readonly state: State,
+    private readonly canvas: Canvas,
+  ) {
+    const inView = scene.marks.filter(({ x, y }) => this.isInView(x, x, y, y));
+    this.shown = inView.filter((mark) => mark.tick <= state.tick);
+    this.isFew = inView.length <= (MOST_LABELS * canvas.width) / 700;
+    for (const [name, y] of Object.entries(whole.lanes)) {
+      this.line(canvas.ink, 0.15, 1, [], [canvas.x[0], y], [canvas.x[1], y]);
+      this.label(canvas.x[0], y, whole.scale ? `${name} (no event time)` : name, 0.75, [[4, 16]]);
+    }
+    const { node, key } = state.windows;
+    for (const band of scene.bands) {
+      if (band.node === node && (key === undefined || band.steps.some((each) => each[1] === key))) this.band(band);
+    }
+    this.stairs();
+    this.links();
+    this.addMarks();
+  }
+
+  private band(band: Band): void {
+    const { tick, answer } = this.state;
+    const { after } = this.whole;
+    const late = band.steps.flatMap(([step]) => this.scene.steps[step].ends).filter((end) => end.node === band.node);
+    const missed = late.filter((end) => end.kind.endsWith("late") && end.tick <= tick);
+    const [left, due, closed] = [
+      band.opened - after,
+      Math.min(band.due, tick) + after,
+      Math.min(band.closed, tick) + after,
+    ];
+    if (band.opened > tick || !this.isInView(left, Infinity, band.start, band.end)) return;
+    const isLit = band.steps.some(([step]) => answer?.steps.has(this.scene.steps[step]));
+    const [bottom, top] = this.boundsNow(band);
+    if (!isLit && !this.isNew("band", closed, top)) return;
+    const { colour } = band;
+    const strength = answer && !isLit ? 0.4 : 1;
+    const box = (from: number, to: number, fill_alpha: number, line_alpha: number) =>
+      this.bands.push({
+        left: from,
+        right: to,
+        bottom,
+        top,
+        fill_color: colour,
+        line_color: colour,
+        fill_alpha,
+        line_alpha,
+      });
+    if (band.opened <= band.due) box(left, due, isLit ? 0.24 : 0.11 * strength, isLit ? 1 : 0.5 * strength);
+    if (closed > due) {
+      const from = band.opened <= band.due ? due : left;
+      box(from, closed, 0.04, 0);
+      for (const y of [bottom, top]) this.line(colour, strength, 1, [4, 3], [from, y], [closed, y]);
+    }
+    if (band.closed <= tick) {
+      this.line(colour, strength, this.isFew ? 3 : 1.5, band.is_cut ? [3, 3] : [], [closed, bottom], [closed, top]);
+    }
+    for (const end of this.isFew || isLit ? missed.slice(0, MOST_LINKS) : []) {
+      const mark = end.step.n ? this.scene.marks[end.step.n - 1] : this.scene.marks[end.tick - 1];
+      if (mark && !mark.isResult && band.start <= mark.y && mark.y < band.end) {
+        this.line(this.scene.looks[mark.look].colour, strength, 1.5, [2, 3], [closed, mark.y], [mark.x, mark.y]);
+      }
+    }
+  }
+
+  /** A session grows with its items, so it has its last bounds only when all have come. */
+  private boundsNow(band: Band): Point {
+    if (band.session_key === null || band.closed <= this.state.tick) return [band.start, band.end];
+    let steps = this.scene.steps[band.steps[0][0]].parents;
+    while (steps.length && steps.every((step) => step.parents.length === 1))
+      steps = steps.map((step) => step.parents[0]);
+    const items = steps.filter((step) => step.n).map((step) => this.scene.marks[step.n - 1]);
+    const times = items.filter((item) => item.tick <= this.state.tick).map((item) => item.y);
+    if (!times.length || items.length < steps.length) return [band.start, band.end];
+    return [Math.min(...times), Math.max(...times) + band.end - Math.max(...items.map((item) => item.y))];
+  }
+
+  private stairs(): void {
+    const { after } = this.whole;
+    const { x, y, ink } = this.canvas;
+    const now = Math.min(this.state.tick, this.scene.last) + after;
+    Object.entries(this.scene.stairs).forEach(([source, stairs], place, all) => {
+      const points: Point[] = [];
+      for (const [index, [tick, time]] of stairs.entries()) {
+        const [from, to] = [tick + after, Math.min(now, (stairs[index + 1]?.[0] ?? tick) + after)];
+        if (from > now || to < x[0] - (x[1] - x[0])) continue;
+        const height = time ?? Math.max(y[1], this.whole.y[1]);
+        if (points.length) points.push([from, points[points.length - 1][1]]);
+        if (time === null || to === now || this.isNew(`stairs ${place}`, from, height, 1)) points.push([from, height]);
+        else points.pop();
+        if (to === now && time !== null) points.push([now, height]);
+        if (from > x[1]) break;
+      }
+      const colour = all.length > 1 ? this.scene.looks[this.scene.sources.indexOf(source)].colour : ink;
+      this.line(colour, 0.8, this.isFew ? 2 : 1.25, DASHES[place % DASHES.length], ...points);
+    });
+    if (now < this.scene.last && this.state.tick > 0)
+      this.line(ink, 0.06, 18, [], [now - after, y[0]], [now - after, y[1]]);
+  }
+
+  /** Join the chosen mark with its results or items. Without a choice, join the few results that have no band. */
+  private links(): void {
+    const { chosen, answer, tick } = this.state;
+    const link = (one: Mark, other: Mark, alpha: number) =>
+      this.line(this.canvas.ink, alpha, 1, [], [one.x, one.y], [other.x, other.y]);
+    if (chosen && answer) {
+      const isOther = (mark: Mark) => mark.isResult !== chosen.isResult && answer.steps.has(mark.step);
+      const others = this.scene.marks.filter((mark) => mark.tick <= tick && isOther(mark));
+      if (others.length <= MOST_LINKS) for (const other of others) link(chosen, other, others.length > 12 ? 0.25 : 0.6);
+    } else if (this.isFew) {
+      for (const result of this.shown.filter((mark) => mark.isResult)) {
+        const steps = new Set([result.step]);
+        for (const step of steps) {
+          if (step.n) link(result, this.scene.marks[step.n - 1], 0.25);
+          if (!step.held?.isWindow && step.isExact && steps.size < MOST_LINKS)
+            for (const each of step.parents) steps.add(each);
+        }
+      }
+    }
+  }
+
+  private addMarks(): void {
+    const { tick, chosen, answer, windows } = this.state;
+    const { ink, ground } = this.canvas;
+    const rated = this.shown.map((mark) => {
+      const number = lookAt(this.scene, mark, tick);
+      const look = this.scene.looks[number];
+      const isCloser = !mark.isResult && mark.n === answer?.closer;
+      const role = isCloser ? "closed the window" : answer?.tooLate.has(mark.step) ? "too late" : "";
+      const isLit = !!role || ((answer ?? windows).steps?.has(mark.step) ?? true);
+      const isTrouble = /^(late|partly late|refused)$/.test(look.name);
+      const rank = (mark === chosen ? 16 : isCloser ? 8 : 0) + (isLit ? 4 : 0) + (isTrouble ? 2 : +mark.isResult);
+      return { mark, number, look, role, isLit, isTrouble, rank };
+    });
+    rated.sort((one, other) => other.rank - one.rank);
+    for (const { mark, number, look, role, isLit, isTrouble } of rated) {
+      const { x, y } = mark;
+      const isMain = mark === chosen || role === "closed the window";
+      if (!isMain && !this.isNew(`${number} ${isLit}`, x, y)) continue;
+      const size = (look.marker === "diamond" || isTrouble ? 1.45 : 1) * (this.isFew || isMain ? 10 : 5.5);
+      const alpha = isLit ? 1 : FADED;
+      const fill_color = look.isFilled ? look.colour : ground;
+      const line = { line_color: look.colour, line_alpha: alpha, line_width: look.isFilled ? 0.5 : 1.5 };
+      this.marks.push({ x, y, marker: look.marker, size, fill_color, fill_alpha: alpha, ...line });
+      if (isMain) {
+        const ring = { fill_color, fill_alpha: 0, line_color: ink, line_alpha: 1, line_width: 1.5 };
+        this.marks.push({
+          x,
+          y,
+          marker: mark === chosen ? "circle" : "square",
+          size: mark === chosen ? 23 : 18,
+          ...ring,
+        });
+      }
+      const [across, down] = pixelOf(this.canvas, x, y);
+      if (this.isFew) this.taken.push([across - 6, down - 6, across + 6, down + 6]);
+    }
+    this.marks.reverse(); // what matters most lies on top
+    for (const { mark, role, isLit, rank } of rated.slice(0, 2 * MOST_LABELS)) {
+      if (!this.isFew && rank < 8 && !(role && (answer?.tooLate.size ?? 0) <= 3)) continue;
+      const text = role ? `${mark.label} (${role})` : mark.label;
+      const width = this.canvas.measure(text);
+      const beside: Point[] = [0, 14, -14, 28, -28].map((down) => [mark === chosen ? 15 : 10, down]);
+      const around: Point[] = [
+        [-width / 2, rank < 8 ? -14 : -20],
+        [-width / 2, 17],
+        [-width - 11, 0],
+        [-width - 8, -14],
+        [-width - 8, 14],
+      ];
+      this.label(
+        mark.x,
+        mark.y,
+        text,
+        isLit ? 1 : 0.45,
+        mark.isResult ? [...beside, ...around] : [...around, ...beside],
+      );
+    }
+  }
+
+  /** Put a text at the first of the offsets at which it covers nothing. */
+  private label(x: number, y: number, text: string, text_alpha: number, offsets: Point[]): void {
+    const [across, down] = pixelOf(this.canvas, x, y);
+    const width = this.canvas.measure(text);
+    for (const [x_offset, y_offset] of offsets) {
+      const [left, top] = [across + x_offset, down + y_offset - LABEL_SIZE / 2];
+      const [right, bottom] = [left + width, top + LABEL_SIZE];
+      if (left < 0 || top < 0 || right > this.canvas.width || bottom > this.canvas.height) continue;
+      if (this.taken.some((box) => left < box[2] && box[0] < right && top < box[3] && box[1] < bottom)) continue;
+      this.taken.push([left - 2, top, right + 2, bottom]);
+      this.labels.push({ x, y, text, x_offset, y_offset, text_color: this.canvas.ink, text_alpha });
+      return;
+    }
+  }
+
+  private line(
+    line_color: string,
+    line_alpha: number,
+    line_width: number,
+    line_dash: number[],
+    ...points: Point[]
+  ): void {
+    const [xs, ys] = [points.map(([x]) => x), points.map(([, y]) => y)];
+    if (points.length) this.lines.push({ xs, ys, line_color, line_alpha, line_width, line_dash });
+  }
+
+  private isInView(left: number, right: number, bottom: number, top: number): boolean {
+    const { x, y } = this.canvas;
+    return left <= x[1] && right >= x[0] && bottom <= y[1] && top >= y[0];
+  }
+
+  /** Return whether nothing of this kind lies within about `pixels` of a point, and note that now something does. */
+  private isNew(kind: string, x: number, y: number, pixels = 3): boolean {
+    if (this.isFew) return true;
+    const [across, down] = pixelOf(this.canvas, x, y);
+    const cell = `${kind} ${Math.round(across / pixels)} ${Math.round(down / pixels)}`;
+    return this.drawn.size < this.drawn.add(cell).size;
+  }
+}

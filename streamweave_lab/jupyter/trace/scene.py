@@ -1,0 +1,330 @@
+"""Turn a trace into a Scene: what its picture shows, and the steps through which the browser walks after a click.
+
+x is the *tick*: n for all that the arrival of item n has caused, and one more for what the end of the input has. y is
+the event time in seconds. Marks without one lie in *lanes* below the others, one for each source and sink.
+
+All texts about items are those of the Recording, so they obey `redact`. The browser gets tuples as lists, which
+`frontend/src/trace/scene.ts` reads in the same order.
+"""
+
+from __future__ import annotations
+
+import re
+from bisect import bisect_left
+from dataclasses import dataclass, field
+from functools import cache
+from math import inf, isfinite, nextafter
+from operator import is_
+from typing import Any, NamedTuple
+
+from streamweave_lab.engine.tracing.answers import sending_text
+from streamweave_lab.engine.tracing.steps import End, Move, Recording, Span, Step
+from streamweave_lab.graph.items.redaction import show_item
+from streamweave_lab.jupyter.charts.canvas import COLOURS, GREY
+from streamweave_lab.operators.windows.sizes import Session, Sliding
+from streamweave_lab.showing import DATES_BEGIN, DATES_END, instant
+
+AFTER = 0.4
+"""What an item has caused is drawn so far to the right of it."""
+_BLUE, _ORANGE, _GREEN, _RED, *_OTHER_COLOURS = COLOURS
+_PURPLE, _CYAN, _PINK, _YELLOW = _OTHER_COLOURS[:4]
+_OF_SOURCES, _OVERLAPPING = (_BLUE, _PURPLE, _CYAN), (_PURPLE, _YELLOW, _CYAN, _PINK)
+_CIRCLE, _DIAMOND = "M-4.5 0a4.5 4.5 0 1 0 9 0a4.5 4.5 0 1 0-9 0", "M0-7 5 0 0 7-5 0z"
+
+
+class Look(NamedTuple):
+    """A kind of mark, as the legend has it."""
+
+    name: str
+    colour: str
+    marker: str
+    """Bokeh's name for its shape."""
+    path: str
+    """The same shape in SVG."""
+    is_filled: bool = True
+
+
+_SOURCE_SHAPES = (("circle", _CIRCLE), ("square", "M-4-4h8v8h-8z"), ("hex", "M-5 0l2.5-4.3h5L5 0 2.5 4.3h-5z"))
+_LOOKS = {
+    "refused": Look("refused", _RED, "square_x", "M-5-5H5V5H-5zL5 5M5-5-5 5", is_filled=False),
+    "late": Look("late", _RED, "triangle", "M0-7 6 4H-6z"),
+    "partly late": Look("partly late", _ORANGE, "inverted_triangle", "M0 7 6-4H-6z"),
+    "dropped": Look("dropped", GREY, "x", "M-4-4 4 4M4-4-4 4", is_filled=False),
+    "unused": Look("in no result", GREY, "circle", _CIRCLE, is_filled=False),
+    "result": Look("result", _GREEN, "diamond", _DIAMOND),
+    "cut": Look("result closed by the cut", _GREEN, "diamond", _DIAMOND, is_filled=False),
+}
+_FATES = ("refused", "late", "partly late", "sink", "dropped", "unused", "unfinished")
+"""An item with several ends is marked by the first of these."""
+_BOUNDS = re.compile(r"\b(?:start|end)(?:=|': )[^,]*,?|key=None,|\d{4}-\d\d-\d\d[ T][\d:.+-]+,?")
+_DAY_AND_UNIT = re.compile(r"^\d{4}-\S+ |(:00)? UTC$| s$")
+_BETWEEN_ROWS = re.compile(r"[)}], (?=\w+\(|\{)")
+_SYNTAX = re.compile(r"\b\w+\(|'\w+': |\b\w+=|[{}()']")
+
+
+class Mark(NamedTuple):
+    """An item of a source, or a result at a sink."""
+
+    n: int
+    is_result: bool
+    step: int
+    tick: int
+    y: float | None
+    """None until `arrange` has put it into its lane."""
+    node: str
+    label: str
+    look: int
+    since: int
+    """The tick from which on it has this look. Before, an item has that of its source."""
+
+
+@dataclass
+class Band:
+    """A window, with all keys that share its bounds."""
+
+    node: str
+    start: float
+    end: float
+    session_key: int | None
+    colour: str
+    opened: int
+    due: int
+    """The tick at which its result was due. It is before `closed` if lateness is allowed."""
+    closed: int
+    is_cut: bool
+    steps: list[tuple[int, int]] = field(default_factory=list)
+    """Its results and the steps that were late for it, each with the number of its key."""
+
+
+class Scene:
+    """The picture of one trace. The browser gets all public attributes."""
+
+    def __init__(self, recording: Recording, summary: str) -> None:
+        self._recording = recording
+        self.heading = summary.partition("\n")[0]
+        self.has_failed = recording.failure is not None
+        self.notes = [f"It ends early, because {recording.failure}."] * self.has_failed + recording.notes
+        self.last = len(recording.items) + 1
+        self.ending = "cut" if recording.is_cut else "end"
+        if self.has_failed:
+            self.ending = "failure"
+        self._ticks = self._ticks_of_steps()
+        self._shown = _texts_of_steps(recording)
+        self.sources = list(dict.fromkeys(step.node for step in recording.items))
+        self.looks = [self._look_of_source(source) for source in self.sources] + list(_LOOKS.values())
+        self.marks = self._items() + self._results()
+        self.keys: list[str] = []
+        self.bands = self._bands()
+        moves = {source: moves for source, moves in recording.watermarks.items() if moves}
+        self.stairs = {source: self._stairs(source, moves[source]) for source in self.sources if source in moves}
+        """By source: each tick at which its watermark rose, with the time and its text. None is the end of time."""
+        self.lags = {source: instant(its[-1].lag) for source, its in moves.items()}
+        self.has_several_sources = len(recording.watermarks) > 1
+        self._add_steps()
+
+    def _ticks_of_steps(self) -> list[int]:
+        ticks, has_ended = [], False
+        for step in self._recording.steps:
+            has_ended = has_ended or (step.sent_at is not None and self._tick(step.sent_at) == self.last)
+            ticks.append(self.last if has_ended else step.arrival)
+        return ticks
+
+    def _tick(self, move: Move) -> int:
+        return move.arrival + (move.kind in ("end", "cut") and move.arrival == self.last - 1)
+
+    def _tick_of_end(self, end: End) -> int:
+        if end.kind in ("unused", "unfinished"):
+            return self.last
+        own = self._ticks[end.step.index]
+        return own if end.kind == "dropped" else max(own, end.arrival)  # drops are noted only when the trace ends
+
+    def _look_of_source(self, source: str) -> Look:
+        place = self.sources.index(source)
+        name = f"item of {source}" if len(self.sources) > 1 else "item"
+        return Look(name, _OF_SOURCES[place % len(_OF_SOURCES)], *_SOURCE_SHAPES[place % len(_SOURCE_SHAPES)])
+
+    def _items(self) -> list[Mark]:
+        fates: dict[Step, tuple[int, int]] = {}  # the place in _FATES of the end that says most, and its tick
+        in_a_result = _FATES.index("sink"), 0
+        for step in reversed(self._recording.steps):
+            own = [(_FATES.index(end.kind), self._tick_of_end(end)) for end in step.ends]
+            later = [fates[child] if child.is_exact else max(fates[child], in_a_result) for child in step.children]
+            fates[step] = min(own + later, default=(len(_FATES) - 1, self.last))
+        marks = []
+        for step in self._recording.items:
+            place, since = fates[step]
+            look = _LOOKS.get(_FATES[place].replace("unfinished", "unused"))
+            number = self.looks.index(look) if look else self.sources.index(step.node)
+            marks.append(
+                Mark(step.n, False, step.index, step.n, step.time, step.node, self._label(step), number, since)
+            )
+        return marks
+
+    def _results(self) -> list[Mark]:
+        cut: set[Step] = set()
+        for step in self._recording.steps:
+            if _is_cut(step.sent_at) or not cut.isdisjoint(step.parents):
+                cut.add(step)
+        marks = []
+        for n, end in enumerate(self._recording.results, 1):
+            window = step = end.step
+            if step.port.endswith((".late", ".error")):  # its item has the mark
+                continue
+            while window.span is None and len(window.parents) == 1 and window.parents[0].time == step.time:
+                (window,) = window.parents
+            y = (window.span.start + window.span.end) / 2 if window.span else step.time
+            look = self.looks.index(_LOOKS["cut" if step in cut else "result"])
+            tick = self._tick_of_end(end)
+            marks.append(Mark(n, True, step.index, tick, y, end.node, self._label(step, window), look, tick))
+        return marks
+
+    def _label(self, step: Step, window: Step | None = None) -> str:
+        """Return the values of an item, without the names of fields and the times that the axes show anyway."""
+        text = self._shown[step.index]
+        values = _SYNTAX.sub("", _BETWEEN_ROWS.sub(" + ", _BOUNDS.sub("", text))).split() or [text]
+        label = " ".join(values).rstrip(",")
+        if window and window.span and isinstance(self._recording.rules[window.node].size, Sliding):
+            start, end = (_DAY_AND_UNIT.sub("", instant(bound)) for bound in window.span[:2])
+            label = f"{start} to {end}: {label}"  # these windows overlap, so the band does not tell
+        return label if len(label) <= 28 else f"{label[:27]}…"
+
+    def _bands(self) -> list[Band]:
+        recording = self._recording
+        bands: dict[tuple[Any, ...], Band] = {}
+        key_numbers: dict[Any, int] = {}
+
+        def add(node: str, span: Span, step: Step, first_tick: int) -> None:
+            key = key_numbers.setdefault(span.key, len(key_numbers))
+            if key == len(self.keys):
+                self.keys.append(self._key_text(node, span.key))
+            rule = recording.rules[node]
+            window = node, span.start, span.end, key if isinstance(rule.size, Session) else None
+            if window not in bands:
+                closed, is_cut = self._reaching(node, rule.closes(nextafter(span.end, -inf))[0])
+                due = self._reaching(node, span.end)[0] if rule.allowed_lateness else closed
+                bands[window] = Band(*window, _colour(rule.size, span, key), closed, due, closed, is_cut)
+            bands[window].opened = min(bands[window].opened, first_tick)
+            bands[window].steps.append((step.index, key))
+
+        for step in recording.steps:
+            if step.span:
+                add(step.node, step.span, step, min(self._ticks[each.index] for each in (step, *step.parents)))
+            for end in step.ends:
+                if end.span:
+                    add(end.node, end.span, step, self.last)
+        return list(bands.values())
+
+    def _key_text(self, node: str, key: Any) -> str:
+        texts = self._recording.texts
+        if key is None or type(key) is object:  # the node has no keys, or could not read this one
+            return ""
+        return texts.item(f"{node}.out", key, 24) if texts.redact is show_item else f"key {len(self.keys) + 1}"
+
+    def _reaching(self, node: str, time: float) -> tuple[int, bool]:
+        """Return the tick at which the frontier of a node has reached a time, and whether the cut has caused that."""
+        frontiers = self._recording.frontiers[node]
+        first = bisect_left(frontiers, time, key=lambda entry: entry[0])
+        if first == len(frontiers):
+            return self.last + self.has_failed, self._recording.is_cut
+        _, move = frontiers[first]
+        return self._tick(move), _is_cut(move)
+
+    def _stairs(self, source: str, moves: list[Move]) -> list[tuple[int, float | None, str]]:
+        stairs: list[tuple[int, float | None, str]]
+        stairs = [(self._tick(move), move.watermark, instant(move.watermark)) for move in moves]
+        causes = (move for entries in self._recording.frontiers.values() for _, move in entries)
+        ends = (self._tick(move) for move in causes if move.source == source and move.kind in ("end", "cut"))
+        ended = min(ends, default=self.last + self.has_failed)
+        return [*(stair for stair in stairs if isfinite(stair[1] or 0)), (ended, None, instant(inf))]
+
+    def _add_steps(self) -> None:
+        """Add what the browser needs for the answers of `follow` and `why`. A text is sent as its place in `texts`."""
+        recording = self._recording
+        self.texts: list[str] = []
+
+        @cache
+        def text(words: str) -> int:
+            self.texts.append(words)
+            return len(self.texts) - 1
+
+        def closer(move: Move | None) -> int:
+            return move.item.n if move and move.item else 0
+
+        self.steps: list[tuple[Any, ...]] = []
+        self.ends: list[tuple[Any, ...]] = []
+        self.held: dict[int, tuple[bool, str, int, list[int]]] = {}
+        """By step that was held back: whether by a window, when it was sent, the closing item, and the late steps."""
+        for step, shown in zip(recording.steps, self._shown, strict=True):
+            words = map(
+                text, (step.node, step.port, shown, instant(step.time) if step.n and step.time is not None else "")
+            )
+            parents = [step.index - parent.index for parent in step.parents]
+            self.steps.append((*words, step.n, int(step.is_exact), int(_is_cut(step.sent_at)), parents))
+            for end in step.ends:
+                words = map(text, (end.node, end.kind, end.text))
+                self.ends.append((step.index, *words, self._tick_of_end(end), closer(end.closed_at)))
+            if step.span or step.sent_at:
+                late = [each.index for each in recording.too_late_for(step)]
+                self.held[step.index] = bool(step.span), sending_text(step), closer(step.sent_at), late
+
+
+def _colour(size: object, span: Span, key: int) -> str:
+    """Return the colour of a window. Those that overlap differ, and none of them has the colour of the items."""
+    if isinstance(size, Sliding) and size.seconds <= len(_OVERLAPPING) * size.every:
+        return _OVERLAPPING[round(span.start / size.every) % len(_OVERLAPPING)]
+    return _OVERLAPPING[key % len(_OVERLAPPING)] if isinstance(size, Session) else _BLUE
+
+
+def _is_cut(move: Move | None) -> bool:
+    return move is not None and move.kind == "cut"
+
+
+def _texts_of_steps(recording: Recording) -> list[str]:
+    """Return the text of each step. Writing one is slow, so a row that a node has only passed on keeps its text."""
+    texts: list[str] = []
+    may_keep = recording.texts.redact is show_item  # else the text depends on the port
+    for step in recording.steps:
+        if not (step.port or step.n):
+            texts.append("")
+        elif may_keep and step.parents and step.parents[0].port and _is_same(step.item, step.parents[0].item):
+            texts.append(texts[step.parents[0].index])
+        else:
+            texts.append(recording.shown(step))
+    return texts
+
+
+def _is_same(one: Any, other: Any) -> bool:
+    if type(one) is type(other) is dict and len(one) == len(other):
+        return all(map(is_, (*one, *one.values()), (*other, *other.values())))
+    return one is other
+
+
+class Axes(NamedTuple):
+    """The ranges that scenes side by side share."""
+
+    x: tuple[float, float]
+    y: tuple[float, float]
+    scale: str
+    """ "dates", "seconds", or "" if nothing has an event time."""
+    lanes: dict[str, float]
+
+
+def arrange(scenes: list[Scene]) -> Axes:
+    """Return axes that have room for all scenes, and put the marks without a time into their lanes."""
+    marks = [mark for scene in scenes for mark in scene.marks]
+    times = [mark.y for mark in marks if mark.y is not None and isfinite(mark.y)]
+    times += [bound for scene in scenes for band in scene.bands for bound in (band.start, band.end) if isfinite(bound)]
+    times += [y for scene in scenes for stairs in scene.stairs.values() for _, y, _ in stairs if y is not None]
+    low, high = min(times, default=0.0), max(times, default=0.0)
+    scale = "dates" if low > DATES_BEGIN and high < DATES_END else "seconds"
+    margin = (high - low) * 0.07 or 1.0
+    names = dict.fromkeys(mark.node for mark in marks if mark.y is None or not isfinite(mark.y))
+    lanes = {name: low - 2 * margin * place for place, name in enumerate(names, 1)}
+    for scene in scenes:
+        scene.marks = [
+            mark._replace(y=lanes[mark.node]) if mark.y is None or not isfinite(mark.y) else mark
+            for mark in scene.marks
+        ]
+    last = max(scene.last for scene in scenes)
+    y = min(lanes.values(), default=low) - margin, high + margin if times else -margin
+    return Axes((0.3 - last * 0.01, last * 1.05 + 0.7), y, scale if times else "", lanes)

@@ -1,0 +1,122 @@
+"""Draw the scenes of traces as HTML with SVG images and no scripts, for notebooks that are read without a kernel.
+
+The same scenes always give the same text. Marks that would cover each other are drawn once.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from html import escape
+
+from streamweave_lab.jupyter.charts.canvas import GREY, Axis, image
+from streamweave_lab.jupyter.trace.scene import AFTER, Axes, Look, Scene
+
+_WIDTH, _HEIGHT, _LEFT, _BOTTOM = 860, 340, 84, 300
+_MOST_LABELS = 30
+_DASHES = ("none", "7 3", "2 3")
+
+
+def still_html(scenes: list[Scene], axes: Axes) -> str:
+    """Return the scenes side by side, each with its notes and its legend."""
+    return "".join(_panel(scene, axes, len(scenes)) for scene in scenes)
+
+
+def _panel(scene: Scene, axes: Axes, panels: int) -> str:
+    width = _WIDTH // panels
+    x, y = Axis(*axes.x, _LEFT, width - 4), Axis(*axes.y, _BOTTOM, 4)
+    parts = [*_axes(scene, axes, x, y), *_bands(scene, x, y), *_stairs(scene, x, y), *_marks(scene, x, y)]
+    legend = [(_shape(scene.looks[look]), scene.looks[look].name) for look in sorted({m.look for m in scene.marks})]
+    for place, (source, lag) in enumerate(scene.lags.items()):
+        legend.append((f'<path d="M-9 4H0V-4H9" {_line(place)}/>', f"watermark of {source}, lag {lag}"))
+    if scene.bands:
+        band = scene.bands[0]
+        legend.append((f'<path d="M-8-5H8V5H-8z" {_box(band.colour, 0.15)}/>', f"window of {band.node}"))
+    left, top = 12, _HEIGHT + 12
+    for shape, name in legend:
+        room = 36 + 6 * len(name)
+        if left + room > width:
+            left, top = 12, top + 18
+        parts.append(f'<g transform="translate({left} {top})">{shape}{_text(13, 4, name, "start")}</g>')
+        left += room
+    notes = "".join(f"<div>{escape(note)}</div>" for note in scene.notes)
+    drawn = image("".join(dict.fromkeys(parts)), width, top + 12, f"Event time against arrival. {scene.heading}")
+    style = f"display:inline-block;vertical-align:top;max-width:{100 // panels}%;font:13px system-ui,sans-serif"
+    # The classes keep MathJax from reading $$ in a name or an error.
+    head = f'<div class="tex2jax_ignore mathjax_ignore"><strong>{escape(scene.heading)}</strong>{notes}</div>'
+    return f'<div style="{style}">{head}{drawn}</div>'
+
+
+def _axes(scene: Scene, axes: Axes, x: Axis, y: Axis) -> Iterator[str]:
+    ticks = y.number_ticks() if axes.scale == "seconds" else []
+    if axes.scale == "dates":
+        ticks = [(ms / 1000, text) for ms, text in Axis(y.low * 1000, y.high * 1000, 0, 1).time_ticks()]
+    lowest_time = max(axes.lanes.values(), default=y.low)
+    ticks = [tick for tick in ticks if tick[0] > lowest_time] + [(at, name) for name, at in axes.lanes.items()]
+    for value, text in ticks:
+        yield f'<path d="M{_LEFT} {y.pixel(value)}H{x.pixel(x.high)}" stroke="{GREY}" stroke-opacity="0.2"/>'
+        yield _text(_LEFT - 4, y.pixel(value) + 4, text, "end")
+    whole = [(n, text) for n, text in x.number_ticks() if n % 1 == 0 and 0 < n < scene.last * 0.93]
+    for value, text in [*whole, (scene.last, scene.ending)]:
+        yield _text(x.pixel(value), _BOTTOM + 16, text)
+    yield _text(x.pixel((x.low + x.high) / 2), _BOTTOM + 32, "arrival (number of the item)")
+    if axes.scale:
+        title = "event time (UTC)" if axes.scale == "dates" else "event time (s)"
+        yield f'<text transform="translate(9 {_BOTTOM // 2}) rotate(-90)" font-size="11">{title}</text>'
+
+
+def _bands(scene: Scene, x: Axis, y: Axis) -> Iterator[str]:
+    """Yield the windows of the first node that has some, because those of several would hide each other."""
+    for band in scene.bands:
+        if band.node == scene.bands[0].node:
+            colour = band.colour
+            ticks = band.opened - AFTER, max(band.due, band.opened - 1) + AFTER, band.closed + AFTER
+            left, due, right = (round(x.pixel(min(tick, scene.last + AFTER))) for tick in ticks)
+            top, bottom = round(y.pixel(band.end)), round(y.pixel(band.start))
+            yield f'<path d="M{left} {top}H{due}V{bottom}H{left}z" {_box(colour, 0.12)}/>'
+            if right > due:  # the allowed lateness
+                yield f'<path d="M{due} {top}H{right}V{bottom}H{due}" stroke-dasharray="4 3" {_box(colour, 0.04)}/>'
+
+
+def _stairs(scene: Scene, x: Axis, y: Axis) -> Iterator[str]:
+    for place, stairs in enumerate(scene.stairs.values()):
+        corners = {round(x.pixel(tick + AFTER)): y.pixel(y.high if at is None else at) for tick, at, _ in stairs}
+        start = f"M{min(corners)} {y.pixel(stairs[0][1] or 0)}"
+        right = round(x.pixel(scene.last + AFTER))
+        path = "".join(f"H{across}V{up}" if across <= right else f"H{right}" for across, up in corners.items())
+        yield f'<path d="{start}{path}" {_line(place)}/>'
+
+
+def _marks(scene: Scene, x: Axis, y: Axis) -> Iterator[str]:
+    is_few = len(scene.marks) <= _MOST_LABELS
+    grid = 1 if is_few else 3
+    at_point: Counter[tuple[int, int]] = Counter()
+    for mark in sorted(scene.marks, key=lambda mark: (mark.look >= len(scene.sources), -mark.look)):  # trouble on top
+        across, up = (
+            round(pixel / grid) * grid for pixel in (x.pixel(mark.tick + AFTER * mark.is_result), y.pixel(mark.y or 0))
+        )
+        if not at_point[across, up] or mark.look >= len(scene.sources):
+            scale = "" if is_few else " scale(.6)"
+            yield f'<g transform="translate({across} {up}){scale}">{_shape(scene.looks[mark.look])}</g>'
+        if is_few:
+            below = 12 * at_point[across, up]
+            yield _text(across, up + below + (19 if mark.is_result else -10), mark.label)
+        at_point[across, up] += 1
+
+
+def _shape(look: Look) -> str:
+    return f'<path d="{look.path}" stroke="{look.colour}" {_box("", look.is_filled, look.colour)}/>'
+
+
+def _box(stroke: str, opacity: float, fill: str = "") -> str:
+    line = f'stroke="{stroke}" stroke-opacity=".6"' if stroke else 'stroke-width="1.5"'
+    return f'{line} fill="{fill or stroke}" fill-opacity="{opacity:g}"'
+
+
+def _line(place: int) -> str:
+    return f'fill="none" stroke="{GREY}" stroke-width="2" stroke-dasharray="{_DASHES[place % len(_DASHES)]}"'
+
+
+def _text(x: float, y: float, text: str, anchor: str = "middle") -> str:
+    printable = "".join(filter(str.isprintable, text))  # XML allows no control characters
+    return f'<text x="{x:g}" y="{y:g}" font-size="11" text-anchor="{anchor}">{escape(printable)}</text>'
