@@ -7,8 +7,9 @@ node sends. There are three ways to know:
 - A node that keeps whole items, such as a join, gets each in a wrapper, a `Made`. Its functions see the bare item.
 - A node that keeps something by key is watched as it reads keys.
 
-What a user's node keeps is not known, so its results are made of *at most* all items that it has had. The rules change
-only the trace's own copies of the nodes. They use the private parts of built-in nodes, whose tests keep them right.
+What a user's node keeps is not known, so its results are made of *at most* all items that it has had. That also holds
+for a subclass that overrides a method of a built-in node. The rules change only the trace's own copies of the nodes.
+They use the private parts of built-in nodes; tests on random graphs keep them right.
 """
 
 from __future__ import annotations
@@ -18,31 +19,29 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from math import inf
+from re import Pattern
 from types import CoroutineType, FunctionType
 from typing import Any
 
 from streamweave_lab import operators as op
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.tracing.steps import Recording, Span, Step
-from streamweave_lab.graph import node as bases
 from streamweave_lab.graph.code.changed_attributes import changed_attributes
+from streamweave_lab.graph.code.name_uses import NameUses
 from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.fields.picking import expression_of
-from streamweave_lab.graph.items.copying import IMMUTABLE_TYPES
-from streamweave_lab.graph.own_names import users_hook
+from streamweave_lab.graph.items.copying import CONTAINER_TYPES, IMMUTABLE_TYPES
+from streamweave_lab.graph.own_names import as_defined, users_hook
 from streamweave_lab.graph.port import In, Out
 from streamweave_lab.operators.keyed.per_key import per_key_names
 from streamweave_lab.operators.reduce import no_key
-from streamweave_lab.operators.reshaping.base import RowStep
 from streamweave_lab.operators.values.exact_time import last_instant, plus
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session
 
-_ONE_BY_ONE = (op.Map, op.FlatMap, op.Filter, op.Route, op.Iterate, RowStep)
-_CHOOSING = (op.Take, op.Sample, op.Deduplicate, op.Throttle)
-_JOINS = (op.IntervalJoin, op.WindowJoin, op.Enrich, op.Zip, op.CombineLatest)
-_KEEPING_ITEMS = (*_JOINS, op.Merge, op.Batches, op.Delay, op.Debounce, op.Retry, op.TopK)
 _HOOKS_WITHOUT_ITEM = ("advanced", "woken", "finished", "ended")
-_HOOKS = ("on_batch", *_HOOKS_WITHOUT_ITEM)
+_KEYED_HOOKS = {"on_item", "on_timer", "on_timeout", "on_key_expired"}
+_LIFE_HOOKS = {"opened", "configure", "closed", "snapshot", "restore", "migrate"}
+_CONSTANTS = (In, Out, Config, Pattern, FunctionType, property, staticmethod, classmethod, op.PerKey)
 
 
 @dataclass(eq=False, slots=True)
@@ -61,14 +60,15 @@ class Lineage:
         self.node = node
         self.recording = recording
         self.present: tuple[Step, ...] = ()
-        """The step that the node is working on, if any."""
+        """The step that the node is working on, if any. The runner clears it for marks and timers."""
+        self.item: Any = None
 
     def opened(self) -> None:
         """Begin anew, because the node was opened."""
 
     def take(self, step: Step, item: Any) -> Any:
         """Return what the node gets for an item."""
-        self.present = (step,)
+        self.present, self.item = (step,), item
         return item
 
     def origin(self, value: Any) -> Made:
@@ -83,14 +83,15 @@ class Lineage:
         """Return the origin of an item that the node has taken and kept."""
         return value if type(value) is Made else Made(value, self.present)
 
-    def key_of(self, item: Any) -> Any:
+    def key_of(self, late: Made) -> Any:
         """Return the key under which a window would have kept an item; if that is not known, one that none has."""
-        return object()
+        return late.span.key if late.span else object()
 
-    def _remember(self, earlier: Step | None, *, is_exact: bool) -> Step:
-        """Return a step that stands for the `earlier` memory of the node and the present item."""
-        parents = self.present if earlier is None else (earlier, *self.present)
-        return self.recording.add(Step(self.node.name, "", None, None, parents, is_exact))
+    def _recall(self, memory: list[Step], *, is_exact: bool) -> tuple[Step, ...]:
+        """Replace the steps in `memory` by one that stands for them, so that later results need few links."""
+        if memory and memory[-1].port:
+            memory[:] = [self.recording.add(Step(self.node.name, "", None, None, tuple(memory), is_exact))]
+        return tuple(memory)
 
 
 class _Wrapped(Lineage):
@@ -98,22 +99,19 @@ class _Wrapped(Lineage):
 
     def __init__(self, node: Any, recording: Recording) -> None:
         super().__init__(node, recording)
-        own = vars(node)  # its values are shared with the drawn node, so they are replaced and not changed
-        own |= {name: _reading(own[name]) for name in ("_key", "_table_key", "_by") if own.get(name)}
-        if "_keys" in own:
-            own["_keys"] = {port: key and _reading(key) for port, key in own["_keys"].items()}
-        if "_key_arguments" in own:
-            own["_key_arguments"] = {
-                port: argument._replace(read=_reading(argument.read))
-                for port, argument in own["_key_arguments"].items()
+        # The values are shared with the drawn node, so they are replaced and not changed.
+        _wrap(node, _reading, "_key", "_table_key", "_by")
+        if hasattr(node, "_key_arguments"):
+            node._keys = {port: _reading(argument.read) for port, argument in node._key_arguments.items()}
+            node._key_arguments = {
+                port: argument._replace(read=node._keys[port]) for port, argument in node._key_arguments.items()
             }
 
     def opened(self) -> None:
-        own = vars(self.node)
-        own |= {name: _making(own[name]) for name in ("_combine", "_otherwise", "_checked_logic") if own.get(name)}
-        if rows := own.get("_flat_rows"):
-            rows.learn = _reading(rows.learn)
-            rows.row = _making(rows.row)
+        _wrap(self.node, _making, "_combine", "_otherwise", "_checked_logic")
+        if rows := getattr(self.node, "_flat_rows", None):
+            _wrap(rows, _reading, "learn")
+            _wrap(rows, _making, "row")
 
     def take(self, step: Step, item: Any) -> Any:
         return Made(item, (step,))
@@ -124,11 +122,33 @@ class _Wrapped(Lineage):
         wrappers = value.items if isinstance(value, op.Ranking) else value
         self.recording.count_links(self.node.name, len(wrappers))
         items = type(wrappers)(each.item for each in wrappers)
-        return Made(value._replace(items=items) if isinstance(value, op.Ranking) else items, _parents(wrappers))
+        made: Made = _made_of(value._replace(items=items) if isinstance(value, op.Ranking) else items, wrappers)
+        return made
 
 
-def _parents(values: Collection[Any]) -> tuple[Step, ...]:
-    return tuple(dict.fromkeys(step for value in values if type(value) is Made for step in value.parents))
+class _JoinedInWindows(_Wrapped):
+    """A WindowJoin. Its wrappers also have the window and the key of their item."""
+
+    def take(self, step: Step, item: Any) -> Any:
+        node, wrapper = self.node, super().take(step, item)
+        with suppress(Exception):  # the node refuses such an item
+            start, end = node._every.bounds(step.time)
+            wrapper.span = Span(start, end, node._join_keys.of(node._outbox.reading.port, item))
+        return wrapper
+
+
+def _wrap(owner: Any, wrap: Callable[[Any], Any], *names: str) -> None:
+    """Wrap those of these functions that `owner` has."""
+    for name in names:
+        if function := getattr(owner, name, None):
+            setattr(owner, name, wrap(function))
+
+
+def _made_of(item: Any, values: Collection[Any]) -> Any:
+    """Return `item` in a wrapper that stands for those among `values`; the bare item if there are none."""
+    wrappers = [value for value in values if type(value) is Made]
+    parents = dict.fromkeys(step for wrapper in wrappers for step in wrapper.parents)
+    return Made(item, tuple(parents), wrappers[0].span) if wrappers else item
 
 
 def _reading(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -147,9 +167,8 @@ def _making(function: Callable[..., Any]) -> Callable[..., Any]:
 
     def make(*values: Any) -> Any:
         result = read(*values)
-        parents = _parents(values)  # none if a restart has put this function into a second `_making`
         is_refused = type(result) is CoroutineType  # the node has to see that
-        return Made(result, parents) if parents and not is_refused else result
+        return result if is_refused else _made_of(result, values)  # a restart puts `make` into a second `_making`
 
     return make
 
@@ -168,12 +187,14 @@ class _Windows(Lineage):
         """Whether the present item has no place yet."""
         self._placed: tuple[list[Any], Any] | None = None
         """The list in which it has got one, and its entry there."""
-        self._failed_pane: tuple[Step, ...] | None = None
-        """The steps of a pane whose result could not be made, until the node refuses it."""
+        self._is_making = False
+        """Whether the result of a pane is being made, or has just failed."""
 
     def opened(self) -> None:
         self._entries: dict[Any, list[tuple[float, int, Step]]] = {}
         """By key, sorted: the place of each item, its index and its step."""
+        self._lost: dict[tuple[Any, float], set[Step]] = {}
+        """By key and start: the steps of a pane whose slices could not be merged. It begins anew without them."""
         state = self.node._state
         self._make_result = state.make_result
         state.make_result = self._result
@@ -184,8 +205,11 @@ class _Windows(Lineage):
         return super().take(step, item)
 
     def left_out(self, value: Any) -> Made:
-        if self._failed_pane is not None:
-            parents, self._failed_pane = self._failed_pane, None
+        if type(value) is op.Pane and value is not self.item:
+            parents = self._steps_in(value.key, value.start, value.end)
+            if not self._is_making:
+                self._lost[value.key, value.start] = set(parents)
+            self._is_making = False
             return Made(value, parents)
         self._is_new = False
         if self._placed is not None:
@@ -194,11 +218,10 @@ class _Windows(Lineage):
             self._placed = None
         return self.accepted(value)
 
-    def key_of(self, item: Any) -> Any:
+    def key_of(self, late: Made) -> Any:
         with suppress(Exception):  # the node has not read the key of a late item, so it has not failed on it
-            hash(key := self._key(item))
-            return key
-        return super().key_of(item)
+            return _hashable(self._key(late.item))
+        return object()
 
     def _read_key(self, item: Any) -> Any:
         key = self._key(item)
@@ -223,17 +246,22 @@ class _Windows(Lineage):
             entries.clear()
         return state._start if isinstance(size, ProcessingTime) else time
 
-    def _result(self, key: Any, start: float, end: float, accumulator: Any) -> Any:
+    def _steps_in(self, key: Any, start: float, end: float) -> tuple[Step, ...]:
         entries = self._entries.get(key, [])
         if not isinstance(self.node._size, Counting):
             entries = entries[bisect_left(entries, (start,)) : bisect_left(entries, (end,))]
         self.recording.count_links(self.node.name, len(entries))
-        self._failed_pane = parents = tuple([step for _, _, step in entries])
+        lost = self._lost.get((key, start), ())
+        return tuple([step for _, _, step in entries if step not in lost])
+
+    def _result(self, key: Any, start: float, end: float, accumulator: Any) -> Any:
+        self._is_making = True
         result = self._make_result(key, start, end, accumulator)
         if CoroutineType in (type(result), type(accumulator)):  # the node has to see that, and refuse it
             return result
-        self._failed_pane = None
-        return Made(result, parents, Span(start, end, key) if self.node._late_rule else None)  # only by event time
+        self._is_making = False
+        span = Span(start, end, key) if self.node._late_rule else None  # only by event time
+        return Made(result, self._steps_in(key, start, end), span)
 
 
 class _Running(Lineage):
@@ -243,126 +271,181 @@ class _Running(Lineage):
         super().__init__(node, recording)
         self._key_function = node._key or no_key
         node._key = self._read_key
-        self._memory: dict[Any, Step] = {}
+        self._memory: dict[Any, list[Step]] = {}
 
     def origin(self, value: Any) -> Made:
         if type(value) is Made:
             return value
-        self._memory[self._key] = self._remember(self._memory.get(self._key), is_exact=True)
-        return Made(value, (self._memory[self._key],))
+        self._memory[self._key] += self.present
+        return Made(value, self._recall(self._memory[self._key], is_exact=True))
 
     def _read_key(self, item: Any) -> Any:
         self._key = self._key_function(item)
         if self._key not in self.node._values:
-            self._memory.pop(self._key, None)
+            self._memory[self._key] = []
         return self._key
 
 
 class _AtMost(Lineage):
-    """A node of which nothing is known, unless it turns out to have no memory when it is opened."""
+    """A user's node. It is exact only while its code and its attributes show that it has no memory."""
 
-    _has_memory = True
-    _memory: Step | None = None
-    _item: Any = None
+    def __init__(self, node: Any, recording: Recording) -> None:
+        super().__init__(node, recording)
+        self._memory: list[Step] = []
+        self._has_memory = _RULES.get(_built_in_classes(node)[0], Lineage) not in (Lineage, type(self))
+        """A subclass of a built-in node has at least the memory of that."""
 
     def opened(self) -> None:
-        base = next(kind for kind in type(self.node).__mro__ if is_package_module(kind.__module__))
-        base_has_none = base in (bases.Node, bases.Step) or issubclass(base, _ONE_BY_ONE + _CHOOSING)
-        self._has_memory = not base_has_none or _has_own_memory(self.node)
+        node = self.node
+        built_in = NameUses(member for kind in _built_in_classes(node) for member in vars(kind).values())
+        self._not_own = built_in.names() - changed_attributes(type(node)).used
+        self._not_own |= {"clock", "send", "_arguments", *node._internal_attributes}
+        self._first_values = self._own(vars(node))
+        self._has_memory |= self._may_keep()
 
     def take(self, step: Step, item: Any) -> Any:
-        self._item = super().take(step, item)
-        if self._has_memory:
-            self._memory = self._remember(self._memory, is_exact=False)
-        return item
+        self._memory.append(step)
+        self._notice_changes()
+        return super().take(step, item)
 
     def origin(self, value: Any) -> Made:
-        if type(value) is Made or self._memory is None:
+        if type(value) is Made or (self.present and not self._has_memory):
             return self.accepted(value)
-        return Made(value, (self._memory,))
+        return Made(value, self._recall(self._memory, is_exact=False))
 
     def left_out(self, value: Any) -> Made:
-        return self.accepted(value) if value is self._item else self.origin(value)
+        return self.accepted(value) if self.present and value is self.item else self.origin(value)
+
+    def _own(self, attributes: dict[str, Any]) -> dict[str, Any]:
+        """Return those attributes that the user's code has set, or that it reads."""
+        names = attributes.keys() - self._not_own
+        return {name: attributes[name] for name in names if not name.startswith(("__", "_abc_", "_streamweave_"))}
+
+    def _may_keep(self) -> bool:
+        """Return whether the code of the open node shows a place to keep something, other than `PerKey` values."""
+        kind, changed = type(self.node), changed_attributes(type(self.node))
+        classes = [base for base in kind.__mro__ if not is_package_module(base.__module__)]
+        members = {name: value for base in reversed(classes) for name, value in as_defined(base).items()}
+        values = self._own(members) | self._first_values
+        if users_hook(self.node, _HOOKS_WITHOUT_ITEM) or "kept" in changed.used:
+            return True
+        container_methods = {*dir(list), *dir(dict), *dir(set)} - values.keys()  # `by_items` has those of locals too
+        if changed.by_items.difference(container_methods, per_key_names(kind)):
+            return True
+        methods = [member for member in values.values() if isinstance(member, FunctionType)]
+        global_types = {type(method.__globals__.get(name)) for method in methods for name in changed.used}
+        if changed.by_items and global_types & CONTAINER_TYPES:
+            return True
+        return not all(map(_is_constant, values.values()))
+
+    def _notice_changes(self) -> None:
+        """Notice an attribute that code outside the class has set."""
+        if not self._has_memory:
+            first, now = self._first_values, self._own(vars(self.node))
+            self._has_memory = now.keys() != first.keys() or any(now[name] is not first[name] for name in now)
 
 
-class _AtMostOfKey(Lineage):
-    """A KeyedStep that keeps only `PerKey` values: at most the items of the key, since it last had nothing."""
+class _AtMostOfKey(_AtMost):
+    """A KeyedStep. While it keeps only `PerKey` values: at most the items of the key, since that last had nothing."""
 
     def __init__(self, node: Any, recording: Recording) -> None:
         super().__init__(node, recording)
         self._dispatch_item, node._dispatch_item = node._dispatch_item, self._dispatch
         self._call_hook, node._call_hook = node._call_hook, self._call
-
-    def opened(self) -> None:
-        self._memory: dict[Any, Step] = {}
-        self._has_other_memory = _has_own_memory(self.node, besides=per_key_names(type(self.node)))
+        self._memory_by_key: dict[Any, list[Step]] = {}
+        self._of_key: list[Step] | None = None
 
     def take(self, step: Step, item: Any) -> Any:
+        self._memory.append(step)
         return Made(item, (step,))  # with `in_order` it may wait
 
     def origin(self, value: Any) -> Made:
-        memory = self._memory.get(self._key())
-        return self.accepted(value) if type(value) is Made or memory is None else Made(value, (memory,))
-
-    def _key(self) -> Any:
-        return None if self._has_other_memory else self.node._key
+        if type(value) is Made or self._has_memory or self._of_key is None:
+            return super().origin(value)
+        return Made(value, self._recall(self._of_key, is_exact=False))
 
     def _dispatch(self, wrapper: Made, time: float | None) -> None:
-        self.present = wrapper.parents
+        self.present, self.item = wrapper.parents, wrapper.item
         self._dispatch_item(wrapper.item, time)
         self.present = ()
 
     def _call(self, *arguments: Any) -> None:
-        node, key = self.node, self._key()
-        if self.present:
-            self._memory[key] = self._remember(self._memory.get(key), is_exact=False)
+        node, key = self.node, _hashable(self.node._key)
+        self._notice_changes()
+        self._of_key = [*self._memory_by_key.pop(key, ()), *self.present]
         self._call_hook(*arguments)
         node.flush()  # while its key is known
-        has_state = any(key in table for table in (node._timers, node._timeouts, *node._values.values()))
-        if not has_state and not self._has_other_memory:
-            self._memory.pop(key, None)
+        if any(key in table for table in (node._timers, node._timeouts, *node._values.values())):
+            self._memory_by_key[key] = self._of_key
+        self._of_key = None
 
 
-def _has_own_memory(node: Any, besides: Collection[str] = ()) -> bool:
-    """Return whether the user's code of an open node may keep something in the node, other than in these attributes."""
-    if users_hook(node, ("spread",)) and node.spread == "anywhere":  # the user says that it keeps nothing
-        return False
-    changed = changed_attributes(type(node))
-    if users_hook(node, _HOOKS_WITHOUT_ITEM) or changed.by_items.difference(besides) or "kept" in changed.used:
-        return True
-    used_values = (value for name, value in vars(node).items() if name in changed.used - {"clock", "send"})
-    return not all(
-        type(value) in IMMUTABLE_TYPES or isinstance(value, In | Out | FunctionType | Config) for value in used_values
-    )
+def _hashable(key: Any) -> Any:
+    """Return the key; if it cannot be one, a key that nothing else has."""
+    with suppress(Exception):
+        hash(key)
+        return key
+    return object()
+
+
+def _is_constant(value: Any) -> bool:
+    if isinstance(value, tuple | frozenset):
+        return all(map(_is_constant, value))
+    return type(value) in IMMUTABLE_TYPES or isinstance(value, _CONSTANTS)
+
+
+def _built_in_classes(node: Any) -> list[type]:
+    return [kind for kind in type(node).__mro__ if is_package_module(kind.__module__)]
+
+
+_RULES: dict[type, type[Lineage]] = {
+    **dict.fromkeys((op.Map, op.FlatMap, op.Filter, op.Route, op.Iterate, op.Assign, op.Select, op.Lookup), Lineage),
+    **dict.fromkeys((op.Take, op.Sample, op.Deduplicate, op.Throttle), Lineage),  # they remember only to choose
+    **dict.fromkeys((op.Merge, op.Batches, op.Delay, op.Debounce, op.Retry, op.TopK), _Wrapped),
+    **dict.fromkeys((op.IntervalJoin, op.Enrich, op.Zip, op.CombineLatest), _Wrapped),
+    op.WindowJoin: _JoinedInWindows,
+    op.Window: _Windows,
+    op.Reduce: _Running,
+    op.KeyedStep: _AtMostOfKey,
+}
+"""By exact class, so that a new built-in node inherits no rule."""
+_WHY_DROPPED: dict[type, str] = {
+    op.Filter: "filtered it out",
+    op.FlatMap: "made no item of it",
+    op.Take: "had its items already",
+    op.Sample: "did not choose it",
+    op.Deduplicate: "dropped it as a duplicate",
+    op.Debounce: "replaced it by a later item",
+    op.TopK: "did not rank it among the best",
+}
 
 
 def lineage_of(node: Any, recording: Recording) -> Lineage:
     """Return the rule for a node that is not open yet."""
-    if users_hook(node, _HOOKS) is None:
-        rules: dict[Any, type[Lineage]] = {
-            op.Window: _Windows,
-            op.Reduce: _Running,
-            op.KeyedStep: _AtMostOfKey,
-            _KEEPING_ITEMS: _Wrapped,
-        }
-        for kinds, rule in rules.items():
-            if isinstance(node, kinds):
-                return rule(node, recording)
-    return _AtMost(node, recording)
+    kind = _built_in_classes(node)[0]
+    rule = _RULES.get(kind, _AtMost)
+    if rule is Lineage and type(node) is not kind:  # its function may be a method that keeps something
+        rule = _AtMost
+    elif rule is _AtMostOfKey:
+        rule = _AtMost if _overrides(node, besides=_KEYED_HOOKS | _LIFE_HOOKS) else rule
+    elif rule is not _AtMost and _overrides(node):
+        rule = _AtMost
+    return rule(node, recording)
+
+
+def _overrides(node: Any, besides: Collection[str] = ()) -> bool:
+    """Return whether a user has replaced a method of a built-in node. It might get a wrapper, or break the rule."""
+    methods = {name for kind in _built_in_classes(node) for name, member in vars(kind).items() if callable(member)}
+    names = methods.difference(besides, node.inputs, ["send"])  # a port and the runner's `send` hide methods too
+    return users_hook(node, [name for name in names if not name.startswith("__")]) is not None
 
 
 def unused_text(node: Any) -> tuple[str, str]:
     """Return the kind and the text of the end of an item of which a node has sent nothing."""
-    reasons: dict[type[bases.Node], str] = {
-        op.Filter: "filtered it out",
-        op.FlatMap: "made no item of it",
-        op.Take: "had its items already",
-        op.Sample: "did not choose it",
-        op.Deduplicate: "dropped it as a duplicate",
-        op.Debounce: "replaced it by a later item",
-        op.TopK: "did not rank it among the best",
-    }
-    for kind, reason in reasons.items():
-        if isinstance(node, kind):
-            return "dropped", f"{node.name} {reason}"
-    return "unused", f"{node.name} sent nothing that was made of it"
+    unused = f"{node.name} sent nothing that was made of it"
+    if {"stopped", "failure"} & node._outbox.dropped_by.keys():
+        return "unused", f"{unused}, and has lost items in a failure"
+    reason = _WHY_DROPPED.get(_built_in_classes(node)[0])
+    if reason is None or node.holds or _overrides(node):
+        return "unused", unused
+    return "dropped", f"{node.name} {reason}"

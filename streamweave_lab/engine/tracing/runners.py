@@ -7,9 +7,10 @@ that closed it, however many nodes lie in between.
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
-from math import inf
+from math import inf, nextafter
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Literal
 
 from streamweave_lab.engine.core.channel import Channel
@@ -25,6 +26,7 @@ from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import END, Wait
 from streamweave_lab.operators.combining.join import WindowJoin
+from streamweave_lab.operators.combining.merge import Zip
 from streamweave_lab.operators.values.exact_time import plus
 from streamweave_lab.operators.windows.late_rule import LateRule, late_rule_of
 from streamweave_lab.operators.windows.sizes import Session, Sliding, Tumbling
@@ -36,6 +38,15 @@ if TYPE_CHECKING:
 
 _MOST_WAITS = 1000
 """A source that may never end is cut short when it has asked to wait so many times in a row."""
+
+
+class EveryMark(Channel):
+    """An edge that does not merge the watermarks that wait on it, because each has its own cause."""
+
+    __slots__ = ()
+
+    def _push_mark(self, mark: Batch | Watermark | Barrier) -> None:
+        self.queue.append(mark)
 
 
 class Recorded(NodeRunner):
@@ -55,6 +66,7 @@ class Recorded(NodeRunner):
         """The move that has ended the node's input. If a source was cut short, it is that one."""
         self._frontiers = core.recording.frontiers[node.name] = []
         self._refused: Made | None = None
+        self._last_watermark = -inf
 
     def sent_to(self, channel: Channel) -> list[Step]:
         """Return all steps that were sent on an input of this node."""
@@ -92,11 +104,11 @@ class Recorded(NodeRunner):
             super().send(port, origins, times)  # they come here again when they leave
             return
         name, place = self.node.name, f"{self.node.name}.{port}"
+        is_unpaired = isinstance(self.node, Zip) and port.endswith("_only")  # because the other input has ended
+        cause = self.ending if is_unpaired else self.cause
         for index, made in enumerate(origins):
             time = times[index] if times else None
-            if isinstance(self.node, WindowJoin) and time is not None and self.cause is not None:
-                made = Made(made.item, made.parents, Span(*self.node._every.bounds(time)))
-            step = Step(name, place, made.item, time, made.parents, span=made.span, sent_at=self.cause)
+            step = Step(name, place, made.item, time, made.parents, span=made.span, sent_at=cause)
             self.sent[place].append(self.recording.add(step))
             if not self.outs[port]:
                 self.recording.end(step, name, "dropped", f"nothing is drawn from {place}")
@@ -118,22 +130,26 @@ class Recorded(NodeRunner):
         origins = [self.lineage.left_out(item) for item in items]
         for made, time in zip(origins, times, strict=True):
             self.note_late("late", made, time)
-        super().late(origins, times)
+        super().late([Made(made.item, made.parents) for made in origins], times)  # they are in no window
 
     def note_late(self, kind: Literal["late", "partly late"], made: Made, time: float) -> None:
         """Record which window an item has missed, and the move that had closed it."""
         name, rule = self.node.name, late_rule_of(self.node)
         text, move, span = f"{kind} at {name}", None, None
-        if rule is not None and kind == "partly late" and isinstance(rule.size, Session):
-            text += ": it is in a session, but may also belong to one that had closed"
-        elif rule is not None and self._frontiers:
-            span = Span(*_missed_window(rule, time, is_partly=kind == "partly late"), self.lineage.key_of(made.item))
+        if rule is not None and self._frontiers:
+            is_session, key = isinstance(rule.size, Session), self.lineage.key_of(made)
+            span = Span(*_missed_window(rule, time, is_partly=kind == "partly late"), key)
             move = self._closing_move(rule, span.end)
-            if isinstance(self.node, Window | WindowJoin):
-                window = "session" if isinstance(rule.size, Session) else "window"
+            until = span.end if is_session else nextafter(time, inf)
+            self.recording.missed.setdefault((name, key), []).extend((step, time, until) for step in made.parents)
+            if is_session and kind == "partly late":
+                text += ": it is in a session, but may also belong to one that had closed"
+                move = span = None
+            elif isinstance(self.node, Window | WindowJoin):
+                window = "session" if is_session else "window"
                 text += f": its {window} {instant(span.start)} to {instant(span.end)} closed when {move}"
             else:
-                text += f": it takes no item before {instant(span.end)} since {move}"
+                text += f": it had finished with the time before {instant(span.end)} when {move}"
                 span = None
         for step in made.parents:
             self.recording.end(step, name, kind, text, closed_at=move, span=span)
@@ -154,6 +170,7 @@ class Recorded(NodeRunner):
 
     def mark(self, channel: Channel, mark: Watermark | Barrier) -> None:
         """Note the move behind a mark, and take the mark."""
+        self.lineage.present = ()
         if isinstance(mark, Barrier):
             self.cause = self.core.recorded[channel.sender].ending
             self.ending = self.ending if self._is_cut() else self.cause
@@ -172,20 +189,28 @@ class Recorded(NodeRunner):
 
     def _handle_wakeup(self) -> None:
         if not self.long_work:  # a timer, and not the rest of the work for a mark
-            self.cause = None
+            self.cause, self.lineage.present = None, ()
         super()._handle_wakeup()
 
     def _mark_all(self, mark: Watermark | Barrier) -> None:
         if isinstance(mark, Watermark):
             self.core.causes[mark] = self._cause_of(mark)
+            self._last_watermark = self.promised
         super()._mark_all(mark)
 
     def _cause_of(self, mark: Watermark) -> Move | None:
-        if self.cause is not None or not self._frontiers:
+        """Return the move behind a watermark. If the node has held several back, as a Delay does, send the others."""
+        rises = self._frontiers
+        if self.cause is not None or not rises:
             return self.cause
-        # The node has held this watermark back, as a Delay does. The move that brought it was an earlier one.
-        first = bisect_left(self._frontiers, inf if mark.time is None else mark.time, key=lambda entry: entry[0])
-        return self._frontiers[min(first, len(self._frontiers) - 1)][1]
+        if mark.time is None:
+            return rises[-1][1]
+        first = bisect_right(rises, self._last_watermark, key=itemgetter(0))
+        last = min(bisect_left(rises, mark.time, key=itemgetter(0)), len(rises) - 1)
+        for time, move in rises[first:last]:
+            self.core.causes[earlier := Watermark(time)] = move
+            super()._mark_all(earlier)
+        return rises[last][1]
 
     def _is_cut(self) -> bool:
         return self.ending is not None and self.ending.kind == "cut"

@@ -10,6 +10,7 @@ from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.connector_base.splits.source import SplitSource
+from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.columns.plan import ColumnPlan
 from streamweave_lab.engine.core.interfaces import Fact, Reported, RunFailed
 from streamweave_lab.engine.core.opening import open_nodes, runner_class
@@ -21,13 +22,13 @@ from streamweave_lab.engine.resuming.shadow import sink_stand_in
 from streamweave_lab.engine.starting.calling_thread import interruptible
 from streamweave_lab.engine.starting.virtual_time import VirtualHost
 from streamweave_lab.engine.tracing.lineage import unused_text
-from streamweave_lab.engine.tracing.runners import RECORDED, Recorded, RecordedSource
+from streamweave_lab.engine.tracing.runners import RECORDED, EveryMark, Recorded, RecordedSource
 from streamweave_lab.engine.tracing.steps import Move, Recording, TraceFull
 from streamweave_lab.errors import ConfigError, GraphError, RunFailedError, user_failure
 from streamweave_lab.graph.batch import Watermark
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
-from streamweave_lab.graph.port import Out
+from streamweave_lab.graph.port import Edge, Out
 from streamweave_lab.graph.source import AsyncSource, Source, ahead_of, written_options
 from streamweave_lab.operators.replay.replay import Replay
 from streamweave_lab.showing import how_many, printable_line, show
@@ -36,6 +37,11 @@ MOST_ITEMS = 10_000
 _MOST_JUMPS = 1_000_000
 """A graph whose timers go off so often without a new step is taken to be stuck."""
 _TOLD_BY_ENDS = ("node.late_dropped", "node.items_dropped")
+
+
+class _RowsOnly(ColumnPlan):
+    def channel_class(self, edge: Edge) -> type[Channel]:
+        return EveryMark
 
 
 class TracedCore(Core):
@@ -61,7 +67,7 @@ class TracedCore(Core):
         return RECORDED[runner_class(self, node)](self, index, node)
 
     def _plan_columns(self, nodes: Sequence[Node]) -> ColumnPlan:
-        return ColumnPlan((), ())
+        return _RowsOnly((), ())
 
     def _finish_wiring(self) -> None:
         for runner in self.runners:

@@ -136,9 +136,9 @@ class Recording:
     failure: str | None = None
     is_cut: bool = False
     """Whether a source had more items, or may get more."""
+    missed: dict[tuple[str, Any], list[tuple[Step, float, float]]] = field(default_factory=dict)
+    """By node and key: each late step, and the stretch of event time that it covers, as a gap for a session."""
     _links: int = 0
-    _late: dict[tuple[str, Any], list[Step]] = field(default_factory=dict)
-    """By window node and key: the steps that have missed a window."""
 
     def add(self, step: Step) -> Step:
         """Record a step, with a copy of its item, because a later node may change that. Raises: TraceFull."""
@@ -167,8 +167,6 @@ class Recording:
         text = printable_line(text) if kind == "refused" else without_repeated_dates(text)  # an error has users' text
         end = End(step, node, kind, text, len(self.items), **lateness)
         step.ends.append(end)
-        if end.span is not None:
-            self._late.setdefault((node, end.span.key), []).append(step)
         return end
 
     def too_late_for(self, result: Step) -> list[Step]:
@@ -176,8 +174,16 @@ class Recording:
         if result.span is None:
             return []
         start, end, key = result.span
-        late = [step for step in self._late.get((result.node, key), ()) if start <= (step.time or 0.0) < end]
-        return [step for step in late if result not in step.children]  # a partly late item is in its later windows
+
+        def repeats_it(later: Step) -> bool:
+            span = later.span if later.node == result.node else None
+            return (
+                span is not None and span.start <= start and end <= span.end and {*result.parents} <= {*later.parents}
+            )
+
+        # A partly late item is in time for its later windows, even if it comes after their first results.
+        late = [step for step, time, until in self.missed.get((result.node, key), ()) if time < end and start < until]
+        return [step for step in late if not any(map(repeats_it, step.children))]
 
     def shown(self, step: Step) -> str:
         """Return the text of a step's item that may be shown, in one line."""
