@@ -21,7 +21,7 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.runners.split_source import SplitsRunner
 from streamweave_lab.engine.core.runners.waiting_node import WaitingRunner
 from streamweave_lab.engine.tracing.lineage import Made, lineage_of
-from streamweave_lab.engine.tracing.steps import Move, Span, Step
+from streamweave_lab.engine.tracing.steps import Move, Span, Step, copied
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import END, Wait
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.tracing.running import TracedCore
 
 _MOST_WAITS = 1000
-"""A source that may never end is cut short when it has asked to wait so many times in a row."""
+"""A source is cut short when it has asked to wait so many times in a row; 100 times as often if it is sure to end."""
 
 
 class EveryMark(Channel):
@@ -259,7 +259,7 @@ class RecordedSource(Recorded, SourceRunner):
         answer = self.source.poll(limit)
         is_waiting = isinstance(answer, Wait) or (answer == [] and self.empty_seconds > 0)
         self._waits = self._waits + 1 if is_waiting else 0
-        if self._waits > _MOST_WAITS and not self.source._is_known_to_end():
+        if self._waits > _MOST_WAITS and (self._waits > 100 * _MOST_WAITS or not self.source._is_known_to_end()):
             self.cut_reason = "quiet"
         elif isinstance(answer, list) and answer and self.core.is_full:
             self.cut_reason = "full"
@@ -274,7 +274,8 @@ class RecordedSource(Recorded, SourceRunner):
             self._arriving = step
             sent_before = self.items_out["out"]
             try:
-                super().deliver([item])
+                # A step may change the item in place, and a run must still find the user's list as it was.
+                super().deliver([copied(item) if type(item).__hash__ is None else item])
             finally:
                 self._arriving = None
             if self.items_out["out"] > sent_before:

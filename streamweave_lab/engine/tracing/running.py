@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 from typing import Any, cast
 
@@ -26,7 +26,10 @@ from streamweave_lab.engine.tracing.runners import RECORDED, EveryMark, Recorded
 from streamweave_lab.engine.tracing.steps import Move, Recording, TraceFull
 from streamweave_lab.errors import ConfigError, GraphError, RunFailedError, user_failure
 from streamweave_lab.graph.batch import Watermark
+from streamweave_lab.graph.fields.picking import names_of
+from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.graph import Graph
+from streamweave_lab.graph.items.gc_pacing import collecting_less_often
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import Edge, Out
 from streamweave_lab.graph.source import AsyncSource, Source, ahead_of, written_options
@@ -34,8 +37,8 @@ from streamweave_lab.operators.replay.replay import Replay
 from streamweave_lab.showing import how_many, printable_line, show
 
 MOST_ITEMS = 10_000
-_MOST_JUMPS = 1_000_000
-"""A graph whose timers go off so often without a new step is taken to be stuck."""
+_MOST_JUMPS = 100_000
+"""A graph whose timers go off so often without a new step, and not for a source that waits, is taken to be stuck."""
 _TOLD_BY_ENDS = ("node.late_dropped", "node.items_dropped")
 
 
@@ -93,7 +96,7 @@ def record(graph: Graph, config: Config | None, items: int, inputs: Mapping[str,
     recording = core.recording
     recording.sinks = [runner.node.name for runner in core.runners if runner.index in core.sinks]
     try:
-        with interruptible():
+        with interruptible(), collecting_less_often():
             _open(core, config)
             facts = _run(core)
         _conclude(core, facts)
@@ -112,8 +115,9 @@ def _check(graph: Graph, items: int, inputs: Mapping[str, Any]) -> None:
     """Raise an error that has the way out, if this cannot be traced."""
     sources = [node.name for node in graph if isinstance(node, Source)]
     if type(items) is not int or not 1 <= items <= MOST_ITEMS:
+        given = f"{items:,}" if type(items) is int else f"a {type(items).__name__}"  # items must not be shown
         raise ValueError(
-            f"graph {graph.name!r}: items= must be a whole number from 1 to {MOST_ITEMS:,}, not {show(items, 80)}; "
+            f"graph {graph.name!r}: items= must be a whole number from 1 to {MOST_ITEMS:,}, not {given}; "
             f"to trace other items than the first, give them as in inputs={{{sources[0]!r}: [...]}}"
         )
     if not isinstance(inputs, Mapping) or any(name not in sources for name in inputs):
@@ -122,6 +126,12 @@ def _check(graph: Graph, items: int, inputs: Mapping[str, Any]) -> None:
             f"graph {graph.name!r}: inputs= needs items by the names of sources ({', '.join(sources)}), as in "
             f"inputs={{{sources[0]!r}: [...]}}, not {given}"
         )
+    for name, each in inputs.items():
+        if isinstance(each, str | bytes | Mapping) or not (isinstance(each, Iterable) or hasattr(each, "num_rows")):
+            raise ValueError(
+                f"graph {graph.name!r}: inputs= needs a list or a table of items for {name!r}, not a "
+                f"{type(each).__name__}"
+            )
     problems = [problem for node in graph if node.name not in inputs and (problem := _why_not(node))]
     if problems:
         raise GraphError(f"graph {graph.name!r} cannot be traced:\n" + "\n".join(f"- {each}" for each in problems))
@@ -130,15 +140,24 @@ def _check(graph: Graph, items: int, inputs: Mapping[str, Any]) -> None:
 def _why_not(node: Node) -> str:
     """Return why a node cannot be traced, and the way out; "" if it can."""
     if isinstance(node, Source):
+        way_out = f"give some items for it: inputs={{{node.name!r}: [...]}}"
         # Reading a broker or a server would take items from a run, or throw it out.
-        if isinstance(node, AsyncSource | SplitSource) or not node._goes_back():
-            return f"{node!r} is live or can be read only once; give some items for it: inputs={{{node.name!r}: [...]}}"
+        if isinstance(node, AsyncSource | SplitSource) or not node._goes_back() or _has_empty_seek(node):
+            return f"{node!r} is live or can be read only once; {way_out}"
+        if not getattr(getattr(node, "_files", None), "is_local", True):  # its thread would race with virtual time
+            return f"{node!r} reads a URL; read a local copy, or {way_out}"
     elif node.awaits and not _is_sink(node):
         return (
             f"{node!r} is async, so it may change something outside; for the trace, draw a plain function in its "
             f"place, as in sw.Map({node.name!r}, lambda item: item)"
         )
     return ""
+
+
+def _has_empty_seek(source: Source[Any]) -> bool:
+    """Return whether the user's `seek` does nothing, which is how a source of theirs says that it is live."""
+    code = getattr(type(source).seek, "__code__", None)
+    return code is not None and not code.co_names
 
 
 def _is_sink(node: Node) -> bool:
@@ -156,12 +175,14 @@ def _copy(node: Node, inputs: Mapping[str, Any]) -> Node:
 
 
 def _replay_for(source: Source[Any], items: Any) -> Node:
-    """Return a source of `items` with the ports and the event times of `source`."""
-    replay: Source[Any] = Replay(source.name, items)
-    if isinstance(items, str | bytes | Mapping) or isinstance(replay, AsyncSource):
-        raise ValueError(f"inputs= needs a list or a table of items for {source.name!r}, not a {type(items).__name__}")
+    """Return a source of `items` with the ports, the event times and the pace of `source`."""
+    pace = source._pace_argument if isinstance(source, Replay) else {}
+    named = named_time_of(source.time)
+    is_by_index = named is not None and names_of(named.expression) == ("index",)
+    replay: Replay[Any] = Replay(source.name, items, time="index" if is_by_index else None)  # pandas' index
     timing = {name: getattr(source, name) for name in ("time", "lag", "idle_after", "_advances_after")}
     vars(replay).update(timing | written_options(source), ahead=ahead_of(source))
+    replay._set_pace(pace.get("speed"), pace.get("every"))
     replay.outputs = {port: Out(replay, port) for port in source.outputs}
     return replay
 
@@ -187,11 +208,13 @@ def _run(core: TracedCore) -> list[Fact]:
         facts += core.take_turns(core.clock.now(), inf)
         if core.halted or all(runner.ended for runner in core.runners):
             return facts
-        jumps = jumps + 1 if len(core.recording.steps) == steps else 0
+        has_hope = len(core.recording.steps) > steps or any(source.wait_until for source in core.sources)
+        jumps = 0 if has_hope else jumps + 1
         steps = len(core.recording.steps)
         if not core.runnable and (jumps > _MOST_JUMPS or not core.timers.jump()):
             waiting = ", ".join(channel.name for channel in core.channels if channel.queued)
-            core.recording.failure = f"its nodes wait for each other, with items on {waiting}"
+            remedy = "give that more capacity, as (a >> b).capacity(n) does"
+            core.recording.failure = f"its nodes wait for each other, with items on {waiting}; {remedy}"
             return facts
 
 
@@ -204,11 +227,16 @@ def _conclude(core: TracedCore, facts: list[Fact]) -> None:
         elif isinstance(fact, Reported) and fact.level != "info" and fact.event not in _TOLD_BY_ENDS:
             recording.notes.append(printable_line(texts.secrets.hide(fact.message)))
     _end_unused_steps(core)
+    for missed in recording.missed.values():
+        missed.sort(key=lambda entry: entry[1:])
     cut = [runner for runner in core.recorded if isinstance(runner, RecordedSource) and runner.cut_reason]
     recording.is_cut = bool(cut)
     for runner in cut:
         reason = "has more items" if runner.cut_reason == "full" else "may get more items"
         recording.notes.append(f"{runner.node.name} {reason}, so the last results may be incomplete.")
+    for source in core.sources:
+        if not source._is_needed:
+            recording.notes.append(f"{source.node.name} was stopped, because no node needs more of its items.")
     if len(core.sources) > 1:
         recording.notes.append("In a run, the sources may take turns in another order.")
     recording.notes[:] = dict.fromkeys(recording.notes)

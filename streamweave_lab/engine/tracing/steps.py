@@ -8,12 +8,16 @@ graph without cycles, which begins with the items of the sources. These are numb
 from __future__ import annotations
 
 import re
-from contextlib import suppress
+from bisect import bisect_left, bisect_right
 from dataclasses import dataclass, field
+from datetime import date
+from functools import lru_cache
+from operator import itemgetter
 from typing import Any, Literal, NamedTuple
 
 from streamweave_lab.engine.events.item_texts import ItemTexts
-from streamweave_lab.operators.values.copies import TooLargeError, copy_to_send
+from streamweave_lab.operators.values.copies import PIECE, TooLargeError, copy_to_send
+from streamweave_lab.operators.values.value_shapes import SCALARS
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.showing import instant, printable_line
 from streamweave_lab.status.lateness.answer import duration_text, number_text
@@ -137,15 +141,15 @@ class Recording:
     is_cut: bool = False
     """Whether a source had more items, or may get more."""
     missed: dict[tuple[str, Any], list[tuple[Step, float, float]]] = field(default_factory=dict)
-    """By node and key: each late step, and the stretch of event time that it covers, as a gap for a session."""
+    """By node and key: each late step, and the stretch of event time that it covers, as a gap for a session. Sorted
+    by time once the trace has ended."""
     _links: int = 0
 
     def add(self, step: Step) -> Step:
         """Record a step, with a copy of its item, because a later node may change that. Raises: TraceFull."""
         if len(self.steps) >= MOST_STEPS:
             raise TraceFull(f"{step.node} takes it past {MOST_STEPS:,} steps (items at ports)")
-        with suppress(TooLargeError):  # copying a large value for each item could take quadratic time
-            step.item = copy_to_send(step.item)
+        step.item = copied(step.item)
         if step.span is not None:
             frontiers = self.frontiers[step.node]
             step.is_early = not frontiers or frontiers[-1][0] < step.span.end
@@ -181,13 +185,29 @@ class Recording:
                 span is not None and span.start <= start and end <= span.end and {*result.parents} <= {*later.parents}
             )
 
+        missed = self.missed.get((result.node, key), [])
+        late = missed[bisect_right(missed, start, key=itemgetter(2)) : bisect_left(missed, end, key=itemgetter(1))]
         # A partly late item is in time for its later windows, even if it comes after their first results.
-        late = [step for step, time, until in self.missed.get((result.node, key), ()) if time < end and start < until]
-        return [step for step in late if not any(map(repeats_it, step.children))]
+        return [step for step, _, _ in late if not any(map(repeats_it, step.children))]
 
     def shown(self, step: Step) -> str:
         """Return the text of a step's item that may be shown, in one line."""
         return printable_line(self.texts.item(step.place, step.item))
+
+
+def copied(item: Any) -> Any:
+    """Return a copy of an item; the item itself if it is large, because copying it each time takes quadratic time."""
+    if type(item) is dict and len(item) <= PIECE and all(map(_is_scalar, set(map(type, item.values())))):
+        return item.copy()  # much quicker than the general way for a row with a Timestamp of pandas
+    try:
+        return copy_to_send(item)
+    except TooLargeError:
+        return item
+
+
+@lru_cache(maxsize=256)
+def _is_scalar(kind: type) -> bool:
+    return kind in SCALARS or issubclass(kind, date)
 
 
 def without_repeated_dates(text: str) -> str:
