@@ -16,7 +16,8 @@ ROOT = Path(__file__).parent.parent
 
 # This runs in a process of its own, because Sphinx changes the classes that it reads.
 BUILD = """
-import json, sys
+import gc, json, sys
+gc.disable()  # a build keeps nearly all that it makes, and looking for garbage took a third of its time
 from sphinx.application import Sphinx
 import streamweave_lab as sw
 
@@ -31,6 +32,7 @@ site.build()
 objects = [name for domain in ("py", "std") for name, *_ in site.env.get_domain(domain).get_objects()]
 routes = site.env.tocs["docs/reference/http"].astext().split("\\n\\n")
 print(json.dumps([*objects, *routes]))
+gc.freeze()  # Python collects once more when it ends
 """
 
 
