@@ -85,6 +85,7 @@ def test_output_for_which_the_disk_has_no_room_is_told_with_75(ask: Callable[...
     assert (code, said) == (75, wording("standard output is full"))
 
 
+@pytest.mark.long
 def test_lost_lines_of_a_pipe_are_reported_without_a_log(start: Start, tmp_path: Path) -> None:
     (tmp_path / "here" / "flow.py").write_text(
         "import signal, streamweave_lab as sw\n"
@@ -107,6 +108,7 @@ def test_a_full_disk_behind_a_node_that_prints_fails_the_run(ask: Callable[..., 
     assert "No space left on device" in said
 
 
+@pytest.mark.long
 def test_printed_lines_that_are_lost_at_the_very_end_are_no_success(ask: Callable[..., Ended]) -> None:
     with Path("/dev/full").open("w") as full:
         code, said = ask("run", "flow.py:loud", stdout=full, environ={"PYTHONUNBUFFERED": ""})

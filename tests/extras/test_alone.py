@@ -55,7 +55,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return tmp_path
 
 
-@pytest.mark.one_case_in(3)
+@pytest.mark.one_case_in(9)
 @pytest.mark.parametrize(
     ("extra", "program", "said"),
     [
@@ -134,7 +134,7 @@ def test_ops_alone_serves_a_run_and_logs_it(folder: Path):
     assert done.stdout == "200\nTrue\nTrue\n", done.stderr
 
 
-@pytest.mark.one_case_in(4)
+@pytest.mark.one_case_in(8)
 @pytest.mark.parametrize(
     "line",
     [

@@ -136,6 +136,7 @@ def accounts(kernel: Shown, tmp_path: Path, timeout: float, finishes: bool) -> d
         return shown | {by: each.result() for by, each in found.items()}
 
 
+@pytest.mark.long
 def test_a_drain_that_finishes_gives_one_account_whoever_asked(kernel: Shown, tmp_path: Path) -> None:
     for by, account in accounts(kernel, tmp_path, LONG, finishes=True).items():
         assert account.pop("longest") in ("in flight", "sinks"), by

@@ -83,6 +83,7 @@ WANTING = {
 """What needs room before a run begins, and what is said where there is none."""
 
 
+@pytest.mark.long
 def test_what_cannot_be_begun_for_want_of_room_may_be_tried_again(
     one: Plant, disk: SmallDisk, whole: tuple[str, str]
 ) -> None:
@@ -100,6 +101,7 @@ def test_what_cannot_be_begun_for_want_of_room_may_be_tried_again(
     assert one.output() == whole
 
 
+@pytest.mark.long
 def test_a_log_on_a_full_disk_stops_nothing_and_counts_what_is_missing(
     one: Plant, disk: SmallDisk, whole: tuple[str, str]
 ) -> None:

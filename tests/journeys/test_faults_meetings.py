@@ -98,6 +98,7 @@ def test_a_secret_that_cannot_be_read_is_named_at_the_start_and_at_a_reload_and_
     ]
 
 
+@pytest.mark.long
 def test_a_token_file_that_changes_lets_in_who_has_the_new_one_and_keeps_the_last_good_one(one: Plant) -> None:
     file = one.folder / "token"
     one.start()
@@ -135,6 +136,7 @@ def test_a_signal_during_the_start_ends_it_and_leaves_nothing_half_done(one: Pla
     assert one.output() == whole
 
 
+@pytest.mark.long
 def test_a_signal_while_a_checkpoint_cannot_be_written_says_what_held_the_drain(
     one: Plant, whole: tuple[str, str]
 ) -> None:
@@ -150,6 +152,7 @@ def test_a_signal_while_a_checkpoint_cannot_be_written_says_what_held_the_drain(
     assert one.output()[0] == whole[0], "the windows were closed by the drain"
 
 
+@pytest.mark.long
 def test_a_signal_while_a_reload_is_verified_does_not_wait_for_that(one: Plant, whole: tuple[str, str]) -> None:
     settings = one.folder / "settings.toml"
     settings.write_text("schema_version = 1\n")
@@ -170,6 +173,7 @@ class Saturated(Plant):
     kept = False
 
 
+@pytest.mark.long
 def test_a_signal_leaves_a_suspend_that_goes_on_no_more_time_than_it_says(tmp_path: Path) -> None:
     one = Saturated(tmp_path)
     try:

@@ -44,7 +44,7 @@ def test_linked_terms_are_headings_of_the_glossary_in_the_same_case_as_jupyterla
     assert set() < linked <= {heading.replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.one_case_in(6)
+@pytest.mark.one_case_in(11)
 @pytest.mark.parametrize("path", LESSONS[::-1], ids=lambda path: path.stem)  # the first lesson takes longest
 @pytest.mark.systems
 def test_the_hidden_answers_pass_the_checks(path, tmp_path):

@@ -13,7 +13,7 @@ import pytest
 
 from streamweave_lab.testing.loop import run_virtual
 from tests.promises.folders import FILES, FOLDERS, LEFTOVER, ROWS_IN_A_FILE, cases, graph, positions, run_until
-from tests.promises.stored import NEWEST, STORED, example, extract_all, versions_with
+from tests.promises.stored import STORED, extract_all, versions_with
 
 ROWS = FILES * ROWS_IN_A_FILE
 BEYOND = 3
@@ -82,8 +82,8 @@ def test_a_folder_on_one_loop_goes_on_with_the_rows_of_an_uninterrupted_run(fold
         assert case.is_timed or (sent := [each for each in rows if each[1] != "refused"]) == sorted(sent), case
 
 
-@pytest.mark.systems
-@pytest.mark.parametrize("version", [example(each, long=each == NEWEST) for each in VERSIONS])
+@pytest.mark.long
+@pytest.mark.parametrize("version", VERSIONS)
 def test_folders_on_workers_go_on_with_each_row_once() -> None:
     cuts = cuts_of("workers")
     further, ends = reaching({name: cut + 1 for name, cut in cuts.items()}), reaching(dict.fromkeys(cuts, ROWS))

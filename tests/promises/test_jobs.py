@@ -57,8 +57,8 @@ def comparable(found: dict[str, list[Any]], where: str) -> dict[str, list[Any]]:
 @pytest.mark.parametrize(
     ("version", "where", "store", "end"),
     [
-        example(version, *case, long=case not in TYPICAL or case[0] == "workers")
-        for version in VERSIONS
+        example(version, *case, long=case != TYPICAL[number % 2])
+        for number, version in enumerate(VERSIONS)  # the versions take turns with the two cases on one loop
         for case in (CASES if version == "769be4a" else TYPICAL)
     ],
 )

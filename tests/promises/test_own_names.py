@@ -335,7 +335,7 @@ def test_a_class_without_a_collision_is_left_as_it_is():
     assert vars(Checking).keys().isdisjoint(later_of(sw.Step))
 
 
-@pytest.mark.systems
+@pytest.mark.long
 def test_subclasses_that_use_every_later_name_work_on_a_worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     def own(base: type) -> type:
         return with_later_names(base, "method", [])

@@ -19,7 +19,7 @@ def play(request, sink, shards, seeds):
     assert ended.returncode == 0, ended.stderr[-12_000:]
 
 
-@pytest.mark.one_case_in(5)
+@pytest.mark.one_case_in(6)
 @pytest.mark.parametrize("sink", SINKS)
 def test_on_one_loop_with_each_source_and_mode(request, sink):
     turn = SINKS.index(sink)  # the sinks take turns in pairing them

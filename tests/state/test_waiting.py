@@ -152,7 +152,7 @@ async def test_a_run_that_waits_can_be_stopped_and_started_again(place: Place, m
     assert third["all"].items == [0, 1, 2, 3, 4]
 
 
-@pytest.mark.systems
+@pytest.mark.long
 @on_a_loop
 async def test_a_resume_on_workers_waits_for_its_store_and_takes_the_number_of_shards_from_it(
     postgres: str, monkeypatch: pytest.MonkeyPatch

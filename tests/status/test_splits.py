@@ -261,7 +261,7 @@ def test_a_page_gets_the_list_only_while_its_drawer_is_open_and_only_when_it_cha
     run_virtual(main())
 
 
-@pytest.mark.parametrize("where", ["thread", "server", pytest.param("workers", marks=pytest.mark.systems)])
+@pytest.mark.parametrize("where", ["thread", "server", pytest.param("workers", marks=pytest.mark.long)])
 def test_a_run_that_is_elsewhere_shows_its_splits(where: str) -> None:
     async def main() -> None:
         run = counted(Topic({"new.log": [200], "old.log": [100]})).start(

@@ -130,6 +130,7 @@ def until_quiet(book: Notebook, traffic: Traffic, milliseconds: int, most: int) 
     raise AssertionError(f"{len(traffic.received)} messages in {milliseconds} ms")
 
 
+@pytest.mark.long
 def test_nothing_is_sent_while_it_cannot_be_seen(lab: Lab) -> None:
     traffic = Traffic()
     book = lab.open([STEADY], traffic=traffic)

@@ -8,6 +8,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.console.test_console import STEADY, live
+from tests.examples import few_or_many
 
 if TYPE_CHECKING:
     from tests.browser.lab import Lab
@@ -22,6 +23,11 @@ SHORTCUTS = [
 """What a notebook takes in command mode; pressed one after the other."""
 PRESSING = ["Enter", "Shift+Enter", "Control+Enter", "Alt+Enter", "Space"]
 """The same, but a button is pressed by them."""
+PLACES = [
+    *(".sw-node", ".sw-tile", "section[aria-label='Ports'] td", ".sw-tabs thead button", ".sw-tabs [type=search]"),
+    *(".sw-when input", "[data-tab='Charts']", ".sw-charts .sw-plot"),
+]
+"""Where a user clicks before the keys are pressed."""
 
 _NOTEBOOK = """() => {
     const { widgets, activeCellIndex, mode } = window.jupyterapp.shell.currentWidget.content;
@@ -39,15 +45,13 @@ def press(book: Notebook, keys: list[str]) -> None:
     assert book.page.evaluate(_NOTEBOOK) == before
 
 
-def test_no_key_pressed_in_the_console_reaches_the_notebook(lab: Lab) -> None:
+@few_or_many("places", 3, len(PLACES))
+def test_no_key_pressed_in_the_console_reaches_the_notebook(lab: Lab, places: int) -> None:
     book = lab.open(["a = 1", STEADY, "b = 2"], height=1700)
     book.run(0)
     book.run(1)
     console = live(book, 1)
-    for place in [
-        ".sw-node", ".sw-tile", "section[aria-label='Ports'] td", ".sw-tabs thead button", ".sw-tabs [type=search]",
-        ".sw-when input", "[data-tab='Charts']", ".sw-charts .sw-plot",
-    ]:  # fmt: skip
+    for place in PLACES[:places]:
         console.locator(place).first.click()
         press(book, [*SHORTCUTS, *PRESSING])
     for tag in ["select", "textarea"]:  # whichever part makes them

@@ -105,7 +105,7 @@ def above_and_below(file: Path) -> tuple[int, int]:
     return above, sum(cell["cell_type"] == "code" for cell in cells) - above
 
 
-def test_the_cells_above_the_tag_run_by_themselves_once_and_the_others_wait(
+def test_the_cells_above_the_tag_run_by_themselves_and_the_others_wait(
     start: Start, browser: Browser, tmp_path: Path
 ) -> None:
     here = tmp_path / "here"
@@ -121,6 +121,14 @@ def test_the_cells_above_the_tag_run_by_themselves_once_and_the_others_wait(
         assert opened.page.locator(".jp-CodeCell").nth(above - 1).locator(".jp-OutputArea-output").first.is_visible()
         assert opened.page.get_by_text("official Jupyter news").count() == 0
 
+
+@pytest.mark.long
+def test_the_cells_above_the_tag_run_only_once(start: Start, browser: Browser, tmp_path: Path) -> None:
+    here = tmp_path / "here"
+    with served(start) as address:
+        opened = open_page(browser, address)
+        opened.settled()
+        opened.saved(here / NAME)
         began = (here / "flights.toml").stat().st_mtime_ns
         opened.page.reload()
         opened.settled()

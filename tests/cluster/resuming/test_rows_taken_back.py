@@ -113,7 +113,8 @@ def test_each_row_is_there_once_after_going_back_across_resizes(site, saved, sin
     outputs.check()
 
 
-@pytest.mark.parametrize(("saved", "since", "back"), [(2, [0, 3], 2), pytest.param(0, [2, 0], 0, marks=LONG)])
+@LONG
+@pytest.mark.parametrize(("saved", "since", "back"), [(2, [0, 3], 2), (0, [2, 0], 0)])
 def test_postgres_has_each_row_once_after_going_back_twice(site, postgres, saved, since, back):
     outputs = Outputs(site, postgres, only=["postgres"])
     outputs.save(saved)

@@ -63,11 +63,12 @@ async def cause(run, fault, server):
             os.kill(process, signal.SIGCONT)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kept", "faults"),
     [
         ("sqlite", ["kill"]),
-        pytest.param("postgres", ["stop", "postgres", "kill", "postgres", "kill"], marks=pytest.mark.long),
+        ("postgres", ["stop", "postgres", "kill", "postgres", "kill"]),
     ],
 )
 def test_each_line_arrives_once_in_tables_and_files(tmp_path, postgres, postgres_server, kept, faults):

@@ -19,7 +19,7 @@ from tests.connectors.tables import Table, checkpoint, table_for, warnings_of
 from tests.messages import wording
 
 
-@pytest.fixture(params=["sqlite", "postgres", "pgbouncer"])
+@pytest.fixture(params=["sqlite", "postgres", pytest.param("pgbouncer", marks=pytest.mark.long)])
 def table(request: pytest.FixtureRequest, tmp_path: Path) -> Table:
     return table_for(request, tmp_path)
 

@@ -56,7 +56,7 @@ def ended(folder: Path, program: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([sys.executable, script], capture_output=True, text=True, check=False, timeout=300)
 
 
-@pytest.mark.one_case_in(4)
+@pytest.mark.one_case_in(5)
 @pytest.mark.parametrize("how", ENDS)
 def test_a_script_that_ends_before_its_run_says_so_and_exits_with_an_error(how: str, tmp_path: Path) -> None:
     script = ended(tmp_path, ENDS[how])
@@ -73,6 +73,7 @@ def test_a_script_that_waits_for_its_runs_ends_well(tmp_path: Path) -> None:
     assert (script.returncode, script.stderr) == (0, "")
 
 
+@pytest.mark.long
 def test_an_error_of_the_script_keeps_its_own_exit_code(tmp_path: Path) -> None:
     assert ended(tmp_path, 'graph().start(host="thread"); raise ValueError("mine")').returncode == 1
 
@@ -121,6 +122,7 @@ def test_to_cancel_the_tasks_of_a_loop_that_goes_on_is_no_end_of_it() -> None:
     assert asyncio.run(main()) == "running"
 
 
+@pytest.mark.long
 def test_a_process_that_was_forked_off_has_no_runs_to_lose(tmp_path: Path) -> None:
     if not hasattr(os, "fork"):
         pytest.skip("no fork here")

@@ -96,6 +96,7 @@ def test_a_control_whose_answers_are_lost_is_carried_out_once(lossy: Lossy) -> N
     run.ask("resume").result(30)
 
 
+@pytest.mark.long
 def test_a_control_is_not_asked_a_second_time_of_another_process(
     process: Process, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -112,6 +113,7 @@ def test_a_control_is_not_asked_a_second_time_of_another_process(
     assert run.status().state == "running", "the new process goes on"
 
 
+@pytest.mark.long
 def test_another_graph_at_the_same_address_is_not_taken_for_it(process: Process) -> None:
     run = process.attach()
     process.kill()

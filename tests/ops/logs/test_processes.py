@@ -89,6 +89,7 @@ def test_a_named_pipe_without_a_reader_blocks_no_run(tmp_path: Path) -> None:
     assert told == wording("the log's pipe is full")
 
 
+@pytest.mark.long
 def test_a_named_pipe_is_written_to_when_it_has_a_reader(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     process = begin(tmp_path, "info:pipe", lines=1)
@@ -99,6 +100,7 @@ def test_a_named_pipe_is_written_to_when_it_has_a_reader(tmp_path: Path) -> None
     assert err == ""
 
 
+@pytest.mark.long
 def test_standard_error_without_a_reader_blocks_no_run(tmp_path: Path) -> None:
     reading, writing = os.pipe()
     process = begin(tmp_path, "info", stderr=writing)

@@ -11,18 +11,24 @@ from tests.systems.life.sales import Row, damage
 from tests.systems.life.service import Size
 
 SHORT_LIFE = [
+    *("reload", "upgrade", "bad_reload", "kill_after_reload", "go_back", "kill_in_suspend", "outage"),
+    *(Size(2, 2), "kill_worker", "reload"),
+]
+"""Each start costs seconds, and most on workers. So this life starts them once."""
+LIFE_THERE_AND_BACK = [
     *("reload", "upgrade", "bad_reload", "kill_in_start"),
     *(Size(2, 2), "upgrade", "kill_worker", "reload", "go_back", "kill_in_suspend"),
     *(ONE_LOOP, "kill_after_reload", "go_back", "outage"),
 ]
-"""Each start costs seconds, so a part of the events is left to the long lives."""
 
 RIGHT = Row("minute", "a1", 60, 3, 12)
 
 
 @pytest.mark.systems
-def test_a_short_life_on_one_loop_and_on_two_workers_changes_no_result(tmp_path):
-    life = live(tmp_path, SHORT_LIFE, seed=1, mishaps=0)
+@pytest.mark.one_case_in(2)
+@pytest.mark.parametrize("events", [SHORT_LIFE, LIFE_THERE_AND_BACK], ids=["to workers", "there and back"])
+def test_a_short_life_on_one_loop_and_on_two_workers_changes_no_result(events, tmp_path):
+    life = live(tmp_path, events, seed=1, mishaps=0)
     fired = {alert.removeprefix("Streamweave") for alert in life.prometheus.due}
     assert fired == {"EndedBadly", "ReloadFailed", "Restarting", "Unreachable", "WorkerLost"}
 
