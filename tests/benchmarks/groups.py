@@ -23,6 +23,7 @@ MODULES = (
     "memory",
     "console",
     "charts",
+    "trace",
     "kernel",
     "browser",
     "checkpoints",

@@ -105,6 +105,8 @@ def _fits(value: Any, wanted: Any) -> bool:
     """Return whether a value is the wanted one, perhaps written in another way, or has all the wanted fields."""
     if value is wanted:
         return True
+    if type(value) is type(wanted) and hasattr(type(value), "equals"):  # the items are whole tables
+        return bool(value.equals(wanted))
     if isinstance(value, tuple | list) and isinstance(wanted, tuple | list):
         return len(value) == len(wanted) and all(map(_fits, value, wanted))
     fields = fields_or_none(value)
@@ -122,7 +124,7 @@ def _fits(value: Any, wanted: Any) -> bool:
 def _read_like(value: Any, other: Any) -> Any:
     """Return a text as the kind of value that `other` is, and an array as a list. Raises: ValueError."""
     if not isinstance(value, str) or isinstance(other, str):
-        return value.tolist() if getattr(value, "ndim", 0) else value
+        return value.tolist() if getattr(value, "ndim", 0) and hasattr(value, "tolist") else value
     if value.lower() in _MISSING_TEXTS:
         return None
     if isinstance(other, date):

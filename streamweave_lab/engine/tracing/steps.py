@@ -199,6 +199,8 @@ def copied(item: Any) -> Any:
     """Return a copy of an item; the item itself if it is large, because copying it each time takes quadratic time."""
     if type(item) is dict and len(item) <= PIECE and all(map(_is_scalar, set(map(type, item.values())))):
         return item.copy()  # much quicker than the general way for a row with a Timestamp of pandas
+    if type(item) is tuple and len(item) == 2 and type(item[0]) is type(item[1]) is dict:  # the pair of a join
+        return copied(item[0]), copied(item[1])
     try:
         return copy_to_send(item)
     except TooLargeError:

@@ -97,9 +97,9 @@ class Plain:
         [{"v": np.array([1, 2])}, {"v": np.array([1, 3])}],
         [{"id": 1}, {"id": 1, "more": 2}, {}],
         [{"id": 2**60}, {"id": 2**60 + 1}],
+        [pd.DataFrame({"a": [1, 2]}), pd.DataFrame({"a": [1, 3]}), pd.Series([1, 3]), 1],
         [{1}, {2}, b"a", None],
     ],
-    ids=repr,
 )
 def test_each_item_of_a_list_is_found(items):
     trace = traced(sw.Replay("rows", items))
