@@ -150,6 +150,9 @@ def _repr_fragments(value: Any, limit: int, depth: int, *, brief: bool = False) 
     `depth` is how many more levels may be shown. With `brief`, dates and times are shown by `str`.
     """
     kind: Any = type(value)
+    if kind is dict and depth > 0 and (row := _plain_row(value, limit, brief=brief)):
+        yield row
+        return
     repr_method: Any = kind.__repr__
     nested = partial(_repr_fragments, limit=limit, depth=depth - 1, brief=brief)
     if repr_method in (str.__repr__, bytes.__repr__, bytearray.__repr__):
@@ -173,6 +176,22 @@ def _repr_fragments(value: Any, limit: int, depth: int, *, brief: bool = False) 
         yield from _own_text_fragments(str, value, limit, depth)
     else:
         yield from _own_text_fragments(repr, value, limit, depth)
+
+
+def _plain_row(row: dict[Any, Any], limit: int, *, brief: bool) -> str:
+    """Return the text of a small dict of plain values, several times as fast as in fragments; "" for any other."""
+    if len(row) > _MAX_ELEMENTS:
+        return ""
+    fields = []
+    for name, value in row.items():
+        kind = type(value)
+        is_short = (kind is str and len(value) <= limit) or (kind is int and value.bit_length() <= limit)
+        is_datetime = kind is datetime or (issubclass(kind, datetime) and kind.__module__.partition(".")[0] == "pandas")
+        is_time = is_datetime and (value.tzinfo is None or value.tzinfo is UTC)
+        if type(name) is not str or len(name) > limit or not (is_short or is_time or kind is float or value is None):
+            return ""
+        fields.append(f"{name!r}: {value!s}" if is_time and brief else f"{name!r}: {value!r}")
+    return f"{{{', '.join(fields)}}}"
 
 
 def _is_filled_collection(value: Any, repr_method: Any) -> bool:

@@ -6,12 +6,14 @@ import math
 from collections import Counter, defaultdict, deque, namedtuple
 from collections.abc import Callable
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any
 
+import pandas as pd
 import pytest
 
 from streamweave_lab.errors import show, show_error, user_failure
-from streamweave_lab.showing import instant, show_text, show_traceback
+from streamweave_lab.showing import instant, show_briefly, show_text, show_traceback
 
 
 class Detached:
@@ -165,3 +167,16 @@ def test_whatever_a_function_raises_is_a_failure_but_ctrl_c_is_not() -> None:
 )
 def test_an_event_time_is_a_date_or_seconds_since_a_beginning(seconds: float, text: str) -> None:
     assert instant(seconds) == text
+
+
+@pytest.mark.parametrize("write", [show, show_briefly])
+@pytest.mark.parametrize(
+    "value",
+    ["it's", "x" * 500, 7, 10**900, 0.1, None, True, datetime(2024, 3, 1, tzinfo=UTC), pd.Timestamp(5)],
+    ids=lambda value: type(value).__name__,
+)
+def test_a_plain_row_has_the_text_of_any_other_dict(write: Callable[[Any], str], value: Any) -> None:
+    class Row(dict[str, Any]):
+        pass
+
+    assert write({"a": value, "b": 1}) == write(Row(a=value, b=1))

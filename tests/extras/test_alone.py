@@ -161,6 +161,7 @@ NEEDING = [
     ("graph.run_to_end().export(mine)", "otel"),
     ("sw.attach(mine)", "remote"),
     ("sw.console(graph.run_to_end())", "console"),
+    ("graph.trace().plot()", "console"),
     ("sw.quantiles(float, 0.5)", "sketches"),
     ("sw.Map('double', lambda n: 2 * n, workers=1)", "workers"),
     ("sw.connectors.HostMetrics('host')", "host"),

@@ -8,7 +8,7 @@ export const LAYERS = {
   bands: ["Quad", "left right bottom top fill_color fill_alpha line_color line_alpha"],
   lines: ["MultiLine", "xs ys line_color line_alpha line_width line_dash"],
   marks: ["Scatter", "x y marker size fill_color fill_alpha line_color line_alpha line_width"],
-  labels: ["Text", "x y text x_offset y_offset text_color text_alpha"],
+  labels: ["Text", "x y text x_offset y_offset text_color text_alpha background_fill_color"],
 } as const;
 export const LABEL_SIZE = 12;
 export const HEIGHT = 380;
@@ -32,7 +32,13 @@ export function describe(whole: Whole, scene: Scene, font: string, version: stri
     const columns = names.split(" ");
     const fields = Object.fromEntries(columns.map((field) => [field, { type: "field", field }]));
     const size = fixed(`${LABEL_SIZE}px`);
-    const words = { text_font: fixed(font), text_font_size: size, text_baseline: fixed("middle") };
+    const words = {
+      text_font: fixed(font),
+      text_font_size: size,
+      text_baseline: fixed("middle"),
+      background_fill_alpha: { type: "value", value: 0.7 },
+      border_radius: 3,
+    };
     const data = map(Object.fromEntries(columns.map((column) => [column, []])));
     return model("GlyphRenderer", {
       data_source: model("ColumnDataSource", { data }, layer),

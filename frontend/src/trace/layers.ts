@@ -5,7 +5,7 @@
 
 import type { Answer } from "./answers.js";
 import { LABEL_SIZE, type Viewport } from "./figure.js";
-import { type Band, lookAt, type Mark, type Scene, type Step, type Whole } from "./scene.js";
+import { type Band, type End, lookAt, type Mark, type Scene, type Step, type Whole } from "./scene.js";
 
 export interface State {
   tick: number;
@@ -104,7 +104,9 @@ export class Layers {
     if (band.closed <= tick) {
       this.line(colour, strength, this.isFew ? 3 : 1.5, band.is_cut ? [3, 3] : [], [closed, bottom], [closed, top]);
     }
-    for (const end of this.isFew || isLit ? missed.slice(0, MOST_LINKS) : []) {
+    const isMeant = ({ step }: End) =>
+      this.isFew || (isLit && (this.state.chosen?.isResult || answer?.steps.has(step)));
+    for (const end of missed.filter(isMeant).slice(0, MOST_LINKS)) {
       const mark = end.step.n ? this.scene.marks[end.step.n - 1] : this.scene.marks[end.tick - 1];
       if (mark && !mark.isResult && band.start <= mark.y && mark.y < band.end) {
         this.line(this.scene.looks[mark.look].colour, strength, 1.5, [2, 3], [closed, mark.y], [mark.x, mark.y]);
@@ -171,22 +173,27 @@ export class Layers {
   private addMarks(): void {
     const { tick, chosen, answer, windows } = this.state;
     const { ink, ground } = this.canvas;
+    const closing = this.scene.bands.length ? "closed the window" : "moved the watermark";
     const rated = this.shown.map((mark) => {
       const number = lookAt(this.scene, mark, tick);
       const look = this.scene.looks[number];
       const isCloser = !mark.isResult && mark.n === answer?.closer;
-      const role = isCloser ? "closed the window" : answer?.tooLate.has(mark.step) ? "too late" : "";
+      const role = isCloser ? closing : answer?.tooLate.has(mark.step) ? "too late" : "";
       const isLit = !!role || ((answer ?? windows).steps?.has(mark.step) ?? true);
       const isTrouble = /^(late|partly late|refused)$/.test(look.name);
-      const rank = (mark === chosen ? 16 : isCloser ? 8 : 0) + (isLit ? 4 : 0) + (isTrouble ? 2 : +mark.isResult);
+      const rank =
+        (mark === chosen ? 16 : isCloser ? 8 : 0) +
+        (isLit ? 4 : 0) +
+        (isTrouble ? 2 : +(number >= this.scene.sources.length));
       return { mark, number, look, role, isLit, isTrouble, rank };
     });
     rated.sort((one, other) => other.rank - one.rank);
     for (const { mark, number, look, role, isLit, isTrouble } of rated) {
       const { x, y } = mark;
-      const isMain = mark === chosen || role === "closed the window";
+      const isMain = mark === chosen || role === closing;
       if (!isMain && !this.isNew(`${number} ${isLit}`, x, y)) continue;
-      const size = (look.marker === "diamond" || isTrouble ? 1.45 : 1) * (this.isFew || isMain ? 10 : 5.5);
+      const small = number < this.scene.sources.length && this.shown.length > 300 ? 3 : 6;
+      const size = (look.marker === "diamond" || isTrouble ? 1.45 : 1) * (this.isFew || isMain ? 10 : small);
       const alpha = isLit ? 1 : FADED;
       const fill_color = look.isFilled ? look.colour : ground;
       const line = { line_color: look.colour, line_alpha: alpha, line_width: look.isFilled ? 0.5 : 1.5 };
@@ -205,7 +212,8 @@ export class Layers {
       if (this.isFew) this.taken.push([across - 6, down - 6, across + 6, down + 6]);
     }
     this.marks.reverse(); // what matters most lies on top
-    for (const { mark, role, isLit, rank } of rated.slice(0, 2 * MOST_LABELS)) {
+    for (const { mark, role, isLit, isTrouble, rank } of rated.slice(0, 2 * MOST_LABELS)) {
+      if (!isLit && rated.length > 20) break;
       if (!this.isFew && rank < 8 && !(role && (answer?.tooLate.size ?? 0) <= 3)) continue;
       const text = role ? `${mark.label} (${role})` : mark.label;
       const width = this.canvas.measure(text);
@@ -222,7 +230,7 @@ export class Layers {
         mark.y,
         text,
         isLit ? 1 : 0.45,
-        mark.isResult ? [...beside, ...around] : [...around, ...beside],
+        mark.isResult || isTrouble ? [...beside, ...around] : [...around, ...beside],
       );
     }
   }
@@ -237,7 +245,16 @@ export class Layers {
       if (left < 0 || top < 0 || right > this.canvas.width || bottom > this.canvas.height) continue;
       if (this.taken.some((box) => left < box[2] && box[0] < right && top < box[3] && box[1] < bottom)) continue;
       this.taken.push([left - 2, top, right + 2, bottom]);
-      this.labels.push({ x, y, text, x_offset, y_offset, text_color: this.canvas.ink, text_alpha });
+      this.labels.push({
+        x,
+        y,
+        text,
+        x_offset,
+        y_offset,
+        text_color: this.canvas.ink,
+        text_alpha,
+        background_fill_color: this.canvas.ground,
+      });
       return;
     }
   }

@@ -17,6 +17,7 @@ export interface Stage {
   redraw(): void;
 }
 
+const MANY = 30;
 const REACH = 12;
 const MOST_KEYS = 50;
 
@@ -57,9 +58,10 @@ export class Panel {
     Object.assign(this.area, { panel: this }); // for tests
     this.listen();
     this.fillLegend();
+    if (scene.marks.length > MANY) this.hint.append(" Drag a box to zoom in.");
     const turn = (by: number) => () => this.turn(by);
     this.pager.append(button("Previous", "previous", turn(-1)), this.place, button("Next", "next", turn(1)));
-    const zoom = scene.marks.length > 30 && button("Zoom to it", "zoom", () => this.zoom());
+    const zoom = scene.marks.length > MANY && button("Zoom to it", "zoom", () => this.zoom());
     this.tools.append(
       this.pager,
       zoom || "",
@@ -96,7 +98,9 @@ export class Panel {
 
   draw(): void {
     const { scene, state, figure, look } = this;
-    state.tick = Math.min(this.stage.tick, scene.last);
+    const tick = Math.min(this.stage.tick, scene.last);
+    if (tick !== state.tick) setVisible(this.story, true);
+    state.tick = tick;
     if (state.chosen && state.chosen.tick > state.tick) this.choose([]);
     setText(this.story, story(scene, state.tick));
     // It never shrinks, so that the page below does not jump up and down while the slider plays.
@@ -138,7 +142,7 @@ export class Panel {
     setText(this.answer, answer?.text ?? "");
     setText(this.place, chosen ? `${count(choices.indexOf(chosen) + 1)} of ${count(choices.length)}` : "");
     setVisible(this.pager, choices.length > 1);
-    setVisible(this.hint, !chosen);
+    for (const part of [this.story, this.hint]) setVisible(part, !chosen);
     if (!chosen && this.tools.contains(document.activeElement)) this.area.closest<HTMLElement>(".sw-trace")?.focus();
     for (const part of [this.tools, this.answer]) setVisible(part, !!chosen);
     this.stage.redraw();
@@ -238,7 +242,7 @@ export class Panel {
       entry(stairs, all.length > 1 ? `watermark of ${source}, lag ${scene.lags[source]}` : "watermark");
     });
     if (!scene.bands.length) return;
-    const [{ colour }] = scene.bands;
+    const [{ colour }] = scene.looks;
     for (const node of new Set(scene.bands.map((band) => band.node))) {
       const keys = new Set(scene.bands.flatMap((band) => (band.node === node ? band.steps.map(([, key]) => key) : [])));
       const named = [...keys].filter((key) => scene.keys[key]).slice(0, MOST_KEYS);

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
-from contextlib import suppress
+from contextlib import closing, suppress
 from numbers import Integral
 from typing import TYPE_CHECKING, Any, cast
 
@@ -132,7 +132,8 @@ class Trace:
 
         Returns: the path. Raises: ValueError if the name does not end in .html; OSError; MissingExtraError.
         """
-        return self.plot().save(path)
+        with closing(self.plot()) as picture:
+            return picture.save(path)
 
     def _repr_mimebundle_(self, **_: Any) -> Any:
         with suppress(MissingExtraError):

@@ -56,10 +56,12 @@ _LOOKS = {
 }
 _FATES = ("refused", "late", "partly late", "sink", "dropped", "unused", "unfinished")
 """An item with several ends is marked by the first of these."""
+_ENDINGS = ("end", "cut")
 _BOUNDS = re.compile(r"\b(?:start|end)(?:=|': )[^,]*,?|key=None,|\d{4}-\d\d-\d\d[ T][\d:.+-]+,?")
 _DAY_AND_UNIT = re.compile(r"^\d{4}-\S+ |(:00)? UTC$| s$")
+_LONG_NUMBER = re.compile(r"\d+\.\d{7,}")
 _BETWEEN_ROWS = re.compile(r"[)}], (?=\w+\(|\{)")
-_SYNTAX = re.compile(r"\b\w+\(|'\w+': |\b\w+=|[{}()']")
+_SYNTAX = re.compile(r"'\w++': |[{}()']|\b\w++[(=]")
 
 
 class Mark(NamedTuple):
@@ -130,7 +132,7 @@ class Scene:
         return ticks
 
     def _tick(self, move: Move) -> int:
-        return move.arrival + (move.kind in ("end", "cut") and move.arrival == self.last - 1)
+        return move.arrival + (move.kind in _ENDINGS and move.arrival == self.last - 1)
 
     def _tick_of_end(self, end: End) -> int:
         if end.kind in ("unused", "unfinished"):
@@ -147,9 +149,9 @@ class Scene:
         fates: dict[Step, tuple[int, int]] = {}  # the place in _FATES of the end that says most, and its tick
         in_a_result = _FATES.index("sink"), 0
         for step in reversed(self._recording.steps):
-            own = [(_FATES.index(end.kind), self._tick_of_end(end)) for end in step.ends]
-            later = [fates[child] if child.is_exact else max(fates[child], in_a_result) for child in step.children]
-            fates[step] = min(own + later, default=(len(_FATES) - 1, self.last))
+            found = [fates[child] if child.is_exact else max(fates[child], in_a_result) for child in step.children]
+            found += [(_FATES.index(end.kind), self._tick_of_end(end)) for end in step.ends]
+            fates[step] = min(found) if found else (len(_FATES) - 1, self.last)
         marks = []
         for step in self._recording.items:
             place, since = fates[step]
@@ -165,24 +167,27 @@ class Scene:
         for step in self._recording.steps:
             if _is_cut(step.sent_at) or not cut.isdisjoint(step.parents):
                 cut.add(step)
+        # What leaves by the port `late` or `error` is an item, which has its mark already.
+        numbered = enumerate(self._recording.results, 1)
+        results = {n: end for n, end in numbered if not end.step.port.endswith((".late", ".error"))}
+        has_several_sinks = len({end.node for end in results.values()}) > 1
         marks = []
-        for n, end in enumerate(self._recording.results, 1):
+        for n, end in results.items():
             window = step = end.step
-            if step.port.endswith((".late", ".error")):  # its item has the mark
-                continue
             while window.span is None and len(window.parents) == 1 and window.parents[0].time == step.time:
                 (window,) = window.parents
             y = (window.span.start + window.span.end) / 2 if window.span else step.time
             look = self.looks.index(_LOOKS["cut" if step in cut else "result"])
             tick = self._tick_of_end(end)
-            marks.append(Mark(n, True, step.index, tick, y, end.node, self._label(step, window), look, tick))
+            label = f"{end.node}: " * has_several_sinks + self._label(step, window)
+            marks.append(Mark(n, True, step.index, tick, y, end.node, label, look, tick))
         return marks
 
     def _label(self, step: Step, window: Step | None = None) -> str:
         """Return the values of an item, without the names of fields and the times that the axes show anyway."""
         text = self._shown[step.index]
         values = _SYNTAX.sub("", _BETWEEN_ROWS.sub(" + ", _BOUNDS.sub("", text))).split() or [text]
-        label = " ".join(values).rstrip(",")
+        label = _LONG_NUMBER.sub(lambda number: f"{float(number[0]):.6g}", " ".join(values)).rstrip(",")
         if window and window.span and isinstance(self._recording.rules[window.node].size, Sliding):
             start, end = (_DAY_AND_UNIT.sub("", instant(bound)) for bound in window.span[:2])
             label = f"{start} to {end}: {label}"  # these windows overlap, so the band does not tell
@@ -230,12 +235,11 @@ class Scene:
         return self._tick(move), _is_cut(move)
 
     def _stairs(self, source: str, moves: list[Move]) -> list[tuple[int, float | None, str]]:
-        stairs: list[tuple[int, float | None, str]]
-        stairs = [(self._tick(move), move.watermark, instant(move.watermark)) for move in moves]
-        causes = (move for entries in self._recording.frontiers.values() for _, move in entries)
-        ends = (self._tick(move) for move in causes if move.source == source and move.kind in ("end", "cut"))
-        ended = min(ends, default=self.last + self.has_failed)
-        return [*(stair for stair in stairs if isfinite(stair[1] or 0)), (ended, None, instant(inf))]
+        rises = [move for move in moves if move.kind not in _ENDINGS and isfinite(move.watermark)]
+        causes = [*moves, *(move for entries in self._recording.frontiers.values() for _, move in entries)]
+        ends = (self._tick(move) for move in causes if move.source == source and move.kind in _ENDINGS)
+        ending = min(ends, default=self.last + self.has_failed), None, instant(inf)
+        return [*((move.arrival, move.watermark, instant(move.watermark)) for move in rises), ending]
 
     def _add_steps(self) -> None:
         """Add what the browser needs for the answers of `follow` and `why`. A text is sent as its place in `texts`."""
@@ -327,4 +331,5 @@ def arrange(scenes: list[Scene]) -> Axes:
         ]
     last = max(scene.last for scene in scenes)
     y = min(lanes.values(), default=low) - margin, high + margin if times else -margin
-    return Axes((0.3 - last * 0.01, last * 1.05 + 0.7), y, scale if times else "", lanes)
+    x = 0.3 - last * 0.01, last * 1.02 + 0.7 + min(last * 0.12, 2)  # with room for the labels of the last results
+    return Axes(x, y, scale if times else "", lanes)

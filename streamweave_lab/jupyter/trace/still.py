@@ -12,7 +12,7 @@ from html import escape
 from streamweave_lab.jupyter.charts.canvas import GREY, Axis, image
 from streamweave_lab.jupyter.trace.scene import AFTER, Axes, Look, Scene
 
-_WIDTH, _HEIGHT, _LEFT, _BOTTOM = 860, 340, 84, 300
+_WIDTH, _HEIGHT, _BOTTOM, _LETTER = 860, 340, 300, 6
 _MOST_LABELS = 30
 _DASHES = ("none", "7 3", "2 3")
 
@@ -24,8 +24,10 @@ def still_html(scenes: list[Scene], axes: Axes) -> str:
 
 def _panel(scene: Scene, axes: Axes, panels: int) -> str:
     width = _WIDTH // panels
-    x, y = Axis(*axes.x, _LEFT, width - 4), Axis(*axes.y, _BOTTOM, 4)
-    parts = [*_axes(scene, axes, x, y), *_bands(scene, x, y), *_stairs(scene, x, y), *_marks(scene, x, y)]
+    y = Axis(*axes.y, _BOTTOM, 8)
+    ticks = _time_ticks(axes, y)
+    x = Axis(*axes.x, 26 + _LETTER * max((len(text) for _, text in ticks), default=0), width - 4)
+    parts = [*_axes(scene, axes.scale, ticks, x, y), *_bands(scene, x, y), *_stairs(scene, x, y), *_marks(scene, x, y)]
     legend = [(_shape(scene.looks[look]), scene.looks[look].name) for look in sorted({m.look for m in scene.marks})]
     for place, (source, lag) in enumerate(scene.lags.items()):
         legend.append((f'<path d="M-9 4H0V-4H9" {_line(place)}/>', f"watermark of {source}, lag {lag}"))
@@ -34,7 +36,7 @@ def _panel(scene: Scene, axes: Axes, panels: int) -> str:
         legend.append((f'<path d="M-8-5H8V5H-8z" {_box(band.colour, 0.15)}/>', f"window of {band.node}"))
     left, top = 12, _HEIGHT + 12
     for shape, name in legend:
-        room = 36 + 6 * len(name)
+        room = 36 + _LETTER * len(name)
         if left + room > width:
             left, top = 12, top + 18
         parts.append(f'<g transform="translate({left} {top})">{shape}{_text(13, 4, name, "start")}</g>')
@@ -47,21 +49,25 @@ def _panel(scene: Scene, axes: Axes, panels: int) -> str:
     return f'<div style="{style}">{head}{drawn}</div>'
 
 
-def _axes(scene: Scene, axes: Axes, x: Axis, y: Axis) -> Iterator[str]:
+def _time_ticks(axes: Axes, y: Axis) -> list[tuple[float, str]]:
     ticks = y.number_ticks() if axes.scale == "seconds" else []
     if axes.scale == "dates":
         ticks = [(ms / 1000, text) for ms, text in Axis(y.low * 1000, y.high * 1000, 0, 1).time_ticks()]
     lowest_time = max(axes.lanes.values(), default=y.low)
-    ticks = [tick for tick in ticks if tick[0] > lowest_time] + [(at, name) for name, at in axes.lanes.items()]
+    return [tick for tick in ticks if tick[0] > lowest_time] + [(at, name[:20]) for name, at in axes.lanes.items()]
+
+
+def _axes(scene: Scene, scale: str, ticks: list[tuple[float, str]], x: Axis, y: Axis) -> Iterator[str]:
     for value, text in ticks:
-        yield f'<path d="M{_LEFT} {y.pixel(value)}H{x.pixel(x.high)}" stroke="{GREY}" stroke-opacity="0.2"/>'
-        yield _text(_LEFT - 4, y.pixel(value) + 4, text, "end")
-    whole = [(n, text) for n, text in x.number_ticks() if n % 1 == 0 and 0 < n < scene.last * 0.93]
+        yield f'<path d="M{x.pixel(x.low)} {y.pixel(value)}H{x.pixel(x.high)}" stroke="{GREY}" stroke-opacity="0.2"/>'
+        yield _text(x.pixel(x.low) - 4, y.pixel(value) + 4, text, "end")
+    arrivals = x.number_ticks() if scene.last > 12 else [(n, str(n)) for n in range(scene.last)]
+    whole = [(n, text) for n, text in arrivals if 0 < n < scene.last * 0.93]
     for value, text in [*whole, (scene.last, scene.ending)]:
         yield _text(x.pixel(value), _BOTTOM + 16, text)
     yield _text(x.pixel((x.low + x.high) / 2), _BOTTOM + 32, "arrival (number of the item)")
-    if axes.scale:
-        title = "event time (UTC)" if axes.scale == "dates" else "event time (s)"
+    if scale:
+        title = "event time (UTC)" if scale == "dates" else "event time (s)"
         yield f'<text transform="translate(9 {_BOTTOM // 2}) rotate(-90)" font-size="11">{title}</text>'
 
 
@@ -98,9 +104,12 @@ def _marks(scene: Scene, x: Axis, y: Axis) -> Iterator[str]:
         if not at_point[across, up] or mark.look >= len(scene.sources):
             scale = "" if is_few else " scale(.6)"
             yield f'<g transform="translate({across} {up}){scale}">{_shape(scene.looks[mark.look])}</g>'
-        if is_few:
-            below = 12 * at_point[across, up]
-            yield _text(across, up + below + (19 if mark.is_result else -10), mark.label)
+        if is_few and not mark.is_result:
+            yield _text(across, up - 10, mark.label)
+        elif is_few:
+            fits = across + 9 + _LETTER * len(mark.label) < x.pixel(x.high)
+            offset, anchor = (9, "start") if fits else (-9, "end")
+            yield _text(across + offset, up + 4 + 12 * at_point[across, up], mark.label, anchor)
         at_point[across, up] += 1
 
 
