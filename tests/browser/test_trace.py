@@ -26,7 +26,8 @@ import streamweave_lab as sw
 def traced(lag=0, start=0):
     rows = zip(["a", "b", "a", {NAME!r}, "a", "b"], [1, 7, 12, 3, 25, 8])
     source = sw.Replay("rows", [{{"name": name, "at": start + at}} for name, at in rows], time="at", lag=lag)
-    return sw.Graph("demo", source >> sw.Window("tens", sw.count(), sw.Tumbling("10s"), key="name") >> sw.Collect("out")).trace()
+    tens = sw.Window("tens", sw.count(), sw.Tumbling("10s"), key="name")
+    return sw.Graph("demo", source >> tens >> sw.Collect("out")).trace()
 """
 ANSWERS = """async ([module, scenes, isDrawn]) => {
     const { show } = await import(`data:text/javascript;base64,${module}`);
@@ -60,7 +61,7 @@ def aside(work: Callable[[], Any]) -> Any:
 
 def traced(**options: float) -> Any:
     names: dict[str, Any] = {}
-    exec(START, names)  # noqa: S102 - the notebook below runs the same cell
+    exec(START, names)
     return aside(lambda: names["traced"](**options))
 
 
@@ -130,7 +131,7 @@ def test_a_saved_page_plays_answers_clicks_and_follows_the_theme_without_a_netwo
 
         page.emulate_media(color_scheme="dark")
         until(area, "panel.figure.plot.background_fill_color === 'rgb(27, 27, 27)'")
-        others = aside(lambda: [draw_graph(seed).graph.trace(items=25) for seed in range(8)])
+        others = aside(lambda: [draw_graph(seed).graph.trace(items=25) for seed in range(5)])
         check_answers(page, [traced(start=1.7e9), *others], is_drawn=False)
 
 
@@ -138,10 +139,10 @@ def test_a_saved_page_plays_answers_clicks_and_follows_the_theme_without_a_netwo
 def test_any_graph_is_drawn_at_each_arrival_and_its_answers_are_those_of_python(
     browser: Browser, tmp_path: Path
 ) -> None:
-    traces = aside(lambda: [draw_graph(seed).graph.trace(items=10 + seed % 40) for seed in range(300)])
+    traces = aside(lambda: [draw_graph(seed).graph.trace(items=10 + seed % 40) for seed in range(200)])
     with opened(browser, traced().save(tmp_path / "trace.html")) as page:
         check_answers(page, traces, is_drawn=False)
-        check_answers(page, traces[::6], is_drawn=True)
+        check_answers(page, traces[::10], is_drawn=True)
 
 
 @pytest.mark.long

@@ -3,7 +3,7 @@
 // Python cannot send all answers, because together they may be quadratic. So `way` and `origin` repeat the walks and
 // the layout of engine/tracing/answers.py, and tests/browser/test_trace.py holds them to the same texts.
 
-import type { End, Mark, Scene, Step } from "./scene.js";
+import type { Mark, Scene, Step } from "./scene.js";
 
 export interface Answer {
   text: string;
@@ -102,7 +102,7 @@ export function story(scene: Scene, tick: number): string {
     else if (time && source === item?.node) lines.push([`The watermark of ${source} stays at ${time}.`]);
   }
   const ends = scene.ends.filter((end) => end.tick === tick && end.kind !== "sink");
-  const left = grouped(ends, (end) => end.text).map((same): Line => ["", `${subject(same)}: ${same[0].text}.`]);
+  const left = ends.map((end): Line => ["", `${subject(end.step)}: ${end.text}.`]);
   const results = scene.marks.filter((mark) => mark.isResult && mark.tick === tick);
   const sent = results.map((mark): Line => [`Result ${mark.n} at ${mark.node}: `, mark.step.shown]);
   for (const some of [left, sent]) {
@@ -112,8 +112,7 @@ export function story(scene: Scene, tick: number): string {
   return textOf(lines);
 }
 
-function subject([{ step }, ...others]: End[]): string {
-  if (others.length) return items(others.length + 1);
+function subject(step: Step): string {
   while (!step.n && step.isExact && !step.held?.isWindow && step.parents.length === 1) step = step.parents[0];
   return step.n ? `Item ${step.n}` : step.shown;
 }

@@ -3,6 +3,7 @@
 // Only what is in view is drawn, and of things that would cover each other only one. So 10,000 items cost Bokeh about as
 // much as a few hundred, and labels appear as soon as a zoom makes room for them.
 
+import { mixed } from "../chart/theme.js";
 import type { Answer } from "./answers.js";
 import { LABEL_SIZE, type Viewport } from "./figure.js";
 import { type Band, type End, lookAt, type Mark, type Scene, type Step, type Whole } from "./scene.js";
@@ -42,7 +43,7 @@ export class Layers {
   /** The marks in view that have happened. */
   readonly shown: Mark[];
   private readonly isFew: boolean;
-  private readonly drawn = new Set<string>();
+  private readonly drawn = new Set<number>();
   /** The boxes in pixels that a label must not cover. */
   private readonly taken: number[][] = [];
 
@@ -71,8 +72,6 @@ export class Layers {
   private band(band: Band): void {
     const { tick, answer } = this.state;
     const { after } = this.whole;
-    const late = band.steps.flatMap(([step]) => this.scene.steps[step].ends).filter((end) => end.node === band.node);
-    const missed = late.filter((end) => end.kind.endsWith("late") && end.tick <= tick);
     const [left, due, closed] = [
       band.opened - after,
       Math.min(band.due, tick) + after,
@@ -81,7 +80,7 @@ export class Layers {
     if (band.opened > tick || !this.isInView(left, Infinity, band.start, band.end)) return;
     const isLit = band.steps.some(([step]) => answer?.steps.has(this.scene.steps[step]));
     const [bottom, top] = this.boundsNow(band);
-    if (!isLit && !this.isNew("band", closed, top)) return;
+    if (!isLit && !this.isNew(0, closed, top, 5)) return;
     const { colour } = band;
     const strength = answer && !isLit ? 0.4 : 1;
     const box = (from: number, to: number, fill_alpha: number, line_alpha: number) =>
@@ -95,17 +94,20 @@ export class Layers {
         fill_alpha,
         line_alpha,
       });
-    if (band.opened <= band.due) box(left, due, isLit ? 0.24 : 0.11 * strength, isLit ? 1 : 0.5 * strength);
+    if (band.opened <= band.due)
+      box(left, due, band.opacity * (isLit ? 2 : strength), isLit ? 1 : (0.15 + 3 * band.opacity) * strength);
     if (closed > due) {
       const from = band.opened <= band.due ? due : left;
-      box(from, closed, 0.04, 0);
+      box(from, closed, band.opacity / 3, 0);
       for (const y of [bottom, top]) this.line(colour, strength, 1, [4, 3], [from, y], [closed, y]);
     }
     if (band.closed <= tick) {
       this.line(colour, strength, this.isFew ? 3 : 1.5, band.is_cut ? [3, 3] : [], [closed, bottom], [closed, top]);
     }
-    const isMeant = ({ step }: End) =>
-      this.isFew || (isLit && (this.state.chosen?.isResult || answer?.steps.has(step)));
+    if (!this.isFew && !isLit) return;
+    const ends = band.steps.flatMap(([step]) => this.scene.steps[step].ends);
+    const missed = ends.filter((end) => end.node === band.node && end.kind.endsWith("late") && end.tick <= tick);
+    const isMeant = ({ step }: End) => !answer || (isLit && (this.state.chosen?.isResult || answer.steps.has(step)));
     for (const end of missed.filter(isMeant).slice(0, MOST_LINKS)) {
       const mark = end.step.n ? this.scene.marks[end.step.n - 1] : this.scene.marks[end.tick - 1];
       if (mark && !mark.isResult && band.start <= mark.y && mark.y < band.end) {
@@ -132,13 +134,16 @@ export class Layers {
     const now = Math.min(this.state.tick, this.scene.last) + after;
     Object.entries(this.scene.stairs).forEach(([source, stairs], place, all) => {
       const points: Point[] = [];
-      for (const [index, [tick, time]] of stairs.entries()) {
-        const [from, to] = [tick + after, Math.min(now, (stairs[index + 1]?.[0] ?? tick) + after)];
-        if (from > now || to < x[0] - (x[1] - x[0])) continue;
+      for (let index = 0; index < stairs.length && stairs[index][0] + after <= now; index++) {
+        const from = stairs[index][0] + after;
+        const time = stairs[index][1];
+        const to = Math.min(now, (stairs[index + 1] ?? stairs[index])[0] + after);
+        if (to < x[0]) continue;
         const height = time ?? Math.max(y[1], this.whole.y[1]);
-        if (points.length) points.push([from, points[points.length - 1][1]]);
-        if (time === null || to === now || this.isNew(`stairs ${place}`, from, height, 1)) points.push([from, height]);
-        else points.pop();
+        if (time === null || to === now || this.isNew(-1 - place, from, height, 2) || !points.length) {
+          if (points.length) points.push([from, points[points.length - 1][1]]);
+          points.push([from, height]);
+        }
         if (to === now && time !== null) points.push([now, height]);
         if (from > x[1]) break;
       }
@@ -174,24 +179,25 @@ export class Layers {
     const { tick, chosen, answer, windows } = this.state;
     const { ink, ground } = this.canvas;
     const closing = this.scene.bands.length ? "closed the window" : "moved the watermark";
-    const rated = this.shown.map((mark) => {
+    const rated = [];
+    for (const mark of this.shown) {
       const number = lookAt(this.scene, mark, tick);
-      const look = this.scene.looks[number];
       const isCloser = !mark.isResult && mark.n === answer?.closer;
       const role = isCloser ? closing : answer?.tooLate.has(mark.step) ? "too late" : "";
       const isLit = !!role || ((answer ?? windows).steps?.has(mark.step) ?? true);
+      const isMain = mark === chosen || isCloser;
+      if (!isMain && !this.isNew(1 + 2 * number + +isLit, mark.x, mark.y)) continue;
+      const look = this.scene.looks[number];
       const isTrouble = /^(late|partly late|refused)$/.test(look.name);
       const rank =
         (mark === chosen ? 16 : isCloser ? 8 : 0) +
         (isLit ? 4 : 0) +
         (isTrouble ? 2 : +(number >= this.scene.sources.length));
-      return { mark, number, look, role, isLit, isTrouble, rank };
-    });
+      rated.push({ mark, number, look, role, isLit, isMain, isTrouble, rank });
+    }
     rated.sort((one, other) => other.rank - one.rank);
-    for (const { mark, number, look, role, isLit, isTrouble } of rated) {
+    for (const { mark, number, look, isLit, isMain, isTrouble } of rated) {
       const { x, y } = mark;
-      const isMain = mark === chosen || role === closing;
-      if (!isMain && !this.isNew(`${number} ${isLit}`, x, y)) continue;
       const small = number < this.scene.sources.length && this.shown.length > 300 ? 3 : 6;
       const size = (look.marker === "diamond" || isTrouble ? 1.45 : 1) * (this.isFew || isMain ? 10 : small);
       const alpha = isLit ? 1 : FADED;
@@ -212,7 +218,7 @@ export class Layers {
       if (this.isFew) this.taken.push([across - 6, down - 6, across + 6, down + 6]);
     }
     this.marks.reverse(); // what matters most lies on top
-    for (const { mark, role, isLit, isTrouble, rank } of rated.slice(0, 2 * MOST_LABELS)) {
+    for (const { mark, look, role, isLit, isTrouble, rank } of rated.slice(0, 2 * MOST_LABELS)) {
       if (!isLit && rated.length > 20) break;
       if (!this.isFew && rank < 8 && !(role && (answer?.tooLate.size ?? 0) <= 3)) continue;
       const text = role ? `${mark.label} (${role})` : mark.label;
@@ -231,12 +237,13 @@ export class Layers {
         text,
         isLit ? 1 : 0.45,
         mark.isResult || isTrouble ? [...beside, ...around] : [...around, ...beside],
+        mark.isResult ? look.colour : undefined,
       );
     }
   }
 
   /** Put a text at the first of the offsets at which it covers nothing. */
-  private label(x: number, y: number, text: string, text_alpha: number, offsets: Point[]): void {
+  private label(x: number, y: number, text: string, text_alpha: number, offsets: Point[], colour?: string): void {
     const [across, down] = pixelOf(this.canvas, x, y);
     const width = this.canvas.measure(text);
     for (const [x_offset, y_offset] of offsets) {
@@ -251,7 +258,7 @@ export class Layers {
         text,
         x_offset,
         y_offset,
-        text_color: this.canvas.ink,
+        text_color: colour ? mixed(colour, this.canvas.ink, 0.7) : this.canvas.ink,
         text_alpha,
         background_fill_color: this.canvas.ground,
       });
@@ -276,10 +283,11 @@ export class Layers {
   }
 
   /** Return whether nothing of this kind lies within about `pixels` of a point, and note that now something does. */
-  private isNew(kind: string, x: number, y: number, pixels = 3): boolean {
+  private isNew(kind: number, across: number, up: number, pixels = 3): boolean {
     if (this.isFew) return true;
-    const [across, down] = pixelOf(this.canvas, x, y);
-    const cell = `${kind} ${Math.round(across / pixels)} ${Math.round(down / pixels)}`;
-    return this.drawn.size < this.drawn.add(cell).size;
+    const { x, y, width, height } = this.canvas; // without `pixelOf`, because this runs for each mark in each frame
+    const column = Math.round((((across - x[0]) / (x[1] - x[0])) * width) / pixels);
+    const row = Math.round((((up - y[0]) / (y[1] - y[0])) * height) / pixels);
+    return this.drawn.size < this.drawn.add((kind * 4096 + column) * 1024 + row).size;
   }
 }

@@ -48,12 +48,9 @@ export class Panel {
     private readonly scene: Scene,
     private readonly stage: Stage,
   ) {
-    const kindOf = (place: number) => (place === 0 && scene.has_failed ? "sw-sink-failure" : "sw-sink-losses");
+    const kindOf = (place: number) => (place === 0 && scene.has_failed ? "sw-sink-failure" : "sw-trace-note");
     const notes = scene.notes.map((note, place) => h("p", { class: kindOf(place) }, note));
-    const lags = [...new Set(Object.values(scene.lags))];
-    const title = h("span", { class: "sw-trace-title" }, scene.heading);
-    const top = h("div", { class: "sw-sink-top" }, title, lags.length === 1 && h("b", {}, `lag ${lags[0]}`));
-    this.head = h("div", {}, top, ...notes);
+    this.head = h("div", {}, h("div", { class: "sw-sink-top" }, scene.heading), ...notes);
     this.area = h("div", { class: "sw-chart-area", role: "group", "aria-label": "Event time against arrival" });
     Object.assign(this.area, { panel: this }); // for tests
     this.listen();
@@ -78,7 +75,8 @@ export class Panel {
     this.described = describe(this.whole, this.scene, look.font, bokeh.version);
     const figure = await Figure.embed(bokeh, this.described, look, this.area);
     figure.replace(this.figure);
-    [this.figure, this.look] = [figure, look];
+    this.figure = figure;
+    this.look = { ...look, ink: mixed(look.ink, look.ground, 1), ground: mixed(look.ink, look.ground, 0) };
     if (this.pen) this.pen.font = `${LABEL_SIZE}px ${look.font}`;
     this.moveTo(this.stage.viewport);
     const { x_range, y_range, properties } = figure.plot;
@@ -113,7 +111,7 @@ export class Panel {
     });
     if (!figure || !look) return;
     const { width, height } = figure.view.frame.bbox;
-    const [ink, ground] = [1, 0].map((share) => mixed(look.ink, look.ground, share));
+    const { ink, ground } = look;
     const measure = (text: string) => this.pen?.measureText(text).width ?? 7 * text.length;
     const canvas = { ...this.stage.viewport, width, height, ink, ground, measure };
     const layers = new Layers(this.whole, scene, state, canvas);
@@ -122,11 +120,12 @@ export class Panel {
     const inUnits = (time: unknown): unknown => (Array.isArray(time) ? time.map(inUnits) : (time as number) * unit);
     for (const [layer, [, names]] of Object.entries(LAYERS)) {
       const rows = layers[layer as keyof typeof LAYERS];
-      const column = (name: string) =>
-        rows.map((row) => (/^(y|ys|top|bottom)$/.test(name) ? inUnits(row[name]) : row[name]));
-      figure.plot.document.get_model_by_id(layer).data = Object.fromEntries(
-        names.split(" ").map((name) => [name, column(name)]),
-      );
+      const column = (name: string) => {
+        const values = rows.map((row) => row[name]);
+        return ["y", "ys", "top", "bottom"].includes(name) ? values.map(inUnits) : values;
+      };
+      const data = Object.fromEntries(names.split(" ").map((name) => [name, column(name)]));
+      figure.plot.document.get_model_by_id(layer).setv({ data }, { sync: false, check_eq: false });
     }
   }
 

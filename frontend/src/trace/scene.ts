@@ -53,6 +53,7 @@ export interface Band {
   end: number;
   session_key: number | null;
   colour: string;
+  opacity: number;
   opened: number;
   due: number;
   closed: number;

@@ -9,18 +9,17 @@ All texts about items are those of the Recording, so they obey `redact`. The bro
 
 from __future__ import annotations
 
-import re
 from bisect import bisect_left
 from dataclasses import dataclass, field
 from functools import cache
 from math import inf, isfinite, nextafter
-from operator import is_
 from typing import Any, NamedTuple
 
 from streamweave_lab.engine.tracing.answers import sending_text
 from streamweave_lab.engine.tracing.steps import End, Move, Recording, Span, Step
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.jupyter.charts.canvas import COLOURS, GREY
+from streamweave_lab.jupyter.trace.labels import label_of, texts_of_steps
 from streamweave_lab.operators.windows.sizes import Session, Sliding
 from streamweave_lab.showing import DATES_BEGIN, DATES_END, instant
 
@@ -57,11 +56,6 @@ _LOOKS = {
 _FATES = ("refused", "late", "partly late", "sink", "dropped", "unused", "unfinished")
 """An item with several ends is marked by the first of these."""
 _ENDINGS = ("end", "cut")
-_BOUNDS = re.compile(r"\b(?:start|end)(?:=|': )[^,]*,?|key=None,|\d{4}-\d\d-\d\d[ T][\d:.+-]+,?")
-_DAY_AND_UNIT = re.compile(r"^\d{4}-\S+ |(:00)? UTC$| s$")
-_LONG_NUMBER = re.compile(r"\d+\.\d{7,}")
-_BETWEEN_ROWS = re.compile(r"[)}], (?=\w+\(|\{)")
-_SYNTAX = re.compile(r"'\w++': |[{}()']|\b\w++[(=]")
 
 
 class Mark(NamedTuple):
@@ -89,6 +83,7 @@ class Band:
     end: float
     session_key: int | None
     colour: str
+    opacity: float
     opened: int
     due: int
     """The tick at which its result was due. It is before `closed` if lateness is allowed."""
@@ -111,7 +106,7 @@ class Scene:
         if self.has_failed:
             self.ending = "failure"
         self._ticks = self._ticks_of_steps()
-        self._shown = _texts_of_steps(recording)
+        self._shown = texts_of_steps(recording)
         self.sources = list(dict.fromkeys(step.node for step in recording.items))
         self.looks = [self._look_of_source(source) for source in self.sources] + list(_LOOKS.values())
         self.marks = self._items() + self._results()
@@ -122,6 +117,8 @@ class Scene:
         """By source: each tick at which its watermark rose, with the time and its text. None is the end of time."""
         self.lags = {source: instant(its[-1].lag) for source, its in moves.items()}
         self.has_several_sources = len(recording.watermarks) > 1
+        if len(lags := set(self.lags.values())) == 1:
+            self.heading += f" Lag {lags.pop()}."
         self._add_steps()
 
     def _ticks_of_steps(self) -> list[int]:
@@ -156,10 +153,9 @@ class Scene:
         for step in self._recording.items:
             place, since = fates[step]
             look = _LOOKS.get(_FATES[place].replace("unfinished", "unused"))
+            label = label_of(self._shown[step.index])
             number = self.looks.index(look) if look else self.sources.index(step.node)
-            marks.append(
-                Mark(step.n, False, step.index, step.n, step.time, step.node, self._label(step), number, since)
-            )
+            marks.append(Mark(step.n, False, step.index, step.n, step.time, step.node, label, number, since))
         return marks
 
     def _results(self) -> list[Mark]:
@@ -179,19 +175,12 @@ class Scene:
             y = (window.span.start + window.span.end) / 2 if window.span else step.time
             look = self.looks.index(_LOOKS["cut" if step in cut else "result"])
             tick = self._tick_of_end(end)
-            label = f"{end.node}: " * has_several_sinks + self._label(step, window)
+            may_overlap = window.span and isinstance(self._recording.rules[window.node].size, Sliding | Session)
+            label = label_of(self._shown[step.index], window.span if may_overlap else None)
+            if has_several_sinks:
+                label = f"{end.node}: {label}"
             marks.append(Mark(n, True, step.index, tick, y, end.node, label, look, tick))
         return marks
-
-    def _label(self, step: Step, window: Step | None = None) -> str:
-        """Return the values of an item, without the names of fields and the times that the axes show anyway."""
-        text = self._shown[step.index]
-        values = _SYNTAX.sub("", _BETWEEN_ROWS.sub(" + ", _BOUNDS.sub("", text))).split() or [text]
-        label = _LONG_NUMBER.sub(lambda number: f"{float(number[0]):.6g}", " ".join(values)).rstrip(",")
-        if window and window.span and isinstance(self._recording.rules[window.node].size, Sliding):
-            start, end = (_DAY_AND_UNIT.sub("", instant(bound)) for bound in window.span[:2])
-            label = f"{start} to {end}: {label}"  # these windows overlap, so the band does not tell
-        return label if len(label) <= 28 else f"{label[:27]}…"
 
     def _bands(self) -> list[Band]:
         recording = self._recording
@@ -207,7 +196,7 @@ class Scene:
             if window not in bands:
                 closed, is_cut = self._reaching(node, rule.closes(nextafter(span.end, -inf))[0])
                 due = self._reaching(node, span.end)[0] if rule.allowed_lateness else closed
-                bands[window] = Band(*window, _colour(rule.size, span, key), closed, due, closed, is_cut)
+                bands[window] = Band(*window, *_paint(rule.size, span, key), closed, due, closed, is_cut)
             bands[window].opened = min(bands[window].opened, first_tick)
             bands[window].steps.append((step.index, key))
 
@@ -272,35 +261,19 @@ class Scene:
                 self.held[step.index] = bool(step.span), sending_text(step), closer(step.sent_at), late
 
 
-def _colour(size: object, span: Span, key: int) -> str:
-    """Return the colour of a window. Those that overlap differ, and none of them has the colour of the items."""
-    if isinstance(size, Sliding) and size.seconds <= len(_OVERLAPPING) * size.every:
-        return _OVERLAPPING[round(span.start / size.every) % len(_OVERLAPPING)]
-    return _OVERLAPPING[key % len(_OVERLAPPING)] if isinstance(size, Session) else _BLUE
+def _paint(size: object, span: Span, key: int) -> tuple[str, float]:
+    """Return the colour and the opacity of a window. A few that overlap differ in colour; many are paler."""
+    if isinstance(size, Session):
+        return _OVERLAPPING[key % len(_OVERLAPPING)], 0.11
+    if not isinstance(size, Sliding):
+        return _BLUE, 0.11
+    if size.seconds > len(_OVERLAPPING) * size.every:
+        return _BLUE, round(0.25 * size.every / size.seconds, 3)
+    return _OVERLAPPING[round(span.start / size.every) % len(_OVERLAPPING)], 0.11
 
 
 def _is_cut(move: Move | None) -> bool:
     return move is not None and move.kind == "cut"
-
-
-def _texts_of_steps(recording: Recording) -> list[str]:
-    """Return the text of each step. Writing one is slow, so a row that a node has only passed on keeps its text."""
-    texts: list[str] = []
-    may_keep = recording.texts.redact is show_item  # else the text depends on the port
-    for step in recording.steps:
-        if not (step.port or step.n):
-            texts.append("")
-        elif may_keep and step.parents and step.parents[0].port and _is_same(step.item, step.parents[0].item):
-            texts.append(texts[step.parents[0].index])
-        else:
-            texts.append(recording.shown(step))
-    return texts
-
-
-def _is_same(one: Any, other: Any) -> bool:
-    if type(one) is type(other) is dict and len(one) == len(other):
-        return all(map(is_, (*one, *one.values()), (*other, *other.values())))
-    return one is other
 
 
 class Axes(NamedTuple):

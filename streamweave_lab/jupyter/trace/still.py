@@ -42,11 +42,16 @@ def _panel(scene: Scene, axes: Axes, panels: int) -> str:
         parts.append(f'<g transform="translate({left} {top})">{shape}{_text(13, 4, name, "start")}</g>')
         left += room
     notes = "".join(f"<div>{escape(note)}</div>" for note in scene.notes)
-    drawn = image("".join(dict.fromkeys(parts)), width, top + 12, f"Event time against arrival. {scene.heading}")
+    drawn = image(
+        f'<g font-size="11">{"".join(dict.fromkeys(parts))}</g>',
+        width,
+        top + 12,
+        f"Event time against arrival. {scene.heading}",
+    )
     style = f"display:inline-block;vertical-align:top;max-width:{100 // panels}%;font:13px system-ui,sans-serif"
     # The classes keep MathJax from reading $$ in a name or an error.
-    head = f'<div class="tex2jax_ignore mathjax_ignore"><strong>{escape(scene.heading)}</strong>{notes}</div>'
-    return f'<div style="{style}">{head}{drawn}</div>'
+    head = '<div class="tex2jax_ignore mathjax_ignore" style="padding-right:16px">'
+    return f'<div style="{style}">{head}<strong>{escape(scene.heading)}</strong>{notes}</div>{drawn}</div>'
 
 
 def _time_ticks(axes: Axes, y: Axis) -> list[tuple[float, str]]:
@@ -68,20 +73,19 @@ def _axes(scene: Scene, scale: str, ticks: list[tuple[float, str]], x: Axis, y: 
     yield _text(x.pixel((x.low + x.high) / 2), _BOTTOM + 32, "arrival (number of the item)")
     if scale:
         title = "event time (UTC)" if scale == "dates" else "event time (s)"
-        yield f'<text transform="translate(9 {_BOTTOM // 2}) rotate(-90)" font-size="11">{title}</text>'
+        yield f'<text transform="translate(9 {_BOTTOM // 2}) rotate(-90)">{title}</text>'
 
 
 def _bands(scene: Scene, x: Axis, y: Axis) -> Iterator[str]:
     """Yield the windows of the first node that has some, because those of several would hide each other."""
     for band in scene.bands:
         if band.node == scene.bands[0].node:
-            colour = band.colour
             ticks = band.opened - AFTER, max(band.due, band.opened - 1) + AFTER, band.closed + AFTER
             left, due, right = (round(x.pixel(min(tick, scene.last + AFTER))) for tick in ticks)
             top, bottom = round(y.pixel(band.end)), round(y.pixel(band.start))
-            yield f'<path d="M{left} {top}H{due}V{bottom}H{left}z" {_box(colour, 0.12)}/>'
+            yield f'<path d="M{left} {top}H{due}V{bottom}H{left}z" {_box(band.colour, band.opacity)}/>'
             if right > due:  # the allowed lateness
-                yield f'<path d="M{due} {top}H{right}V{bottom}H{due}" stroke-dasharray="4 3" {_box(colour, 0.04)}/>'
+                yield f'<path d="M{due} {top}H{right}V{bottom}H{due}" stroke-dasharray="4 3" {_box(band.colour, 0)}/>'
 
 
 def _stairs(scene: Scene, x: Axis, y: Axis) -> Iterator[str]:
@@ -104,12 +108,14 @@ def _marks(scene: Scene, x: Axis, y: Axis) -> Iterator[str]:
         if not at_point[across, up] or mark.look >= len(scene.sources):
             scale = "" if is_few else " scale(.6)"
             yield f'<g transform="translate({across} {up}){scale}">{_shape(scene.looks[mark.look])}</g>'
-        if is_few and not mark.is_result:
+        if is_few and mark.look < len(scene.sources):
             yield _text(across, up - 10, mark.label)
         elif is_few:
             fits = across + 9 + _LETTER * len(mark.label) < x.pixel(x.high)
             offset, anchor = (9, "start") if fits else (-9, "end")
-            yield _text(across + offset, up + 4 + 12 * at_point[across, up], mark.label, anchor)
+            yield _text(
+                across + offset, up + 4 + 12 * at_point[across, up], mark.label, anchor, scene.looks[mark.look].colour
+            )
         at_point[across, up] += 1
 
 
@@ -126,6 +132,7 @@ def _line(place: int) -> str:
     return f'fill="none" stroke="{GREY}" stroke-width="2" stroke-dasharray="{_DASHES[place % len(_DASHES)]}"'
 
 
-def _text(x: float, y: float, text: str, anchor: str = "middle") -> str:
+def _text(x: float, y: float, text: str, anchor: str = "", colour: str = "") -> str:
     printable = "".join(filter(str.isprintable, text))  # XML allows no control characters
-    return f'<text x="{x:g}" y="{y:g}" font-size="11" text-anchor="{anchor}">{escape(printable)}</text>'
+    look = (anchor and f' text-anchor="{anchor}"') + (colour and f' fill="{colour}"')
+    return f'<text x="{x:g}" y="{y:g}"{look}>{escape(printable)}</text>'

@@ -12,6 +12,7 @@ import pytest
 
 import streamweave_lab as sw
 from streamweave_lab.jupyter.trace import widget
+from streamweave_lab.jupyter.trace.labels import label_of
 from streamweave_lab.jupyter.trace.scene import Mark
 from tests.messages import wording
 
@@ -47,7 +48,7 @@ def bands(trace: Any) -> list[tuple[Any, ...]]:
 
 
 def words_in_images(html: str) -> list[str]:
-    images = [ElementTree.fromstring(b64decode(each)) for each in re.findall(r'xml;base64,([\w+/=]+)"', html)]  # noqa: S314
+    images = [ElementTree.fromstring(b64decode(each)) for each in re.findall(r'xml;base64,([\w+/=]+)"', html)]
     return [text for image in images for text in image.itertext()]
 
 
@@ -79,6 +80,19 @@ def test_keys_share_a_band_but_not_a_session() -> None:
     items = [Reading("a", 1), Reading("b", 1), Reading("a", 30)]
     assert [band[:2] for band in bands(traced(items, key="name"))] == [(0, 10), (30, 40)]
     assert [band[:2] for band in bands(traced(items, sw.Session(gap=5), key="name"))] == [(1, 6), (1, 6), (30, 35)]
+
+
+@pytest.mark.parametrize(
+    ("text", "label"),
+    [
+        ("{'at': 2024-06-01 06:00:00, 'sensor': 'f(x)=1', 'temp': 15.533333333333}", "f(x)=1, 15.5333"),
+        ("WindowResult(key='ann', start=0.0, end=10.0, value=2)", "ann, 2"),
+        ("(Order(number=1, weekend=True), Payment(number=1))", "1, True + 1"),
+        ("()", "()"),
+    ],
+)
+def test_a_label_has_only_the_values_of_an_item(text: str, label: str) -> None:
+    assert label_of(text) == label
 
 
 def test_what_the_cut_has_closed_is_marked() -> None:
@@ -166,7 +180,7 @@ def test_markup_in_items_and_errors_stays_text(tmp_path: Path) -> None:
     trace = sw.Graph("g", sw.Replay("in", [MARKUP]) >> sw.Map("no", refuse) >> sw.Collect("out")).trace()
     page = trace.save(tmp_path / "trace.html").read_text()
     assert "<script>alert" not in page
-    assert any(text.startswith("</script>") for text in words_in_images(page))
+    assert f"{MARKUP[:27]}…" in words_in_images(page)
 
 
 def test_a_trace_is_saved_only_as_html(tmp_path: Path) -> None:
