@@ -124,7 +124,8 @@ def check_against_duckdb(seed: int) -> None:
         exec(ways.IMPORTS + case.question.program(), names)
         trace = names["graph"].trace(items=10_000)
     if not trace._recording.is_cut:
-        rows = ways._rows_in(trace.results["out"])
+        results = sw.Replay("results", trace.results["out"]) >> names["graph"].nodes["out"]  # it may keep the latest
+        rows = ways._rows_in(sw.Graph("sink", results).run_to_end(record=False)["out"].items)
         assert compare(rows, ways.ask_duckdb(case.question), case.question.columns) == [], seed
 
 
