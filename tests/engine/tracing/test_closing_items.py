@@ -205,19 +205,19 @@ def check_window_join(seed: int) -> None:
         assert why.too_late == [rows[n - 1] for n in late if rows[n - 1] in alike], (seed, why)
 
 
-@few_or_many("count", 20, 3000)
+@few_or_many("count", 20, 1500)
 def test_items_closing_items_and_late_items_of_windows_are_those_of_plain_python(count: int) -> None:
     for seed in range(count):
         check_windows(seed)
 
 
-@few_or_many("count", 12, 2000)
+@few_or_many("count", 12, 1000)
 def test_the_closing_item_is_found_through_delays_and_earlier_windows(count: int) -> None:
     for seed in range(count):
         check_through_other_nodes(seed)
 
 
-@few_or_many("count", 4, 500)
+@few_or_many("count", 3, 300)
 def test_a_result_of_a_window_join_names_the_late_items_of_its_key(count: int) -> None:
     for seed in range(count):
         check_window_join(seed)

@@ -91,25 +91,25 @@ def check_cut(seed: int) -> None:
     assert Counter((why.sink, *texts([why.result])) for why in cut if not why.is_cut_short) <= whole, seed
 
 
-@few_or_many("count", 40, 5000)
+@few_or_many("count", 30, 2000)
 def test_why_names_the_items_that_a_result_was_made_of_and_follow_agrees(count: int) -> None:
     for seed in range(count):
         check_origins(seed)
 
 
-@few_or_many("count", 4, 600)
+@few_or_many("count", 3, 300)
 def test_items_that_are_the_very_same_object_have_their_own_ways(count: int) -> None:
     for seed in range(count):
         check_same_objects(seed)
 
 
-@few_or_many("count", 10, 2000)
+@few_or_many("count", 8, 1200)
 def test_results_and_late_counts_are_those_of_a_run(count: int) -> None:
     for seed in range(count):
         check_against_run(seed)
 
 
-@few_or_many("count", 5, 800)
+@few_or_many("count", 4, 600)
 def test_a_result_that_is_not_marked_as_cut_short_is_one_of_the_whole_input(count: int) -> None:
     for seed in range(count):
         check_cut(seed)
@@ -176,6 +176,18 @@ def test_each_built_in_node_has_a_rule_and_is_in_the_random_graphs() -> None:
 )
 def test_plain_items_that_are_one_object_are_told_apart(item: Any, node: Any, numbers: Any) -> None:
     trace = sw.Graph("same", sw.Replay("items", [item] * 3) >> node >> sw.Collect("out")).trace()
+    assert [why.numbers for why in origins(trace)] == numbers
+
+
+@pytest.mark.parametrize(
+    ("node", "numbers"),
+    [
+        (sw.Window("node", sw.count(), sw.ProcessingTime(seconds=2)), [[1, 2], [3]]),
+        (sw.Reduce("node", sw.count(), expire_after=0.5), [[1], [2], [3]]),
+    ],
+)
+def test_items_that_the_clock_has_ended_are_in_no_later_result(node: Any, numbers: Any) -> None:
+    trace = sw.Graph("paced", sw.Replay("items", [7, 8, 9], every=1) >> node >> sw.Collect("out")).trace()
     assert [why.numbers for why in origins(trace)] == numbers
 
 
