@@ -23,6 +23,7 @@ pytestmark = pytest.mark.systems
 OTHER = "another-token-that-is-as-good-as-the-first"
 
 
+@pytest.mark.long
 def test_a_second_process_is_turned_away_while_the_first_one_works_or_drains_and_then_goes_on(
     one: Plant, whole: tuple[str, str]
 ) -> None:

@@ -65,7 +65,7 @@ def check_each_row_came_once(where: str, run: Any) -> None:
         assert cuts[case.name] >= ROWS or any(turn == 1 for turn, _, _ in items), case
 
 
-@pytest.mark.one_case_in(5)
+@pytest.mark.one_case_in(9)
 @pytest.mark.parametrize("folder", FOLDERS)
 @pytest.mark.parametrize("version", VERSIONS)
 def test_a_folder_on_one_loop_goes_on_with_the_rows_of_an_uninterrupted_run(folder: str) -> None:

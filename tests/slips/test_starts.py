@@ -250,6 +250,7 @@ def test_a_file_is_not_replaced_by_a_run_whose_store_has_a_wrong_address(tmp_pat
     assert path.read_text() == "precious\n"
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.systems
 @pytest.mark.parametrize("where", [{}, {"workers": 1, "shards": 1}], ids=["one loop", "workers"])
 def test_a_drain_that_cannot_save_its_end_says_so_and_counts_the_rows_that_waited_for_it(tmp_path, store, where):

@@ -35,7 +35,9 @@ def test_a_destination_with_a_count_in_its_transaction_passes_and_leaves_the_tra
             marks=pytest.mark.long,
         ),
         (lambda folder: JSONLinesFile("lines", folder / "rows.jsonl"), in_lines),
-        (lambda folder: CSVFile("cells", folder / "rows.csv", max_rows=3), in_lines),
+        pytest.param(
+            lambda folder: CSVFile("cells", folder / "rows.csv", max_rows=3), in_lines, marks=pytest.mark.long
+        ),
     ],
     ids=["own", "SQLiteTable", "JSONLinesFile", "CSVFile"],
 )

@@ -163,6 +163,7 @@ def test_in_a_terminal_it_draws_asks_before_it_acts_and_leaves_the_run_alone(ter
     assert terminal.run.status().state == "running"
 
 
+@pytest.mark.long
 def test_a_drain_is_asked_for_and_what_the_run_came_to_stays_to_be_read(terminal):
     terminal.shows("● ready")
     terminal.press("d")

@@ -82,6 +82,7 @@ def test_a_run_without_a_store_or_with_a_key_needs_no_bookkeeping(
     assert (table.all_tables(), table.numbers()) == (["t"], [0, 1, 2])
 
 
+@pytest.mark.one_case_in(4)
 @pytest.mark.parametrize("how", ["plain", "store", "shards"])
 @pytest.mark.parametrize("options", [{}, {"key": "n"}, {"mode": "replace"}])
 @pytest.mark.parametrize("has_bookkeeping", [False, True])

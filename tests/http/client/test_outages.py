@@ -62,6 +62,7 @@ def test_a_killed_process_leaves_its_last_status_which_grows_old_until_it_is_bac
     until(lambda: "run.started" in [event.event for event in told])
 
 
+@pytest.mark.long
 def test_a_process_that_hangs_is_noticed_and_does_once_what_it_was_asked_meanwhile(
     shared: Process, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -33,7 +33,7 @@ async def until(found):
     return result
 
 
-@pytest.mark.parametrize("where", ["loop", "thread", "server", pytest.param("workers", marks=pytest.mark.systems)])
+@pytest.mark.parametrize("where", ["loop", "thread", "server", pytest.param("workers", marks=pytest.mark.long)])
 def test_a_drawer_gets_matching_items_refusals_and_settings(where):
     async def look(run):
         sent = []

@@ -93,7 +93,7 @@ async def test_an_ended_run_can_be_sorted_until_it_is_released_and_then_its_last
     assert (page.values(), page.got[-1]["released"]) == (["2", "3", "1"], True)
 
 
-@pytest.mark.systems
+@pytest.mark.long
 @on_a_loop
 async def test_a_table_follows_the_commits_of_a_cluster() -> None:
     class Slow(sw.Source[int]):

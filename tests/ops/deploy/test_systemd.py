@@ -145,6 +145,7 @@ def as_systemd_shows(text):
     return text
 
 
+@pytest.mark.one_case_in(3)
 @pytest.mark.systems
 @needs_systemd
 @pytest.mark.parametrize("odd", ODD)

@@ -407,6 +407,7 @@ print(run["kept"].items)
 """
 
 
+@pytest.mark.long
 def test_a_program_prints_nothing_of_a_collector_that_is_not_there_and_ends_soon() -> None:
     began = time.monotonic()
     ended = subprocess.run([sys.executable, "-c", SCRIPT], capture_output=True, text=True, check=False, timeout=120)

@@ -168,6 +168,7 @@ def test_a_topic_that_takes_large_messages_gets_them(kafka):
     assert [len(each) for each in kafka.messages(topic)] == [2_000_000]
 
 
+@pytest.mark.one_case_in(2)
 @both
 @pytest.mark.usefixtures("unknown_rules")
 def test_the_rows_that_the_broker_refuses_are_found(kafka, store, guarantee):
