@@ -249,6 +249,7 @@ class RecordedSource(Recorded, SourceRunner):
         del core.recording.frontiers[node.name]
         self._arriving: Step | None = None
         self._waits = 0
+        self._last_mark: float | None = None
         self.cut_reason: Literal["", "full", "quiet"] = ""
 
     def watch(self) -> None:
@@ -309,6 +310,11 @@ class RecordedSource(Recorded, SourceRunner):
         items = self.recording.items
         items.append(self.recording.add(Step(self.node.name, "", item, None, (), n=len(items) + 1)))
         return items[-1]
+
+    def _mark_all(self, mark: Watermark | Barrier) -> None:
+        before, self._last_mark = self._last_mark, mark.time if isinstance(mark, Watermark) else None
+        if before is None or before != self._last_mark:  # a repeated watermark says nothing, and costs a turn
+            super()._mark_all(mark)
 
     def _cause_of(self, mark: Watermark) -> Move:
         if mark.time is None:
