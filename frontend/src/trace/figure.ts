@@ -11,7 +11,7 @@ export const LAYERS = {
   labels: ["Text", "x y text x_offset y_offset text_color text_alpha background_fill_color"],
 } as const;
 export const LABEL_SIZE = 12;
-export const HEIGHT = 380;
+export const heightOf = (whole: Whole) => (whole.scale ? 380 : 110 + 50 * Object.keys(whole.lanes).length);
 
 export interface Viewport {
   x: Range;
@@ -70,7 +70,7 @@ export function describe(whole: Whole, scene: Scene, font: string, version: stri
   const zoom = model("BoxZoomTool");
   const tools = [model("PanTool"), zoom, model("WheelZoomTool"), model("SaveTool"), model("ResetTool")];
   const plot = model("Figure", {
-    height: whole.scale ? HEIGHT : 110 + 50 * Object.keys(whole.lanes).length,
+    height: heightOf(whole),
     sizing_mode: "stretch_width",
     outline_line_color: null,
     title: null,

@@ -5,7 +5,7 @@ import { type Described, Figure } from "../chart/figure.js";
 import { type Look, lookOf, mixed } from "../chart/theme.js";
 import { button, type Child, h, setText, setVisible, svg } from "../console/dom.js";
 import { answerFor, count, reached, story } from "./answers.js";
-import { describe, LABEL_SIZE, LAYERS, unitOf, type Viewport } from "./figure.js";
+import { describe, heightOf, LABEL_SIZE, LAYERS, unitOf, type Viewport } from "./figure.js";
 import { type Canvas, DASHES, Layers, pixelOf, type State } from "./layers.js";
 import { lookAt, type Mark, type Scene, type Whole } from "./scene.js";
 
@@ -52,6 +52,7 @@ export class Panel {
     const notes = scene.notes.map((note, place) => h("p", { class: kindOf(place) }, note));
     this.head = h("div", {}, h("div", { class: "sw-sink-top" }, scene.heading), ...notes);
     this.area = h("div", { class: "sw-chart-area", role: "group", "aria-label": "Event time against arrival" });
+    this.area.style.minHeight = `${heightOf(whole)}px`; // so that nothing jumps when BokehJS has come
     Object.assign(this.area, { panel: this }); // for tests
     this.listen();
     this.fillLegend();
