@@ -55,8 +55,8 @@ def chart_of(node: Any, caller: FrameType | None, **arguments: Any) -> Chart:
 def picture_of(traces: list[Any], caller: FrameType | None) -> TracePicture:
     """Return the picture of traces side by side. `caller` is as for a chart."""
     with needing("the picture of a trace", "console"):
-        from streamweave_lab.jupyter.charts import discarded
         from streamweave_lab.jupyter.trace import widget
+    from streamweave_lab.jupyter.charts import discarded  # it needs IPython, which comes with the extra
 
     picture = widget.TracePicture(traces)
     discarded.show_if_discarded(picture, caller)
