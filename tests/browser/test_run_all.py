@@ -17,6 +17,8 @@ def selector_for(text: str) -> str:
     """Return what the page shows for a widget with this plain text."""
     if text.startswith("run of") or " recorded run" in text:
         return ".sw-console"
+    if text.startswith("Trace of"):
+        return ".sw-trace"
     if "<chart of" in text:
         return ".sw-chart"
     return ".sw-sink:not(.sw-chart)"
@@ -50,7 +52,7 @@ def test_run_all_leaves_a_console_which_is_live_in_a_lesson(lab: Lab, path: Path
         kind = selector_for(text)
         shown = book.cell(index).locator(kind).first
         shown.scroll_into_view_if_needed(timeout=120_000)
-        if kind == ".sw-chart":
+        if kind in (".sw-chart", ".sw-trace"):
             shown.locator("canvas").last.wait_for(timeout=120_000)  # a single series has no legend
         elif kind != ".sw-console":
             shown.locator("tbody tr").first.wait_for(timeout=120_000)
