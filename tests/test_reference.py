@@ -17,7 +17,7 @@ ROOT = Path(__file__).parent.parent
 # This runs in a process of its own, because Sphinx changes the classes that it reads.
 BUILD = """
 import gc, json, sys
-gc.disable()  # a build keeps nearly all that it makes, and looking for garbage took a third of its time
+gc.disable()  # a build keeps nearly all that it makes, and looking for garbage took a fifth of its time
 from sphinx.application import Sphinx
 import streamweave_lab as sw
 
