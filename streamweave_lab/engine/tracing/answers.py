@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from streamweave_lab.engine.tracing.lateness import too_late_for
 from streamweave_lab.engine.tracing.steps import End, Move, Recording, Step, without_repeated_dates
 from streamweave_lab.showing import how_many, instant
 
@@ -131,7 +132,6 @@ def origin_of(recording: Recording, n: int) -> ResultOrigin:
     vague_nodes = list(dict.fromkeys(step.node for step in steps if not step.is_exact))
     held = [step for step in steps if step.span] or [step for step in steps if step.sent_at]
     window = held[-1] if held else None
-    is_cut_short = any(step.sent_at is not None and step.sent_at.kind == "cut" for step in steps)
     too_late = _too_late(recording, steps)
 
     lines = [(f"Result {n} at {result.node}: ", recording.shown(result.step))]
@@ -145,7 +145,7 @@ def origin_of(recording: Recording, n: int) -> ResultOrigin:
     if too_late:
         lines.append((f"It lacks {how_many(len(too_late), 'item')} that came too late:", ""))
         lines += _listed(recording, too_late, "too_late")
-    if is_cut_short:
+    if result.step.is_cut:
         lines.append(("The trace was cut short, so a whole run may give another result.", ""))
     return ResultOrigin(
         n=n,
@@ -156,7 +156,7 @@ def origin_of(recording: Recording, n: int) -> ResultOrigin:
         is_exact=not vague_nodes,
         closed_by=_item_of(window.sent_at if window else None),
         too_late=[step.item for step in too_late],
-        is_cut_short=is_cut_short,
+        is_cut_short=result.step.is_cut,
         text=_text(lines),
     )
 
@@ -178,7 +178,7 @@ def source_items_of(steps: Iterable[Step]) -> list[Step]:
 
 def _too_late(recording: Recording, steps: list[Step]) -> list[Step]:
     """Return the items of the sources that are missing in the windows among `steps`."""
-    late = source_items_of(each for step in steps for each in recording.too_late_for(step))
+    late = source_items_of(each for step in steps for each in too_late_for(recording, step))
     used = set(steps)
     return [step for step in late if step not in used]
 

@@ -9,44 +9,32 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
-from math import inf, nextafter
+from functools import cache
+from math import inf
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any, Literal
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.core.channel import Channel
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.node import NodeRunner
-from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.engine.core.runners.split_source import SplitsRunner
-from streamweave_lab.engine.core.runners.waiting_node import WaitingRunner
+from streamweave_lab.engine.tracing.copies import copy_of_item
+from streamweave_lab.engine.tracing.lateness import record_late
 from streamweave_lab.engine.tracing.lineage import Made, lineage_of
-from streamweave_lab.engine.tracing.steps import Move, Span, Step, copied
+from streamweave_lab.engine.tracing.steps import Move, Step
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import END, Wait
-from streamweave_lab.operators.combining.join import WindowJoin
 from streamweave_lab.operators.combining.merge import Zip
-from streamweave_lab.operators.values.exact_time import plus
-from streamweave_lab.operators.windows.late_rule import LateRule, late_rule_of
-from streamweave_lab.operators.windows.sizes import Session, Sliding, Tumbling
-from streamweave_lab.operators.windows.window import Window
-from streamweave_lab.showing import instant
+from streamweave_lab.operators.windows.late_rule import late_rule_of
+from streamweave_lab.showing import printable_line
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.tracing.running import TracedCore
 
 _MOST_WAITS = 1000
 """A source is cut short when it has asked to wait so many times in a row; 100 times as often if it is sure to end."""
-
-
-class EveryMark(Channel):
-    """An edge that does not merge the watermarks that wait on it, because each has its own cause."""
-
-    __slots__ = ()
-
-    def _push_mark(self, mark: Batch | Watermark | Barrier) -> None:
-        self.queue.append(mark)
 
 
 class Recorded(NodeRunner):
@@ -77,7 +65,8 @@ class Recorded(NodeRunner):
         self.lineage.opened()
         if rule := late_rule_of(self.node):
             self.recording.rules[self.node.name] = rule
-        self.gauge = _Gauge(self)  # type: ignore[assignment]  # it has the two methods that are called from now on
+        # Nodes report partly late items only to the gauge that measures lateness, so this stands in for that.
+        self.gauge = SimpleNamespace(late=lambda *_: None, partly_late=self._partly_late)  # type: ignore[assignment]
 
     def _seek_after_restart(self, kept: NodeSnapshot | None) -> None:
         super()._seek_after_restart(kept)
@@ -118,8 +107,9 @@ class Recorded(NodeRunner):
         """Record why an item is refused, and refuse it."""
         self._refused = made = self.lineage.left_out(item)
         name = self.node.name
+        text = printable_line(f"{name} refused it: {self.recording.texts.error(error)}")
         for step in made.parents:
-            self.recording.end(step, name, "refused", f"{name} refused it: {self.recording.texts.error(error)}")
+            self.recording.end(step, name, "refused", text)
         try:
             super().reject(made.item, error, time)
         finally:
@@ -129,42 +119,13 @@ class Recorded(NodeRunner):
         """Record why items are late, and send them by the port `late`."""
         origins = [self.lineage.left_out(item) for item in items]
         for made, time in zip(origins, times, strict=True):
-            self.note_late("late", made, time)
+            record_late(self.lineage, "late", made, time)
         super().late([Made(made.item, made.parents) for made in origins], times)  # they are in no window
 
-    def note_late(self, kind: Literal["late", "partly late"], made: Made, time: float) -> None:
-        """Record which window an item has missed, and the move that had closed it."""
-        name, rule = self.node.name, late_rule_of(self.node)
-        text, move, span = f"{kind} at {name}", None, None
-        if rule is not None and self._frontiers:
-            is_session, key = isinstance(rule.size, Session), self.lineage.key_of(made)
-            span = Span(*_missed_window(rule, time, is_partly=kind == "partly late"), key)
-            move = self._closing_move(rule, span.end)
-            until = span.end if is_session else nextafter(time, inf)
-            self.recording.missed.setdefault((name, key), []).extend((step, time, until) for step in made.parents)
-            if is_session and kind == "partly late":
-                text += ": it is in a session, but may also belong to one that had closed"
-                move = span = None
-            elif isinstance(self.node, Window | WindowJoin):
-                window = "session" if is_session else "window"
-                text += f": its {window} {instant(span.start)} to {instant(span.end)} closed when {move}"
-            else:
-                text += f": it had finished with the time before {instant(span.end)} when {move}"
-                span = None
-        for step in made.parents:
-            self.recording.end(step, name, kind, text, closed_at=move, span=span)
-
-    def _closing_move(self, rule: LateRule, end: float) -> Move:
-        """Return the first move after which a window with this end took no more items."""
-
-        def has_closed(entry: tuple[float, Move]) -> bool:
-            frontier, _ = entry
-            if isinstance(rule.size, Session) and frontier < inf:  # sessions close only at multiples of their gap
-                frontier, _ = Tumbling(seconds=rule.size.gap).bounds(frontier)
-            return frontier >= plus(end, rule.allowed_lateness)
-
-        first = bisect_left(self._frontiers, True, key=has_closed)
-        return self._frontiers[min(first, len(self._frontiers) - 1)][1]
+    def _partly_late(self, items: Sequence[Any], times: Sequence[float]) -> None:
+        """Record items that the node has used, but not for all their results."""
+        for item, time in zip(items, times, strict=True):
+            record_late(self.lineage, "partly late", self.lineage.accepted(item), time)
 
     # Watermarks and barriers
 
@@ -173,7 +134,8 @@ class Recorded(NodeRunner):
         self.lineage.present = ()
         if isinstance(mark, Barrier):
             self.cause = self.core.recorded[channel.sender].ending
-            self.ending = self.ending if self._is_cut() else self.cause
+            if not self._is_cut():
+                self.ending = self.cause
         else:
             self.cause = self.core.causes[mark]
         if self._is_cut():  # from now on the frontier moves without an input that would have held it back
@@ -216,29 +178,6 @@ class Recorded(NodeRunner):
         return self.ending is not None and self.ending.kind == "cut"
 
 
-def _missed_window(rule: LateRule, time: float, *, is_partly: bool) -> tuple[float, float]:
-    """Return the bounds of an item's last window; of its first one if it is only partly late."""
-    size = rule.size
-    if isinstance(size, Session):
-        return time, plus(time, size.gap)
-    return next(size.each_window(time)) if is_partly and isinstance(size, Sliding) else size.bounds(time)
-
-
-class _Gauge:
-    """Stands in for the gauge that measures lateness, because nodes report partly late items to that."""
-
-    def __init__(self, runner: Recorded) -> None:
-        self._runner = runner
-
-    def late(self, items: Sequence[Any], times: Sequence[float]) -> None:
-        """Do nothing: the runner has recorded them."""
-
-    def partly_late(self, items: Sequence[Any], times: Sequence[float]) -> None:
-        """Record items that the node has used, but not for all their results."""
-        for item, time in zip(items, times, strict=True):
-            self._runner.note_late("partly late", self._runner.lineage.accepted(item), time)
-
-
 class RecordedSource(Recorded, SourceRunner):
     """Numbers the items of a source, and ends it when the trace has enough."""
 
@@ -246,11 +185,11 @@ class RecordedSource(Recorded, SourceRunner):
         super().__init__(core, index, node)
         self.poller = self
         self._moves = core.recording.watermarks[node.name] = []
-        del core.recording.frontiers[node.name]
         self._arriving: Step | None = None
         self._waits = 0
         self._last_mark: float | None = None
-        self.cut_reason: Literal["", "full", "quiet"] = ""
+        self.cut_reason = ""
+        """Why the trace has cut the source short, if it has."""
 
     def watch(self) -> None:
         """Do nothing: a source has no lineage, and no item is late for it."""
@@ -261,9 +200,9 @@ class RecordedSource(Recorded, SourceRunner):
         is_waiting = isinstance(answer, Wait) or (answer == [] and self.empty_seconds > 0)
         self._waits = self._waits + 1 if is_waiting else 0
         if self._waits > _MOST_WAITS and (self._waits > 100 * _MOST_WAITS or not self.source._is_known_to_end()):
-            self.cut_reason = "quiet"
+            self.cut_reason = "may get more items"
         elif isinstance(answer, list) and answer and self.core.is_full:
-            self.cut_reason = "full"
+            self.cut_reason = "has more items"
         return END if self.cut_reason else answer
 
     def deliver(self, items: list[Any]) -> None:
@@ -276,7 +215,7 @@ class RecordedSource(Recorded, SourceRunner):
             sent_before = self.items_out["out"]
             try:
                 # A step may change the item in place, and a run must still find the user's list as it was.
-                super().deliver([copied(item) if type(item).__hash__ is None else item])
+                super().deliver([copy_of_item(item) if type(item).__hash__ is None else item])
             finally:
                 self._arriving = None
             if self.items_out["out"] > sent_before:
@@ -305,14 +244,15 @@ class RecordedSource(Recorded, SourceRunner):
     def _arrive(self, item: Any) -> Step | None:
         """Return the step of the next item; None if the trace has enough."""
         if self.core.is_full:
-            self.cut_reason = "full"
+            self.cut_reason = "has more items"
             return None
         items = self.recording.items
         items.append(self.recording.add(Step(self.node.name, "", item, None, (), n=len(items) + 1)))
         return items[-1]
 
     def _mark_all(self, mark: Watermark | Barrier) -> None:
-        before, self._last_mark = self._last_mark, mark.time if isinstance(mark, Watermark) else None
+        before = self._last_mark
+        self._last_mark = mark.time if isinstance(mark, Watermark) else None
         if before is None or before != self._last_mark:  # a repeated watermark says nothing, and costs a turn
             super()._mark_all(mark)
 
@@ -328,23 +268,8 @@ class RecordedSource(Recorded, SourceRunner):
         return Move(kind, self.node.name, len(self.recording.items), watermark, self._arriving, self.source.lag)
 
 
-class _Selective(Recorded, SelectiveRunner):
-    pass
-
-
-class _Waiting(Recorded, WaitingRunner):
-    pass
-
-
-class _Splits(RecordedSource, SplitsRunner):
-    pass
-
-
-RECORDED: dict[type[NodeRunner], type[Recorded]] = {
-    NodeRunner: Recorded,
-    SelectiveRunner: _Selective,
-    WaitingRunner: _Waiting,
-    SourceRunner: RecordedSource,
-    SplitsRunner: _Splits,
-}
-"""For each kind of runner that a trace needs, the one that also records."""
+@cache
+def with_recording(kind: type[NodeRunner]) -> type[Recorded]:
+    """Return a subclass of a kind of runner that also records."""
+    recorded = RecordedSource if issubclass(kind, SourceRunner) else Recorded
+    return type(f"Recorded{kind.__name__}", (recorded, kind), {})

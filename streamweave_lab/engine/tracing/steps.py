@@ -8,16 +8,11 @@ graph without cycles, which begins with the items of the sources. These are numb
 from __future__ import annotations
 
 import re
-from bisect import bisect_left, bisect_right
 from dataclasses import dataclass, field
-from datetime import date
-from functools import lru_cache
-from operator import itemgetter
 from typing import Any, Literal, NamedTuple
 
 from streamweave_lab.engine.events.item_texts import ItemTexts
-from streamweave_lab.operators.values.copies import PIECE, TooLargeError, copy_to_send
-from streamweave_lab.operators.values.value_shapes import SCALARS
+from streamweave_lab.engine.tracing.copies import copy_of_item
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.showing import instant, printable_line
 from streamweave_lab.status.lateness.answer import duration_text, number_text
@@ -86,6 +81,8 @@ class Step:
     """The move that made the node send it; None if an item or the clock did."""
     is_early: bool = False
     """Whether the frontier of its node had not yet reached the end of its window."""
+    is_cut: bool = False
+    """Whether it, or a step of which it is made, was sent because the trace has cut a source short."""
     index: int = 0
     """Its place in `Recording.steps`."""
     arrival: int = 0
@@ -132,7 +129,7 @@ class Recording:
     watermarks: dict[str, list[Move]] = field(default_factory=dict)
     """By source: the moves with which its watermark rose."""
     frontiers: dict[str, list[tuple[float, Move]]] = field(default_factory=dict)
-    """By other node: each value of its frontier, with the move that led to it."""
+    """By node: each value of its frontier, with the move that led to it."""
     rules: dict[str, LateRule] = field(default_factory=dict)
     """By node at which items can be late: when its windows close."""
     notes: list[str] = field(default_factory=list)
@@ -141,15 +138,15 @@ class Recording:
     is_cut: bool = False
     """Whether a source had more items, or may get more."""
     missed: dict[tuple[str, Any], list[tuple[Step, float, float]]] = field(default_factory=dict)
-    """By node and key: each late step, and the stretch of event time that it covers, as a gap for a session. Sorted
-    by time once the trace has ended."""
+    """By node and key: each late step, and the stretch of event time that it covers, sorted by time."""
     _links: int = 0
 
     def add(self, step: Step) -> Step:
         """Record a step, with a copy of its item, because a later node may change that. Raises: TraceFull."""
         if len(self.steps) >= MOST_STEPS:
             raise TraceFull(f"{step.node} takes it past {MOST_STEPS:,} steps (items at ports)")
-        step.item = copied(step.item)
+        step.item = copy_of_item(step.item)
+        step.is_cut = step.sent_at is not None and step.sent_at.kind == "cut"
         if step.span is not None:
             frontiers = self.frontiers[step.node]
             step.is_early = not frontiers or frontiers[-1][0] < step.span.end
@@ -158,6 +155,8 @@ class Recording:
         self.steps.append(step)
         for parent in step.parents:
             parent.children.append(step)
+            if parent.is_cut:
+                step.is_cut = True
         return step
 
     def count_links(self, node: str, count: int) -> None:
@@ -166,50 +165,17 @@ class Recording:
         if self._links > MOST_LINKS:
             raise TraceFull(f"{node} takes it past {MOST_LINKS:,} links from a result to one of its items")
 
-    def end(self, step: Step, node: str, kind: Any, text: str, **lateness: Any) -> End:
-        """Record an end of a step. `lateness` has the further fields of End."""
-        text = printable_line(text) if kind == "refused" else without_repeated_dates(text)  # an error has users' text
-        end = End(step, node, kind, text, len(self.items), **lateness)
+    def end(
+        self, step: Step, node: str, kind: Any, text: str, closed_at: Move | None = None, span: Span | None = None
+    ) -> End:
+        """Record an end of a step."""
+        end = End(step, node, kind, text, len(self.items), closed_at, span)
         step.ends.append(end)
         return end
-
-    def too_late_for(self, result: Step) -> list[Step]:
-        """Return the steps that belong in the result of a window by key and time, but came too late for it."""
-        if result.span is None:
-            return []
-        start, end, key = result.span
-
-        def repeats_it(later: Step) -> bool:
-            span = later.span if later.node == result.node else None
-            return (
-                span is not None and span.start <= start and end <= span.end and {*result.parents} <= {*later.parents}
-            )
-
-        missed = self.missed.get((result.node, key), [])
-        late = missed[bisect_right(missed, start, key=itemgetter(2)) : bisect_left(missed, end, key=itemgetter(1))]
-        # A partly late item is in time for its later windows, even if it comes after their first results.
-        return [step for step, _, _ in late if not any(map(repeats_it, step.children))]
 
     def shown(self, step: Step) -> str:
         """Return the text of a step's item that may be shown, in one line."""
         return printable_line(self.texts.item(step.place, step.item))
-
-
-def copied(item: Any) -> Any:
-    """Return a copy of an item; the item itself if it is large, because copying it each time takes quadratic time."""
-    if type(item) is dict and len(item) <= PIECE and all(map(_is_scalar, set(map(type, item.values())))):
-        return item.copy()  # much quicker than the general way for a row with a Timestamp of pandas
-    if type(item) is tuple and len(item) == 2 and type(item[0]) is type(item[1]) is dict:  # the pair of a join
-        return copied(item[0]), copied(item[1])
-    try:
-        return copy_to_send(item)
-    except TooLargeError:
-        return item
-
-
-@lru_cache(maxsize=256)
-def _is_scalar(kind: type) -> bool:
-    return kind in SCALARS or issubclass(kind, date)
 
 
 def without_repeated_dates(text: str) -> str:

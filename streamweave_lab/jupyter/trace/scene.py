@@ -9,13 +9,13 @@ All texts about items are those of the Recording, so they obey `redact`. The bro
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from dataclasses import dataclass, field
 from functools import cache
-from math import inf, isfinite, nextafter
+from math import inf, isfinite
 from typing import Any, NamedTuple
 
 from streamweave_lab.engine.tracing.answers import sending_text
+from streamweave_lab.engine.tracing.lateness import closing_move, move_to, too_late_for
 from streamweave_lab.engine.tracing.steps import End, Move, Recording, Span, Step
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.jupyter.charts.canvas import COLOURS, GREY
@@ -100,10 +100,11 @@ class Scene:
         self._recording = recording
         self.heading = summary.partition("\n")[0]
         self.has_failed = recording.failure is not None
-        self.notes = [f"It ends early, because {recording.failure}."] * self.has_failed + recording.notes
+        self.notes = list(recording.notes)
         self.last = len(recording.items) + 1
         self.ending = "cut" if recording.is_cut else "end"
         if self.has_failed:
+            self.notes.insert(0, f"It ends early, because {recording.failure}.")
             self.ending = "failure"
         self._ticks = self._ticks_of_steps()
         self._shown = texts_of_steps(recording)
@@ -128,8 +129,12 @@ class Scene:
             ticks.append(self.last if has_ended else step.arrival)
         return ticks
 
-    def _tick(self, move: Move) -> int:
-        return move.arrival + (move.kind in _ENDINGS and move.arrival == self.last - 1)
+    def _tick(self, move: Move | None) -> int:
+        """Return the tick of a move. None stands for one that has not come; after a failure it never does."""
+        if move is None:
+            return self.last + 1 if self.has_failed else self.last
+        is_after_all_items = move.kind in _ENDINGS and move.arrival == self.last - 1
+        return self.last if is_after_all_items else move.arrival
 
     def _tick_of_end(self, end: End) -> int:
         if end.kind in ("unused", "unfinished"):
@@ -159,10 +164,6 @@ class Scene:
         return marks
 
     def _results(self) -> list[Mark]:
-        cut: set[Step] = set()
-        for step in self._recording.steps:
-            if _is_cut(step.sent_at) or not cut.isdisjoint(step.parents):
-                cut.add(step)
         # What leaves by the port `late` or `error` is an item, which has its mark already.
         numbered = enumerate(self._recording.results, 1)
         results = {n: end for n, end in numbered if not end.step.port.endswith((".late", ".error"))}
@@ -173,7 +174,7 @@ class Scene:
             while window.span is None and len(window.parents) == 1 and window.parents[0].time == step.time:
                 (window,) = window.parents
             y = (window.span.start + window.span.end) / 2 if window.span else step.time
-            look = self.looks.index(_LOOKS["cut" if step in cut else "result"])
+            look = self.looks.index(_LOOKS["cut" if step.is_cut else "result"])
             tick = self._tick_of_end(end)
             may_overlap = window.span and isinstance(self._recording.rules[window.node].size, Sliding | Session)
             label = label_of(self._shown[step.index], window.span if may_overlap else None)
@@ -194,8 +195,10 @@ class Scene:
             rule = recording.rules[node]
             window = node, span.start, span.end, key if isinstance(rule.size, Session) else None
             if window not in bands:
-                closed, is_cut = self._reaching(node, rule.closes(nextafter(span.end, -inf))[0])
-                due = self._reaching(node, span.end)[0] if rule.allowed_lateness else closed
+                move = closing_move(recording, node, span.end)
+                is_cut = move.kind == "cut" if move else recording.is_cut
+                closed = self._tick(move)
+                due = self._tick(move_to(recording, node, span.end)) if rule.allowed_lateness else closed
                 bands[window] = Band(*window, *_paint(rule.size, span, key), closed, due, closed, is_cut)
             bands[window].opened = min(bands[window].opened, first_tick)
             bands[window].steps.append((step.index, key))
@@ -214,20 +217,11 @@ class Scene:
             return ""
         return texts.item(f"{node}.out", key, 24) if texts.redact is show_item else f"key {len(self.keys) + 1}"
 
-    def _reaching(self, node: str, time: float) -> tuple[int, bool]:
-        """Return the tick at which the frontier of a node has reached a time, and whether the cut has caused that."""
-        frontiers = self._recording.frontiers[node]
-        first = bisect_left(frontiers, time, key=lambda entry: entry[0])
-        if first == len(frontiers):
-            return self.last + self.has_failed, self._recording.is_cut
-        _, move = frontiers[first]
-        return self._tick(move), _is_cut(move)
-
     def _stairs(self, source: str, moves: list[Move]) -> list[tuple[int, float | None, str]]:
         rises = [move for move in moves if move.kind not in _ENDINGS and isfinite(move.watermark)]
         causes = [*moves, *(move for entries in self._recording.frontiers.values() for _, move in entries)]
         ends = (self._tick(move) for move in causes if move.source == source and move.kind in _ENDINGS)
-        ending = min(ends, default=self.last + self.has_failed), None, instant(inf)
+        ending = min(ends, default=self._tick(None)), None, instant(inf)
         return [*((move.arrival, move.watermark, instant(move.watermark)) for move in rises), ending]
 
     def _add_steps(self) -> None:
@@ -252,12 +246,12 @@ class Scene:
                 text, (step.node, step.port, shown, instant(step.time) if step.n and step.time is not None else "")
             )
             parents = [step.index - parent.index for parent in step.parents]
-            self.steps.append((*words, step.n, int(step.is_exact), int(_is_cut(step.sent_at)), parents))
+            self.steps.append((*words, step.n, int(step.is_exact), int(step.is_cut), parents))
             for end in step.ends:
                 words = map(text, (end.node, end.kind, end.text))
                 self.ends.append((step.index, *words, self._tick_of_end(end), closer(end.closed_at)))
             if step.span or step.sent_at:
-                late = [each.index for each in recording.too_late_for(step)]
+                late = [each.index for each in too_late_for(recording, step)]
                 self.held[step.index] = bool(step.span), sending_text(step), closer(step.sent_at), late
 
 
@@ -270,10 +264,6 @@ def _paint(size: object, span: Span, key: int) -> tuple[str, float]:
     if size.seconds > len(_OVERLAPPING) * size.every:
         return _BLUE, round(0.25 * size.every / size.seconds, 3)
     return _OVERLAPPING[round(span.start / size.every) % len(_OVERLAPPING)], 0.11
-
-
-def _is_cut(move: Move | None) -> bool:
-    return move is not None and move.kind == "cut"
 
 
 class Axes(NamedTuple):
