@@ -1,12 +1,11 @@
 """Find the items or results of a trace that a user means.
 
-Users seldom have the very object. They have a row of their DataFrame, a line of their file, a result of another run or
-only some fields. So an equal item is looked for first, and then any that *fits*. All are returned; none is preferred.
+Users seldom have the very object. They have a row of their DataFrame, a result of another run or only some fields. So
+an equal item is looked for first, and then any that *fits*. All are returned; none is preferred.
 """
 
 from __future__ import annotations
 
-import csv
 from collections.abc import Hashable, Mapping
 from contextlib import suppress
 from datetime import date, datetime
@@ -20,8 +19,6 @@ from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.values.missing import is_missing
 from streamweave_lab.operators.replay.tables import table_in
 from streamweave_lab.operators.values.dataframes import columns_of_items
-
-_MISSING_TEXTS = ("", "na", "n/a", "nan", "null")
 
 
 class Finder:
@@ -46,7 +43,7 @@ class Finder:
     @cached_property
     def _rows(self) -> dict[int, list[dict[Any, Any]]]:
         """The rows that each would have in `run["out"].to_pandas()`."""
-        tables = {n: columns_of_items([_with_fields(step.item)]) for n, step in self.steps.items()}
+        tables = {n: columns_of_items([step.item]) for n, step in self.steps.items()}
         return {
             n: [dict(zip(table, cells, strict=True)) for cells in zip(*table.values(), strict=True)]
             for n, table in tables.items()
@@ -60,14 +57,11 @@ class Finder:
         return numbers
 
 
-def _with_fields(item: Any) -> Any:
-    """Return the attributes of an object of an ordinary class, and any other item as it is."""
-    return item if fields_or_none(item) else getattr(item, "__dict__", None) or item
-
-
 def _table_row(wanted: Any) -> dict[Any, Any] | None:
     """Return the cells of a table of one row, of a row from `iloc` or of one from `itertuples`; None for others."""
-    if (table := table_in("a trace", [] if isinstance(wanted, str) else wanted, None)) is not None:
+    if isinstance(wanted, str):  # `table_in` would warn of one that looks like the name of a file
+        return None
+    if (table := table_in("a trace", wanted, None)) is not None:
         if len(table) != 1:
             raise ValueError(f"the table has {len(table):,} rows; give one, as in frame.iloc[0] or frame[:1]")
         return next(iter(table))
@@ -109,28 +103,24 @@ def _fits(value: Any, wanted: Any) -> bool:
         return bool(value.equals(wanted))
     if isinstance(value, tuple | list) and isinstance(wanted, tuple | list):
         return len(value) == len(wanted) and all(map(_fits, value, wanted))
-    fields = fields_or_none(value)
     if wanted_fields := fields_or_none(wanted):
-        return fields is not None and all(
-            name in fields and _fits(fields[name], each) for name, each in wanted_fields.items()
-        )
-    with suppress(ArithmeticError, TypeError, ValueError, csv.Error):
-        if fields and isinstance(wanted, str | tuple | list):  # a line of a CSV file, or the cells in their order
-            return _fits([*fields.values()], next(csv.reader([wanted])) if isinstance(wanted, str) else wanted)
+        fields = fields_or_none(value) or {}
+        return all(name in fields and _fits(fields[name], each) for name, each in wanted_fields.items())
+    with suppress(ArithmeticError, TypeError, ValueError):
         return _is_same_cell(_read_like(value, wanted), _read_like(wanted, value))
     return False
 
 
 def _read_like(value: Any, other: Any) -> Any:
-    """Return a text as the kind of value that `other` is, and an array as a list. Raises: ValueError."""
+    """Return an array as a list, and a text as the kind of value that `other` is. Raises: ValueError."""
+    if getattr(value, "ndim", 0) and hasattr(value, "tolist"):
+        return value.tolist()
     if not isinstance(value, str) or isinstance(other, str):
-        return value.tolist() if getattr(value, "ndim", 0) and hasattr(value, "tolist") else value
-    if value.lower() in _MISSING_TEXTS:
+        return value
+    if not value:
         return None
     if isinstance(other, date):
         return datetime.fromisoformat(value)
-    if value.lower() in ("true", "false"):
-        return value.lower() == "true"
     return int(value) if value.isdigit() else float(value)
 
 

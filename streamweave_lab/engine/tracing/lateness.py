@@ -31,9 +31,8 @@ def record_late(lineage: Lineage, kind: Literal["late", "partly late"], made: Ma
             text += ": it is in a session, but may also belong to one that had closed"
             move = None
         elif isinstance(lineage.node, Window | WindowJoin):
-            text += (
-                f": its {'session' if is_session else 'window'} {instant(start)} to {instant(end)} closed when {move}"
-            )
+            window = "session" if is_session else "window"
+            text += f": its {window} {instant(start)} to {instant(end)} closed when {move}"
             span = Span(start, end, key)
         else:
             text += f": it had finished with the time before {instant(end)} when {move}"

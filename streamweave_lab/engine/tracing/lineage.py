@@ -7,9 +7,9 @@ node sends. There are three ways to know:
 - A node that keeps whole items, such as a join, gets each in a wrapper, a `Made`. Its functions see the bare item.
 - A node that keeps something by key is watched as it reads keys.
 
-What a user's node keeps is not known, so its results are made of *at most* all items that it has had. That also holds
-for a subclass that overrides a method of a built-in node. The rules change only the trace's own copies of the nodes.
-They use the private parts of built-in nodes; tests on random graphs keep them right.
+If `users_code.py` finds that the user's code may keep something, a node's results are made of *at most* all items that
+it has had. The rules change only the trace's own copies of the nodes. They use the private parts of built-in nodes;
+tests on random graphs keep them right.
 """
 
 from __future__ import annotations
@@ -19,29 +19,24 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from math import inf
-from re import Pattern
-from types import CoroutineType, FunctionType
+from types import CoroutineType
 from typing import Any
 
 from streamweave_lab import operators as op
-from streamweave_lab.config.model import Config
 from streamweave_lab.engine.tracing.steps import Recording, Span, Step
-from streamweave_lab.graph.code.changed_attributes import changed_attributes
-from streamweave_lab.graph.code.name_uses import NameUses
-from streamweave_lab.graph.code.origins import is_package_module
+from streamweave_lab.engine.tracing.users_code import (
+    OwnAttributes,
+    built_in_classes,
+    calls_function_with_memory,
+    overrides,
+)
 from streamweave_lab.graph.fields.picking import expression_of
-from streamweave_lab.graph.items.copying import CONTAINER_TYPES, IMMUTABLE_TYPES
-from streamweave_lab.graph.own_names import as_defined, users_hook
-from streamweave_lab.graph.port import In, Out
-from streamweave_lab.operators.keyed.per_key import per_key_names
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.exact_time import last_instant, plus
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session
 
-_HOOKS_WITHOUT_ITEM = ("advanced", "woken", "finished", "ended")
 _KEYED_HOOKS = {"on_item", "on_timer", "on_timeout", "on_key_expired"}
 _LIFE_HOOKS = {"opened", "configure", "closed", "snapshot", "restore", "migrate"}
-_CONSTANTS = (In, Out, Config, Pattern, FunctionType, property, staticmethod, classmethod, op.PerKey)
 
 
 @dataclass(eq=False, slots=True)
@@ -122,7 +117,8 @@ class _Wrapped(Lineage):
         wrappers = value.items if isinstance(value, op.Ranking) else value
         self.recording.count_links(self.node.name, len(wrappers))
         items = type(wrappers)(each.item for each in wrappers)
-        made: Made = _made_of(value._replace(items=items) if isinstance(value, op.Ranking) else items, wrappers)
+        bare = value._replace(items=items) if isinstance(value, op.Ranking) else items
+        made: Made = _made_of(bare, wrappers)
         return made
 
 
@@ -287,21 +283,17 @@ class _Running(Lineage):
 
 
 class _AtMost(Lineage):
-    """A user's node. It is exact only while its code and its attributes show that it has no memory."""
+    """A user's node or function. It is exact only while its code and its attributes show that it has no memory."""
 
     def __init__(self, node: Any, recording: Recording) -> None:
         super().__init__(node, recording)
         self._memory: list[Step] = []
-        self._has_memory = _RULES.get(_built_in_classes(node)[0], Lineage) not in (Lineage, type(self))
-        """A subclass of a built-in node has at least the memory of that."""
+        inherits_memory = _RULES.get(built_in_classes(node)[0], Lineage) not in (Lineage, type(self))
+        self._has_memory = inherits_memory or calls_function_with_memory(node)
 
     def opened(self) -> None:
-        node = self.node
-        built_in = NameUses(member for kind in _built_in_classes(node) for member in vars(kind).values())
-        self._not_own = built_in.names() - changed_attributes(type(node)).used
-        self._not_own |= {"clock", "send", "_arguments", *node._internal_attributes}
-        self._first_values = self._own(vars(node))
-        self._has_memory |= self._may_keep()
+        self._attributes = OwnAttributes(self.node)
+        self._has_memory = self._has_memory or self._attributes.may_keep()
 
     def take(self, step: Step, item: Any) -> Any:
         self._memory.append(step)
@@ -316,33 +308,8 @@ class _AtMost(Lineage):
     def left_out(self, value: Any) -> Made:
         return self.accepted(value) if self.present and value is self.item else self.origin(value)
 
-    def _own(self, attributes: dict[str, Any]) -> dict[str, Any]:
-        """Return those attributes that the user's code has set, or that it reads."""
-        names = attributes.keys() - self._not_own
-        return {name: attributes[name] for name in names if not name.startswith(("__", "_abc_", "_streamweave_"))}
-
-    def _may_keep(self) -> bool:
-        """Return whether the code of the open node shows a place to keep something, other than `PerKey` values."""
-        kind, changed = type(self.node), changed_attributes(type(self.node))
-        classes = [base for base in kind.__mro__ if not is_package_module(base.__module__)]
-        members = {name: value for base in reversed(classes) for name, value in as_defined(base).items()}
-        values = self._own(members) | self._first_values
-        if users_hook(self.node, _HOOKS_WITHOUT_ITEM) or "kept" in changed.used:
-            return True
-        container_methods = {*dir(list), *dir(dict), *dir(set)} - values.keys()  # `by_items` has those of locals too
-        if changed.by_items.difference(container_methods, per_key_names(kind)):
-            return True
-        methods = [member for member in values.values() if isinstance(member, FunctionType)]
-        global_types = {type(method.__globals__.get(name)) for method in methods for name in changed.used}
-        if changed.by_items and global_types & CONTAINER_TYPES:
-            return True
-        return not all(map(_is_constant, values.values()))
-
     def _notice_changes(self) -> None:
-        """Notice an attribute that code outside the class has set."""
-        if not self._has_memory:
-            first, now = self._first_values, self._own(vars(self.node))
-            self._has_memory = now.keys() != first.keys() or any(now[name] is not first[name] for name in now)
+        self._has_memory = self._has_memory or self._attributes.have_changed()
 
 
 class _AtMostOfKey(_AtMost):
@@ -350,8 +317,8 @@ class _AtMostOfKey(_AtMost):
 
     def __init__(self, node: Any, recording: Recording) -> None:
         super().__init__(node, recording)
-        self._dispatch_item, node._dispatch_item = node._dispatch_item, self._dispatch
-        self._call_hook, node._call_hook = node._call_hook, self._call
+        self._dispatch_item, self._call_hook = node._dispatch_item, node._call_hook
+        node._dispatch_item, node._call_hook = self._dispatch, self._call
         self._memory_by_key: dict[Any, list[Step]] = {}
         self._of_key: list[Step] | None = None
 
@@ -388,16 +355,6 @@ def _hashable(key: Any) -> Any:
     return object()
 
 
-def _is_constant(value: Any) -> bool:
-    if isinstance(value, tuple | frozenset):
-        return all(map(_is_constant, value))
-    return type(value) in IMMUTABLE_TYPES or isinstance(value, _CONSTANTS)
-
-
-def _built_in_classes(node: Any) -> list[type]:
-    return [kind for kind in type(node).__mro__ if is_package_module(kind.__module__)]
-
-
 _RULES: dict[type, type[Lineage]] = {
     **dict.fromkeys((op.Map, op.FlatMap, op.Filter, op.Route, op.Iterate, op.Assign, op.Select, op.Lookup), Lineage),
     **dict.fromkeys((op.Take, op.Sample, op.Deduplicate, op.Throttle), Lineage),  # they remember only to choose
@@ -422,22 +379,13 @@ _WHY_DROPPED: dict[type, str] = {
 
 def lineage_of(node: Any, recording: Recording) -> Lineage:
     """Return the rule for a node that is not open yet."""
-    kind = _built_in_classes(node)[0]
+    kind = built_in_classes(node)[0]
     rule = _RULES.get(kind, _AtMost)
-    if rule is Lineage and type(node) is not kind:  # its function may be a method that keeps something
-        rule = _AtMost
-    elif rule is _AtMostOfKey:
-        rule = _AtMost if _overrides(node, besides=_KEYED_HOOKS | _LIFE_HOOKS) else rule
-    elif rule is not _AtMost and _overrides(node):
-        rule = _AtMost
-    return rule(node, recording)
-
-
-def _overrides(node: Any, besides: Collection[str] = ()) -> bool:
-    """Return whether a user has replaced a method of a built-in node. It might get a wrapper, or break the rule."""
-    methods = {name for kind in _built_in_classes(node) for name, member in vars(kind).items() if callable(member)}
-    names = methods.difference(besides, node.inputs, ["send"])  # a port and the runner's `send` hide methods too
-    return users_hook(node, [name for name in names if not name.startswith("__")]) is not None
+    if rule is Lineage:  # the function of a subclass may be a method that keeps something
+        is_in_doubt = type(node) is not kind or calls_function_with_memory(node)
+    else:
+        is_in_doubt = overrides(node, besides=_KEYED_HOOKS | _LIFE_HOOKS if rule is _AtMostOfKey else ())
+    return _AtMost(node, recording) if is_in_doubt else rule(node, recording)
 
 
 def unused_text(node: Any) -> tuple[str, str]:
@@ -445,7 +393,7 @@ def unused_text(node: Any) -> tuple[str, str]:
     unused = f"{node.name} sent nothing that was made of it"
     if {"stopped", "failure"} & node._outbox.dropped_by.keys():
         return "unused", f"{unused}, and has lost items in a failure"
-    reason = _WHY_DROPPED.get(_built_in_classes(node)[0])
-    if reason is None or node.holds or _overrides(node):
+    reason = _WHY_DROPPED.get(built_in_classes(node)[0])
+    if reason is None or node.holds or overrides(node):
         return "unused", unused
     return "dropped", f"{node.name} {reason}"

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
-from functools import cache
 from math import inf
 from operator import itemgetter
 from types import SimpleNamespace
@@ -268,7 +267,6 @@ class RecordedSource(Recorded, SourceRunner):
         return Move(kind, self.node.name, len(self.recording.items), watermark, self._arriving, self.source.lag)
 
 
-@cache
 def with_recording(kind: type[NodeRunner]) -> type[Recorded]:
     """Return a subclass of a kind of runner that also records."""
     recorded = RecordedSource if issubclass(kind, SourceRunner) else Recorded

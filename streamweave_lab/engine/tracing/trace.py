@@ -6,7 +6,7 @@ import sys
 from collections import Counter
 from contextlib import closing, suppress
 from numbers import Integral
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.tracing.answers import ItemWay, ResultOrigin, SourceItem, origin_of, source_items_of, way_of
 from streamweave_lab.engine.tracing.finding import Finder
@@ -14,7 +14,7 @@ from streamweave_lab.engine.tracing.steps import Recording, Step
 from streamweave_lab.errors import MissingExtraError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.items.redaction import redact_item, show_item
-from streamweave_lab.showing import DATES_BEGIN, how_many, show
+from streamweave_lab.showing import DATES_BEGIN, how_many
 from streamweave_lab.views.display import picture_of
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ class Trace:
     assert trace.why(trace.results["out"][0]).items == [1, 7]
     ```
 
-    It sees only what travels on edges: not a table that a function reads, nor a global variable that it changes.
+    It sees only what travels on edges: not a table that a function reads, nor a list that it fills.
     """
 
     def __init__(self, recording: Recording) -> None:
@@ -76,18 +76,15 @@ class Trace:
             return self.follow(n=item.n)
         return way_of(self._recording, self._recording.items[self._number("item", item, n) - 1])
 
-    def why(self, result: Any = _NOT_GIVEN, *, n: int | None = None, sink: str | None = None) -> ResultOrigin:
+    def why(self, result: Any = _NOT_GIVEN, *, n: int | None = None) -> ResultOrigin:
         """Return the items of the sources that made a result, and the item that closed its window.
 
         Give the result as a sink has it, its row of `to_pandas()`, some of its fields as a dict, or its number `n`.
-        It may be from another run of the graph. `sink` says where to look.
+        It may be from another run of the graph.
 
         Raises: ValueError unless exactly one result fits.
         """
-        recording = self._recording
-        if sink is not None and sink not in recording.sinks:
-            raise ValueError(f"graph {recording.name!r} has no sink {show(sink)}; it has {', '.join(recording.sinks)}")
-        return origin_of(recording, self._number("result", result, n, sink))
+        return origin_of(self._recording, self._number("result", result, n))
 
     def to_pandas(self) -> Any:
         """Return a DataFrame with a row for each item at each port, and for each further end that it has there.
@@ -150,7 +147,8 @@ class Trace:
         lines = [f"Trace of {recording.name}: {', '.join(counts)}."]
         late_steps = (step for step in recording.steps if any("late" in end.kind for end in step.ends))
         if late := [step.n for step in source_items_of(late_steps)]:
-            lines.append(f"Late: item{'s' * (len(late) > 1)} {_some(late)}; follow(n={late[0]}) says why.")
+            noun = "item" if len(late) == 1 else "items"
+            lines.append(f"Late: {noun} {_some(late)}; follow(n={late[0]}) says why.")
         if recording.failure:
             lines.append(f"It ends after item {len(recording.items)}, because {recording.failure}.")
         return "\n".join(lines + recording.notes)
@@ -161,36 +159,32 @@ class Trace:
             return self._recording.shown(step)
         return step.item if texts.redact is show_item else redact_item(texts.redact, step.place, step.item)
 
-    def _number(self, what: str, wanted: Any, n: Any, sink: str | None = None) -> int:
+    def _number(self, what: str, wanted: Any, n: Any) -> int:
         """Return the number of the "item" or "result" that the arguments of `follow` or `why` mean."""
-        recording, finder = self._recording, self._finders[what]
-        trace = f"the trace of {recording.name}"
-        if wanted is _NOT_GIVEN and n is None:
-            raise ValueError(f"give the {what}, or its number, as in n=1")
-        if n is not None and (type(n) is bool or not isinstance(n, Integral) or n not in finder.steps):
+        finder, trace = self._finders[what], f"the trace of {self._recording.name}"
+        if (wanted is _NOT_GIVEN) == (n is None):
+            raise ValueError(f"give either the {what} or its number, as in n=1")
+        if n is not None:
+            if type(n) is not bool and isinstance(n, Integral) and int(n) in finder.steps:
+                return int(n)
             numbers = f"they are numbered from 1 to {len(finder.steps):,}" if finder.steps else "it has none"
             raise ValueError(f"{trace} has no {what} with this n; {numbers}{self._beyond()}")
-        fitting = [int(cast("int", n))] if wanted is _NOT_GIVEN else finder.numbers(wanted)
-        fitting = [m for m in fitting if n in (None, m)]
-        fitting = [m for m in fitting if sink is None or recording.results[m - 1].node == sink]
-        if len({finder.steps[m] for m in fitting}) == 1:  # one step may have reached several sinks
-            return fitting[0]
-        if fitting:
+        fitting = finder.numbers(wanted)
+        if not fitting:
+            raise ValueError(f"{trace} has no such {what}{self._hint(what, wanted)}")
+        if len({finder.steps[each] for each in fitting}) > 1:  # one step may have reached several sinks
             raise ValueError(
-                f"{trace} has {len(fitting):,} such {what}s, with the numbers {_some(fitting)}; choose one, as in "
-                f"n={fitting[0]}"
+                f"{trace} has {len(fitting):,} such {what}s, with the numbers {_some(fitting)}; give only one of "
+                f"these, as in n={fitting[0]}"
             )
-        where = (f" with n={n}" if n else "") + (f" at {sink}" if sink else "")
-        raise ValueError(f"{trace} has no such {what}{where}{self._hint(what, wanted)}")
+        return fitting[0]
 
     def _hint(self, what: str, wanted: Any) -> str:
         """Return help for a user whose item or result was not found. That is not quoted, as it is not redacted."""
         finder = self._finders[what]
-        if wanted is _NOT_GIVEN or finder.numbers(wanted):
-            return "; give fewer arguments, since results are numbered across all sinks" if what == "result" else ""
-        if self._finders["item" if what == "result" else "result"].numbers(wanted):
-            if what == "result":
-                return "; that is an item of a source, so give it to .follow()"
+        if what == "result" and self._finders["item"].numbers(wanted):
+            return "; that is an item of a source, so give it to .follow()"
+        if what == "item" and self._finders["result"].numbers(wanted):
             return "; that is a result, so give it to .why()"
         if not finder.steps:
             return f"; it has no {what}s at all{self._beyond()}"
@@ -209,4 +203,5 @@ class Trace:
 
 
 def _some(numbers: list[int]) -> str:
-    return ", ".join(map(str, numbers[:10])) + f" and {len(numbers) - 10:,} more" * (len(numbers) > 10)
+    first = ", ".join(map(str, numbers[:10]))
+    return first if len(numbers) <= 10 else f"{first} and {len(numbers) - 10:,} more"

@@ -59,14 +59,15 @@ def changed_attributes(kind: type) -> ChangedAttributes:
     all_methods = NameUses(member for _, member in members)  # their code, with inner functions and what decorators wrap
     item_methods = NameUses(member for name, member in members if name not in _LIFECYCLE_HOOKS)
     changed = _CACHE[kind] = ChangedAttributes(
-        by_any_method=_names_changed_by(all_methods),
-        by_items=_names_changed_by(item_methods),
+        by_any_method=names_changed_by(all_methods),
+        by_items=names_changed_by(item_methods),
         used=frozenset(item_methods.names()),
     )
     return changed
 
 
-def _names_changed_by(methods: NameUses) -> frozenset[str]:
+def names_changed_by(methods: NameUses) -> frozenset[str]:
+    """Return the names of the attributes, of any object, that this code sets or changes in place."""
     return frozenset(name for code in methods.codes() for name in _names_changed_in(code))
 
 
@@ -107,4 +108,4 @@ def _source_position(instruction: dis.Instruction) -> tuple[int | None, int | No
     return (None, None) if positions is None else (positions.lineno, positions.col_offset)
 
 
-__all__ = ["ChangedAttributes", "changed_attributes"]
+__all__ = ["ChangedAttributes", "changed_attributes", "names_changed_by"]

@@ -149,11 +149,12 @@ class Scene:
 
     def _items(self) -> list[Mark]:
         fates: dict[Step, tuple[int, int]] = {}  # the place in _FATES of the end that says most, and its tick
-        in_a_result = _FATES.index("sink"), 0
+        in_a_result, no_end = (_FATES.index("sink"), 0), (_FATES.index("unfinished"), self.last)
         for step in reversed(self._recording.steps):
+            # The trouble of what is only maybe made of a step is not shown as its own.
             found = [fates[child] if child.is_exact else max(fates[child], in_a_result) for child in step.children]
             found += [(_FATES.index(end.kind), self._tick_of_end(end)) for end in step.ends]
-            fates[step] = min(found) if found else (len(_FATES) - 1, self.last)
+            fates[step] = min(found, default=no_end)
         marks = []
         for step in self._recording.items:
             place, since = fates[step]
@@ -242,9 +243,8 @@ class Scene:
         self.held: dict[int, tuple[bool, str, int, list[int]]] = {}
         """By step that was held back: whether by a window, when it was sent, the closing item, and the late steps."""
         for step, shown in zip(recording.steps, self._shown, strict=True):
-            words = map(
-                text, (step.node, step.port, shown, instant(step.time) if step.n and step.time is not None else "")
-            )
+            time = instant(step.time) if step.n and step.time is not None else ""
+            words = map(text, (step.node, step.port, shown, time))
             parents = [step.index - parent.index for parent in step.parents]
             self.steps.append((*words, step.n, int(step.is_exact), int(step.is_cut), parents))
             for end in step.ends:
@@ -285,14 +285,15 @@ def arrange(scenes: list[Scene]) -> Axes:
     low, high = min(times, default=0.0), max(times, default=0.0)
     scale = "dates" if low > DATES_BEGIN and high < DATES_END else "seconds"
     margin = (high - low) * 0.07 or 1.0
-    names = dict.fromkeys(mark.node for mark in marks if mark.y is None or not isfinite(mark.y))
+    names = dict.fromkeys(mark.node for mark in marks if not _has_time(mark))
     lanes = {name: low - 2 * margin * place for place, name in enumerate(names, 1)}
     for scene in scenes:
-        scene.marks = [
-            mark._replace(y=lanes[mark.node]) if mark.y is None or not isfinite(mark.y) else mark
-            for mark in scene.marks
-        ]
+        scene.marks = [mark if _has_time(mark) else mark._replace(y=lanes[mark.node]) for mark in scene.marks]
     last = max(scene.last for scene in scenes)
     y = min(lanes.values(), default=low) - margin, high + margin if times else -margin
     x = 0.3 - last * 0.01, last * 1.02 + 0.7 + min(last * 0.12, 2)  # with room for the labels of the last results
     return Axes(x, y, scale if times else "", lanes)
+
+
+def _has_time(mark: Mark) -> bool:
+    return mark.y is not None and isfinite(mark.y)

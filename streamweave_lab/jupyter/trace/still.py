@@ -42,12 +42,8 @@ def _panel(scene: Scene, axes: Axes, panels: int) -> str:
         parts.append(f'<g transform="translate({left} {top})">{shape}{_text(13, 4, name, "start")}</g>')
         left += room
     notes = "".join(f"<div>{escape(note)}</div>" for note in scene.notes)
-    drawn = image(
-        f'<g font-size="11">{"".join(dict.fromkeys(parts))}</g>',
-        width,
-        top + 12,
-        f"Event time against arrival. {scene.heading}",
-    )
+    elements = f'<g font-size="11">{"".join(dict.fromkeys(parts))}</g>'
+    drawn = image(elements, width, top + 12, f"Event time against arrival. {scene.heading}")
     style = f"display:inline-block;vertical-align:top;max-width:{100 // panels}%;font:13px system-ui,sans-serif"
     # The classes keep MathJax from reading $$ in a name or an error.
     head = '<div class="tex2jax_ignore mathjax_ignore" style="padding-right:16px">'
@@ -99,33 +95,30 @@ def _stairs(scene: Scene, x: Axis, y: Axis) -> Iterator[str]:
 
 def _marks(scene: Scene, x: Axis, y: Axis) -> Iterator[str]:
     is_few = len(scene.marks) <= _MOST_LABELS
-    grid = 1 if is_few else 3
+    grid, scale = (1, "") if is_few else (3, " scale(.6)")
     at_point: Counter[tuple[int, int]] = Counter()
     for mark in sorted(scene.marks, key=lambda mark: (mark.look >= len(scene.sources), -mark.look)):  # trouble on top
-        across, up = (
-            round(pixel / grid) * grid for pixel in (x.pixel(mark.tick + AFTER * mark.is_result), y.pixel(mark.y or 0))
-        )
-        if not at_point[across, up] or mark.look >= len(scene.sources):
-            scale = "" if is_few else " scale(.6)"
-            yield f'<g transform="translate({across} {up}){scale}">{_shape(scene.looks[mark.look])}</g>'
-        if is_few and mark.look < len(scene.sources):
+        look, is_plain = scene.looks[mark.look], mark.look < len(scene.sources)
+        tick = mark.tick + AFTER if mark.is_result else mark.tick
+        across, up = (round(pixel / grid) * grid for pixel in (x.pixel(tick), y.pixel(mark.y or 0)))
+        if not (is_plain and at_point[across, up]):
+            yield f'<g transform="translate({across} {up}){scale}">{_shape(look)}</g>'
+        if is_few and is_plain:
             yield _text(across, up - 10, mark.label)
         elif is_few:
             fits = across + 9 + _LETTER * len(mark.label) < x.pixel(x.high)
             offset, anchor = (9, "start") if fits else (-9, "end")
-            yield _text(
-                across + offset, up + 4 + 12 * at_point[across, up], mark.label, anchor, scene.looks[mark.look].colour
-            )
+            yield _text(across + offset, up + 4 + 12 * at_point[across, up], mark.label, anchor, look.colour)
         at_point[across, up] += 1
 
 
 def _shape(look: Look) -> str:
-    return f'<path d="{look.path}" stroke="{look.colour}" {_box("", look.is_filled, look.colour)}/>'
+    fill = f'fill="{look.colour}" fill-opacity="{int(look.is_filled)}"'
+    return f'<path d="{look.path}" stroke="{look.colour}" stroke-width="1.5" {fill}/>'
 
 
-def _box(stroke: str, opacity: float, fill: str = "") -> str:
-    line = f'stroke="{stroke}" stroke-opacity=".6"' if stroke else 'stroke-width="1.5"'
-    return f'{line} fill="{fill or stroke}" fill-opacity="{opacity:g}"'
+def _box(colour: str, opacity: float) -> str:
+    return f'stroke="{colour}" stroke-opacity=".6" fill="{colour}" fill-opacity="{opacity:g}"'
 
 
 def _line(place: int) -> str:
@@ -134,5 +127,5 @@ def _line(place: int) -> str:
 
 def _text(x: float, y: float, text: str, anchor: str = "", colour: str = "") -> str:
     printable = "".join(filter(str.isprintable, text))  # XML allows no control characters
-    look = (anchor and f' text-anchor="{anchor}"') + (colour and f' fill="{colour}"')
+    look = "".join(f' {name}="{value}"' for name, value in (("text-anchor", anchor), ("fill", colour)) if value)
     return f'<text x="{x:g}" y="{y:g}"{look}>{escape(printable)}</text>'

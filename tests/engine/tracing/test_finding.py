@@ -44,13 +44,10 @@ ROW_OF = {
     "iloc": lambda frame, index: frame.iloc[index],
     "one-row frame": lambda frame, index: frame.iloc[[index]],
     "itertuples": lambda frame, index: list(frame.itertuples())[index],
-    "plain tuple": lambda frame, index: list(frame.itertuples(index=False, name=None))[index],
     "record": lambda frame, index: frame.to_dict("records")[index],
     "with a new column": lambda frame, index: frame.assign(hour=6).iloc[index],
     "polars": lambda frame, index: pl.from_pandas(frame)[index],
-    "polars row": lambda frame, index: pl.from_pandas(frame).row(index),
     "arrow": lambda frame, index: pa.Table.from_pandas(frame).slice(index, 1),
-    "line": lambda frame, index: LINES[index + 1],
     "DictReader": lambda frame, index: list(csv.DictReader(LINES))[index],
     "time as text": lambda frame, index: {"at": LINES[index + 1][:16]},
 }
@@ -113,15 +110,14 @@ def test_each_item_of_a_list_is_found(items):
         ([1, 0, True], 1),
         ([{"a": 1}, {"a": 2}, {"a": 1}], {"a": 1}),
         ([Reading("a", 1), Reading("b", 2), Reading("a", 3)], {"name": "a"}),
-        ([Plain("a"), Plain("b"), Plain("a")], {"name": "a"}),
     ],
 )
 def test_none_of_several_is_chosen_without_its_number(items, wanted):
     trace = traced(sw.Replay("rows", items))
-    with pytest.raises(ValueError, match="has 2 such items, with the numbers 1, 3; choose one, as in n=1"):
+    with pytest.raises(ValueError, match="has 2 such items, with the numbers 1, 3; give only one of these, as in n=1"):
         trace.follow(wanted)
-    assert trace.follow(wanted, n=3).n == 3
-    with pytest.raises(ValueError, match="has no such item with n=2"):
+    assert trace.follow(n=3).n == 3
+    with pytest.raises(ValueError, match="give either the item or its number"):
         trace.follow(wanted, n=2)
 
 
@@ -146,7 +142,7 @@ def test_a_result_of_another_run_is_found_as_an_item_and_as_a_row(step, frame):
     table = run["out"].to_pandas()
     for index, row in enumerate(table.itertuples()):
         for wanted in (run["out"].items[index], row, table.iloc[index], table[index : index + 1]):
-            assert trace.why(wanted, sink="out").result == trace.results["out"][index]
+            assert trace.why(wanted).result == trace.results["out"][index]
     for wanted in (run["last"].items["all"], run["last"].to_pandas()):
         assert trace.why(wanted).result == trace.results["last"][-1]
 
@@ -172,8 +168,7 @@ def test_each_mistake_is_told_what_to_do(frame):
         "Give some fields as a dict, or a number, as in n=1": lambda: trace.follow(3),
         "has no such item; item 1 is {'at': 2024-06-01 06:00:00,": lambda: trace.follow({"tepm": None}),
         "the table has 6 rows; give one": lambda: trace.follow(frame),
-        "give the result, or its number": trace.why,
-        "has no sink 'uot'; it has out": lambda: trace.why(n=1, sink="uot"),
+        "give either the result or its number": trace.why,
     }
     for remedy, mistake in mistakes.items():
         with pytest.raises(ValueError) as raised:  # noqa: PT011 - the next line checks it

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import deque
+from functools import partial
 from typing import Any, ClassVar
 
 import pytest
@@ -181,6 +182,83 @@ def test_a_node_that_keeps_something_says_at_most(kind: Any) -> None:
     for why in later:
         assert not why.is_exact
         assert {*why.result} <= {*why.items}
+
+
+def running_total() -> Any:
+    total = 0
+
+    def add(item: int) -> list[int]:
+        nonlocal total
+        total += item
+        return [total]
+
+    return add
+
+
+TOTAL = 0
+
+
+def add_to_global(item: int) -> list[int]:
+    global TOTAL
+    TOTAL += item
+    return [TOTAL]
+
+
+class Account:
+    def __init__(self) -> None:
+        self.items: list[int] = []
+
+    def __call__(self, item: int) -> list[int]:
+        self.add(item)
+        return [sum(self.items)]
+
+    def add(self, item: int) -> None:
+        self.items.append(item)
+
+    def look_up(self, item: int) -> list[int]:
+        found = [*self.items]
+        found.append(item)
+        return found
+
+
+def with_inner_total(item: int) -> list[int]:
+    total = 0
+
+    def add() -> None:
+        nonlocal total
+        total += item
+
+    add()
+    return [total]
+
+
+def logging_to(log: list[int]) -> Any:
+    return lambda item: log.append(item) or [{1: 0}.get(item, item)]
+
+
+@pytest.mark.parametrize(
+    ("function", "is_exact"),
+    [
+        (running_total(), False),
+        (lambda item: add_to_global(item), False),
+        (Account(), False),
+        (partial(Account()), False),
+        (lambda item: [Cell().swap(item)], True),
+        (Account().look_up, True),
+        (with_inner_total, True),
+        (logging_to([]), True),
+    ],
+)
+@pytest.mark.parametrize("kind", [sw.Map, sw.FlatMap])
+def test_a_function_that_visibly_keeps_something_says_at_most(kind: Any, function: Any, is_exact: bool) -> None:
+    last = origins(trace_of(kind("own", function)))[-1]
+    assert (last.is_exact, last.items) == (is_exact, NUMBERS[-1:] if is_exact else NUMBERS)
+
+
+def test_a_method_that_keeps_something_makes_a_column_vague_but_not_the_choice_of_a_filter() -> None:
+    rows = sw.Replay("rows", [{"n": 1}, {"n": 2}])
+    for node, numbers in ((sw.Assign("own", before=Cell().swap), [1, 2]), (sw.Filter("own", Cell().swap), [2])):
+        assert origins(sw.Graph("g", rows >> node >> sw.Collect("out")).trace())[-1].numbers == numbers
 
 
 class Later(sw.Step[int, int]):

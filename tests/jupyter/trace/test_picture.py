@@ -76,6 +76,11 @@ def test_a_band_lasts_from_its_first_item_until_it_takes_no_more() -> None:
     assert bands(traced(allowed_lateness=10, final=False))[0] == (0, 10, 1, 3, 5, False)
 
 
+def test_a_session_that_ends_on_a_multiple_of_its_gap_closes_when_its_result_is_sent() -> None:
+    items = [Reading("a", 5), Reading("b", 11), Reading("c", 16)]
+    assert bands(traced(items, sw.Session(gap=5)))[0] == (5, 10, 1, 2, 2, False)
+
+
 def test_keys_share_a_band_but_not_a_session() -> None:
     items = [Reading("a", 1), Reading("b", 1), Reading("a", 30)]
     assert [band[:2] for band in bands(traced(items, key="name"))] == [(0, 10), (30, 40)]
