@@ -382,6 +382,8 @@ class Graph(OwnNames):
         """
         from streamweave_lab.launch.start import trace
 
+        if isinstance(config, int):
+            raise TypeError(f"graph {self.name!r}: give the number of items by name, as in trace(items={config})")
         check_start(self.name, self, config)
         try:
             return trace(self, config, items, {} if inputs is None else inputs)

@@ -147,6 +147,7 @@ FIRST_NAMES: Final = {
     "jupyter.charts.chart:Chart": "streamweave_lab.jupyter.charts.chart:Chart",
     "jupyter.opened_record:OpenedRecord": "streamweave_lab.jupyter.opened_record:OpenedRecord",
     "jupyter.sink_table:Table": "streamweave_lab.jupyter.tables.table:Table",
+    "jupyter.trace.widget:TracePicture": "streamweave_lab.jupyter.trace.widget:TracePicture",
     "operators.asynchronous:MapAsync": "streamweave_lab.operators.map:MapAsync",
     "operators.batches:Batches": "streamweave_lab.operators.clocked.batches:Batches",
     "operators.combine_latest:CombineLatest": "streamweave_lab.operators.combining.combine_latest:CombineLatest",

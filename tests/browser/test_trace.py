@@ -132,6 +132,7 @@ def test_a_saved_page_plays_answers_clicks_and_follows_the_theme_without_a_netwo
         page.emulate_media(color_scheme="dark")
         until(area, "panel.figure.plot.background_fill_color === 'rgb(27, 27, 27)'")
         others = aside(lambda: [draw_graph(seed).graph.trace(items=25) for seed in range(5)])
+        others.append(aside(lambda: sw.Graph("g", sw.Replay("a", []) >> sw.Count("n")).trace(inputs={"a": [1]})))
         check_answers(page, [traced(start=1.7e9), *others], is_drawn=False)
 
 
@@ -157,7 +158,8 @@ def test_a_late_item_among_many_is_reached_from_the_legend_and_labelled_after_a_
         until(left, "!layer('labels').x.length && layer('marks').x.length < 600")
         page.locator('[data-look="late"]').first.click()
         expect(page.locator(".sw-trace-answer").first).to_have_text(trace.follow(n=701).text)
-        page.get_by_role("button", name="Zoom to it").click()
+        expect(page.locator(".sw-trace-answer").last).to_have_text(trace.follow(n=701).text)
+        page.get_by_role("button", name="Zoom to it").first.click()
         until(left, "layer('labels').text.includes('650')")
         until(right, "panel.figure.plot.x_range.start > 600")
         page.get_by_role("button", name="Show all").click()

@@ -24,7 +24,7 @@ const items = (number: number) => `${count(number)} item${number === 1 ? "" : "s
 const at = (step: Step) => (step.time ? `, time ${step.time}` : "");
 
 export function answerFor(scene: Scene, mark: Mark): Answer {
-  return mark.isResult ? origin(scene, mark) : way(mark.step);
+  return mark.isResult ? origin(scene, mark) : way(scene, mark.step);
 }
 
 /** Return these steps and all that `neighbours` leads to, in the order in which they were recorded. */
@@ -34,7 +34,7 @@ export function reached(first: Step[], neighbours: (step: Step) => Step[]): Step
   return [...seen].sort((one, other) => one.index - other.index);
 }
 
-function way(first: Step): Answer {
+function way(scene: Scene, first: Step): Answer {
   const steps = reached([first], (step) => step.children);
   const certain = new Set(reached([first], (step) => step.children.filter((child) => child.isExact)));
   const maybe = (step: Step) => (certain.has(step) ? "" : "maybe: ");
@@ -55,6 +55,8 @@ function way(first: Step): Answer {
     lines.push(end.kind === "refused" ? ["", sentence] : [sentence]);
   }
   const closer = ends.find((end) => end.closer)?.closer ?? 0;
+  const isStillWaiting = scene.is_cut && ends.some((end) => end.kind === "unused");
+  lines.push(...closingItem(scene, closer), ...doubts(scene, isStillWaiting || steps.some((step) => step.isCut)));
   return { text: textOf(lines), steps: new Set(steps), tooLate: new Set(), closer };
 }
 
@@ -71,15 +73,24 @@ function origin(scene: Scene, result: Mark): Answer {
   );
 
   const lines: Line[] = [[`Result ${result.n} at ${result.node}: `, result.step.shown]];
-  if (window) lines.push([`${window.sent}.`]);
+  if (window) lines.push([`${window.sent}.`], ...closingItem(scene, window.closer));
   let amount = items(sources.length);
   if (vague.length) amount = `at most ${amount}, because ${vague.join(" and ")} may keep earlier ones`;
   lines.push([`It is made of ${amount}${sources.length ? ":" : "."}`], ...listed(scene, sources, "items"));
   if (late.length)
     lines.push([`It lacks ${items(late.length)} that came too late:`], ...listed(scene, late, "too_late"));
-  if (steps.some((step) => step.isCut))
-    lines.push(["The trace was cut short, so a whole run may give another result."]);
+  lines.push(...doubts(scene, result.step.isCut));
   return { text: textOf(lines), steps: used, tooLate: new Set(late), closer: window?.closer ?? 0 };
+}
+
+function closingItem(scene: Scene, n: number): Line[] {
+  return n ? [[`Item ${n} is `, scene.marks[n - 1].step.shown]] : [];
+}
+
+function doubts(scene: Scene, isCut: boolean): Line[] {
+  if (isCut) return [["The trace was cut short, so a whole run may give another result."]];
+  if (!scene.has_given_inputs) return [];
+  return [["This holds for the items of inputs=; among others, a run may give another result."]];
 }
 
 function listed(scene: Scene, steps: Step[], attribute: string): Line[] {

@@ -50,6 +50,7 @@ export function describe(whole: Whole, scene: Scene, font: string, version: stri
   const arrivals = model("LinearAxis", {
     ...axis,
     axis_label: "arrival (number of the item)",
+    major_label_policy: model("NoOverlap"),
     ticker: model("BasicTicker", { min_interval: 1, desired_num_ticks: Math.min(scene.last + 1, 10) }),
     formatter: model("CustomJSTickFormatter", {
       args: map({ last: scene.last, ending: scene.ending }),

@@ -15,6 +15,8 @@ export interface Stage {
   viewport: Viewport;
   show(viewport: Viewport): void;
   redraw(): void;
+  /** Choose the same item in the other panel, if that has it. */
+  chooseBeside(panel: Panel, mark: Mark): void;
 }
 
 const MANY = 30;
@@ -152,10 +154,17 @@ export class Panel {
     this.figure?.remove();
   }
 
+  /** Choose the item that has the number and the text of an item of another trace. */
+  chooseLike(other: Mark): void {
+    const mark = this.scene.marks[other.n - 1];
+    if (mark && !mark.isResult && !other.isResult && mark.step.shown === other.step.shown) this.choose([mark]);
+  }
+
   private turn(by: number): void {
     const choices = this.choices.filter((mark) => mark.tick <= this.state.tick);
     const next = choices.at((choices.indexOf(this.state.chosen as Mark) + by) % choices.length) as Mark;
     this.choose(choices, next);
+    this.stage.chooseBeside(this, next);
     this.stage.show(including(this.stage.viewport, next));
   }
 
@@ -189,6 +198,7 @@ export class Panel {
       const isAgain = near.length === this.choices.length && near.every((mark) => this.choices.includes(mark));
       if (isAgain && near.length > 1) this.turn(1);
       else this.choose(near);
+      if (this.state.chosen) this.stage.chooseBeside(this, this.state.chosen);
     });
     this.area.addEventListener("pointermove", (event) => {
       const near = this.marksAt(event) ?? [];

@@ -66,6 +66,8 @@ interface Plain {
   notes: string[];
   has_failed: boolean;
   has_several_sources: boolean;
+  has_given_inputs: boolean;
+  is_cut: boolean;
   last: number;
   ending: string;
   sources: string[];

@@ -6,7 +6,7 @@ import { button, h, keepKeys, setAttribute, setText, setVisible } from "../conso
 import { count } from "./answers.js";
 import type { Viewport } from "./figure.js";
 import { including, Panel, type Stage } from "./panel.js";
-import type { Whole } from "./scene.js";
+import type { Mark, Whole } from "./scene.js";
 
 /** Playing takes so many seconds for the arrivals in view, but at most this many for each. */
 const SECONDS = 20;
@@ -82,6 +82,10 @@ export class View implements Stage {
       setVisible(this.showAll, this.viewport.x !== this.whole.x);
       for (const panel of this.panels) panel.draw();
     });
+  }
+
+  chooseBeside(panel: Panel, mark: Mark): void {
+    for (const other of this.panels) if (other !== panel) other.chooseLike(mark);
   }
 
   close(): void {

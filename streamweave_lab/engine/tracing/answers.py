@@ -47,6 +47,8 @@ class ItemWay:
     """If it was late: the item that had closed its window; None if no item did."""
     is_exact: bool
     """False if it has passed a node of your own that keeps something. It is then in at most these results."""
+    is_cut_short: bool
+    """Whether its way may have been another if the trace had not cut a source short."""
     text: str
 
     @property
@@ -111,15 +113,19 @@ def way_of(recording: Recording, first: Step) -> ItemWay:
         times = f" ({len(other_ends) + 1:,} times)" if other_ends else ""
         sentence = f"End: {_maybe(end.step, certain)}{end.text}{times}."
         lines.append(("", sentence) if end.kind == "refused" else (sentence, ""))
-    moves = (end.closed_at for group in ends.values() for end in group if end.closed_at)
+    move = next((end.closed_at for step in steps for end in step.ends if end.closed_at and end.closed_at.item), None)
+    is_still_waiting = recording.is_cut and any(kind == "unused" for _, kind in ends)
+    is_cut_short = is_still_waiting or any(step.is_cut for step in steps)
+    lines += _closing_item(recording, move) + _doubts(recording, is_cut=is_cut_short)
     return ItemWay(
         n=first.n,
         item=first.item,
         became={port: [step.item for step in group] for port, group in by_port.items()},
         results={node: [end.step.item for end in group] for (node, kind), group in ends.items() if kind == "sink"},
         ends=dict(sorted(ends, key=lambda end: "late" in end[1])),  # being late says most about a node with several
-        closed_by=_item_of(next(moves, None)),
+        closed_by=_item_of(move),
         is_exact=all(step in certain for step in steps if step.port),
+        is_cut_short=is_cut_short,
         text=_text(lines),
     )
 
@@ -136,7 +142,7 @@ def origin_of(recording: Recording, n: int) -> ResultOrigin:
 
     lines = [(f"Result {n} at {result.node}: ", recording.shown(result.step))]
     if window is not None:
-        lines.append((f"{sending_text(window)}.", ""))
+        lines += [(f"{sending_text(window)}.", ""), *_closing_item(recording, window.sent_at)]
     count = how_many(len(items), "item")
     if vague_nodes:
         count = f"at most {count}, because {' and '.join(vague_nodes)} may keep earlier ones"
@@ -145,8 +151,7 @@ def origin_of(recording: Recording, n: int) -> ResultOrigin:
     if too_late:
         lines.append((f"It lacks {how_many(len(too_late), 'item')} that came too late:", ""))
         lines += _listed(recording, too_late, "too_late")
-    if result.step.is_cut:
-        lines.append(("The trace was cut short, so a whole run may give another result.", ""))
+    lines += _doubts(recording, is_cut=result.step.is_cut)
     return ResultOrigin(
         n=n,
         sink=result.node,
@@ -202,6 +207,21 @@ def _listed(recording: Recording, items: list[Step], attribute: str) -> list[_Li
     if len(items) > _SHOWN:
         lines.append((f"  and {len(items) - _SHOWN:,} more; .{attribute} has all", ""))
     return lines
+
+
+def _closing_item(recording: Recording, move: Move | None) -> list[_Line]:
+    if move is None or move.item is None:
+        return []
+    return [(f"Item {move.item.n} is ", recording.shown(move.item))]
+
+
+def _doubts(recording: Recording, *, is_cut: bool) -> list[_Line]:
+    """Return the line that says why an answer may not be that of a run, if there is a reason."""
+    if is_cut:
+        return [("The trace was cut short, so a whole run may give another result.", "")]
+    if recording.has_given_inputs:
+        return [("This holds for the items of inputs=; among others, a run may give another result.", "")]
+    return []
 
 
 def _text(lines: list[_Line]) -> str:

@@ -32,10 +32,14 @@ def record_late(lineage: Lineage, kind: Literal["late", "partly late"], made: Ma
             move = None
         elif isinstance(lineage.node, Window | WindowJoin):
             window = "session" if is_session else "window"
-            text += f": its {window} {instant(start)} to {instant(end)} closed when {move}"
+            bounds = f"{instant(start)} to {instant(end)}"
+            if kind == "late":
+                text += f": its {window} {bounds} closed when {move}"
+            else:
+                text += f": it is only in its later windows; the first, {bounds}, closed when {move}"
             span = Span(start, end, key)
         else:
-            text += f": it had finished with the time before {instant(end)} when {move}"
+            text += f": items from before {instant(end)} were too late once {move}"
     for step in made.parents:
         recording.end(step, name, kind, without_repeated_dates(text), move, span)
 

@@ -99,7 +99,8 @@ class Recorded(NodeRunner):
             step = Step(name, place, made.item, time, made.parents, span=made.span, sent_at=cause)
             self.sent[place].append(self.recording.add(step))
             if not self.outs[port]:
-                self.recording.end(step, name, "dropped", f"nothing is drawn from {place}")
+                why = f"{name} found no partner for it, and " if port in ("left_only", "right_only") else ""
+                self.recording.end(step, name, "dropped", f"{why}{place} leads to no node")
         super().send(port, [made.item for made in origins], times, may_defer=False)
 
     def reject(self, item: Any, error: BaseException, time: float | None = None) -> None:

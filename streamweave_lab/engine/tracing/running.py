@@ -20,7 +20,7 @@ from streamweave_lab.engine.starting.calling_thread import interruptible
 from streamweave_lab.engine.starting.virtual_time import VirtualHost
 from streamweave_lab.engine.tracing.copies import copy_of_node
 from streamweave_lab.engine.tracing.lineage import unused_text
-from streamweave_lab.engine.tracing.refusals import check_traceable
+from streamweave_lab.engine.tracing.refusals import MOST_ITEMS, check_traceable
 from streamweave_lab.engine.tracing.runners import Recorded, RecordedSource, with_recording
 from streamweave_lab.engine.tracing.steps import Move, Recording, Step, TraceFull
 from streamweave_lab.errors import ConfigError, RunFailedError, user_failure
@@ -97,6 +97,7 @@ def record(graph: Graph, config: Config | None, items: int, inputs: Mapping[str,
     """Run the first `items` items, and return what happened. The arguments and errors are those of `Graph.trace`."""
     check_traceable(graph, items, inputs)
     core = TracedCore(graph, [copy_of_node(node, inputs) for node in graph], config, items)
+    core.recording.has_given_inputs = bool(inputs)
     try:
         with interruptible(), collecting_less_often():
             _open(core, config)
@@ -157,6 +158,8 @@ def _add_notes(core: TracedCore, facts: list[Fact]) -> None:
         if isinstance(runner, RecordedSource) and runner.cut_reason:
             recording.is_cut = True
             recording.notes.append(f"{runner.node.name} {runner.cut_reason}, so the last results may be incomplete.")
+    if recording.is_cut and core.is_full and len(recording.items) < MOST_ITEMS:
+        recording.notes.append(f"To see more, give items=, up to {MOST_ITEMS:,}.")
     for source in core.sources:
         if not source._is_needed:
             recording.notes.append(f"{source.node.name} was stopped, because no node needs more of its items.")

@@ -48,12 +48,16 @@ class Move:
     item: Step | None = None
     lag: float = 0.0
 
+    @property
+    def lag_text(self) -> str:
+        """The lag of the source, in words."""
+        return duration_text(self.lag) if self.lag >= 60 else f"{number_text(self.lag)} s"
+
     def __str__(self) -> str:
         """Return a clause for "… when"."""
         moved = f"the watermark of {self.source} to {instant(self.watermark)}"
         if self.item is not None and self.item.time is not None:
-            lag = duration_text(self.lag) if self.lag >= 60 else f"{number_text(self.lag)} s"
-            return f"item {self.item.n} (time {instant(self.item.time)}, lag {lag}) moved {moved}"
+            return f"item {self.item.n} (time {instant(self.item.time)}, lag {self.lag_text}) moved {moved}"
         return {
             "idle": f"{self.source} fell idle",
             "end": f"{self.source} ended",
@@ -137,6 +141,8 @@ class Recording:
     failure: str | None = None
     is_cut: bool = False
     """Whether a source had more items, or may get more."""
+    has_given_inputs: bool = False
+    """Whether `inputs=` stood in for a source. A run may then have other items before and between these."""
     missed: dict[tuple[str, Any], list[tuple[Step, float, float]]] = field(default_factory=dict)
     """By node and key: each late step, and the stretch of event time that it covers, sorted by time."""
     _links: int = 0

@@ -49,7 +49,7 @@ class Trace:
 
     @property
     def items(self) -> list[Any]:
-        """The items of all sources, in the order of their arrival."""
+        """The items of all sources, in the order of their arrival. They are not redacted, like a run's results."""
         return [step.item for step in self._recording.items]
 
     @property
@@ -174,8 +174,8 @@ class Trace:
             raise ValueError(f"{trace} has no such {what}{self._hint(what, wanted)}")
         if len({finder.steps[each] for each in fitting}) > 1:  # one step may have reached several sinks
             raise ValueError(
-                f"{trace} has {len(fitting):,} such {what}s, with the numbers {_some(fitting)}; give only one of "
-                f"these, as in n={fitting[0]}"
+                f"{trace} has {len(fitting):,} such {what}s, with the numbers {self._placed(what, fitting)}; "
+                f"give only one of these, as in n={fitting[0]}"
             )
         return fitting[0]
 
@@ -189,7 +189,17 @@ class Trace:
         if not finder.steps:
             return f"; it has no {what}s at all{self._beyond()}"
         example = self._recording.shown(finder.steps[1])
-        return f"; {what} 1 is {example}. Give some fields as a dict, or a number, as in n=1{self._beyond()}"
+        return f"{self._beyond()}. Give fields as a dict, or a number, as in n=1; {what} 1 is {example}"
+
+    def _placed(self, what: str, numbers: list[int]) -> str:
+        """Return the numbers of items or results, by their sources or sinks if these differ."""
+        places = self._recording.items if what == "item" else self._recording.results
+        by_node: dict[str, list[int]] = {}
+        for n in numbers:
+            by_node.setdefault(places[n - 1].node, []).append(n)
+        if len(by_node) == 1:
+            return _some(numbers)
+        return ", ".join(f"{_some(own)} ({node})" for node, own in by_node.items())
 
     def _beyond(self) -> str:
         """Return what to do if the wanted item or result may come after the end of the trace."""

@@ -116,7 +116,9 @@ class Scene:
         moves = {source: moves for source, moves in recording.watermarks.items() if moves}
         self.stairs = {source: self._stairs(source, moves[source]) for source in self.sources if source in moves}
         """By source: each tick at which its watermark rose, with the time and its text. None is the end of time."""
-        self.lags = {source: instant(its[-1].lag) for source, its in moves.items()}
+        self.lags = {source: its[-1].lag_text for source, its in moves.items()}
+        self.is_cut = recording.is_cut
+        self.has_given_inputs = recording.has_given_inputs
         self.has_several_sources = len(recording.watermarks) > 1
         if len(lags := set(self.lags.values())) == 1:
             self.heading += f" Lag {lags.pop()}."

@@ -165,8 +165,8 @@ def test_each_mistake_is_told_what_to_do(frame):
         "that is an item of a source, so give it to .follow()": lambda: trace.why(frame.iloc[0]),
         "only the first 5 items; trace more with items=": lambda: trace.follow(frame.iloc[5]),
         "they are numbered from 1 to 5": lambda: trace.follow(n=0),
-        "Give some fields as a dict, or a number, as in n=1": lambda: trace.follow(3),
-        "has no such item; item 1 is {'at': 2024-06-01 06:00:00,": lambda: trace.follow({"tepm": None}),
+        "Give fields as a dict, or a number, as in n=1": lambda: trace.follow(3),
+        "n=1; item 1 is {'at': 2024-06-01 06:00:00,": lambda: trace.follow({"tepm": None}),
         "the table has 6 rows; give one": lambda: trace.follow(frame),
         "give either the result or its number": trace.why,
     }
@@ -184,9 +184,11 @@ def test_the_texts_name_a_day_once_and_lead_to_the_late_row(frame):
         "Item 5 of rows, time 2024-06-01 06:30:00 UTC",
         "  rows.out  {'at': 2024-06-01 06:30:00, 'sensor name': 'a', 'temp': 0.1}",
         f"End: late at hours: its window 06:00:00 to 07:00:00 closed {moved}",
+        "Item 4 is {'at': 2024-06-01 07:05:00, 'sensor name': 'b', 'temp': 4.0}",
     ]
     assert repr(trace.why(n=1)).splitlines()[1:] == [
         f"hours sent the window 2024-06-01 06:00:00 UTC to 07:00:00 {moved}",
+        "Item 4 is {'at': 2024-06-01 07:05:00, 'sensor name': 'b', 'temp': 4.0}",
         "It is made of 2 items:",
         "  item 1, time 06:00:00: {'at': 2024-06-01 06:00:00, 'sensor name': 'a', 'temp': 1.5}",
         "  item 3, time 06:20:00: {'at': 2024-06-01 06:20:00, 'sensor name': 'a', 'temp': 1.5}",
@@ -194,6 +196,51 @@ def test_the_texts_name_a_day_once_and_lead_to_the_late_row(frame):
         "  item 5, time 06:30:00: {'at': 2024-06-01 06:30:00, 'sensor name': 'a', 'temp': 0.1}",
     ]
     assert trace.follow(trace.follow(n=5).closed_by).n == 4
+
+
+def test_the_way_of_an_item_says_so_if_the_cut_has_closed_its_window():
+    trace = traced(
+        sw.Replay("rows", [1, 12, 13, 14], time=float), sw.Window("w", sw.count(), sw.Tumbling("10s")), items=3
+    )
+    assert [trace.follow(n=n).is_cut_short for n in (1, 2, 3)] == [False, True, True]
+    assert "cut short" in repr(trace.follow(12))
+    assert "cut short" not in repr(trace.follow(1))
+    assert "To see more, give items=, up to 10,000." in repr(trace)
+
+
+def joined(**options):
+    join = sw.IntervalJoin("join", "id", "id", within=(0, 5))
+    orders = sw.Replay("orders", [{"id": 1, "at": 0}, {"id": 2, "at": 10}], time="at")
+    payments = sw.Replay("payments", [{"id": 3, "at": 11}, {"id": 2, "at": 12}], time="at")
+    return sw.Graph("g", orders >> join.left, payments >> join.right, join >> sw.Collect("out")).trace(**options)
+
+
+def test_an_item_whose_partner_comes_after_the_cut_is_not_simply_called_unmatched():
+    cut, whole = joined(items=3).follow({"at": 10}), joined().follow({"at": 10})
+    assert "join found no partner for it, and join.left_only leads to no node" in repr(cut)
+    assert (cut.is_cut_short, whole.is_cut_short, len(whole.results["out"])) == (True, False, 1)
+
+
+def test_equal_fields_in_two_sources_are_told_apart_by_their_sources():
+    with pytest.raises(ValueError, match=r"numbers 3 \(orders\), 4 \(payments\)"):
+        joined().follow({"id": 2})
+
+
+def test_answers_about_given_items_say_that_a_run_has_others():
+    rows, tens = sw.Replay("rows", [12, 3], time=float), sw.Window("w", sw.count(), sw.Tumbling("10s"))
+    trace = traced(rows, tens)
+    assert "inputs=" not in repr(trace.follow(3))
+    trace = traced(rows, tens, inputs={"rows": [3]})
+    assert "This holds for the items of inputs=" in repr(trace.follow(3))
+    assert "This holds for the items of inputs=" in repr(trace.why(n=1))
+
+
+def test_a_number_in_the_place_of_a_configuration_and_a_run_in_that_of_a_graph_get_a_hint():
+    graph = sw.Graph("g", sw.Replay("rows", [1]) >> sw.Collect("out"))
+    with pytest.raises(TypeError, match=r"trace\(items=3000\)"):
+        graph.trace(3000)
+    with pytest.raises(AttributeError, match=r"run\.graph\.trace\(\)"):
+        graph.run_to_end().trace()
 
 
 def test_a_window_over_midnight_names_both_days():
