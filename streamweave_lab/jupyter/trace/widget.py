@@ -17,6 +17,7 @@ import traitlets
 
 from streamweave_lab.engine.event_loop import in_kernel
 from streamweave_lab.engine.tracing.trace import Trace
+from streamweave_lab.graph.items.gc_pacing import collecting_less_often
 from streamweave_lab.jupyter import assets
 from streamweave_lab.jupyter.base_widget import BaseWidget
 from streamweave_lab.jupyter.lab.pictures import MARK, WIDGET
@@ -47,9 +48,10 @@ class TracePicture(BaseWidget):
 
     def __init__(self, traces: list[Trace]) -> None:
         self._text = "\n".join(map(repr, traces))
-        scenes = [Scene(trace._recording, repr(trace)) for trace in traces]
-        axes = arrange(scenes)
-        self._still = still_html(scenes, axes)
+        with collecting_less_often():  # nearly all that is made here stays
+            scenes = [Scene(trace._recording, repr(trace)) for trace in traces]
+            axes = arrange(scenes)
+            self._still = still_html(scenes, axes)
         whole = {"scenes": scenes, "after": AFTER, **axes._asdict()}
         super().__init__(_scenes=json.dumps(whole, default=_public, separators=(",", ":"), allow_nan=False))
         self.on_msg(self._on_message)
