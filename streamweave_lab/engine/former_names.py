@@ -119,5 +119,4 @@ def former_attribute(run: Execution, name: str) -> Any:
         return attrgetter(_MOVED[name])(run)
     if name in _ADAPTED:
         return _ADAPTED[name](run)
-    hint = "; its graph has: run.graph.trace()" if name == "trace" else ""
-    raise AttributeError(f"a run has no {name!r}{hint}")
+    raise AttributeError(f"a run has no {name!r}")

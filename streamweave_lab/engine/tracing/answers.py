@@ -32,7 +32,7 @@ class SourceItem(NamedTuple):
 
 @dataclass(frozen=True, repr=False)
 class ItemWay:
-    """What became of one item of a source. Show it to read its way."""
+    """The way of one item from its source to its ends. A notebook shows it as text."""
 
     n: int
     item: Any
@@ -67,7 +67,7 @@ class ItemWay:
 
 @dataclass(frozen=True, repr=False)
 class ResultOrigin:
-    """Where one result came from. Show it to read the items."""
+    """The items that made one result. A notebook shows it as text."""
 
     n: int
     sink: str

@@ -31,6 +31,8 @@ from streamweave_lab.engine.tracing.users_code import (
     overrides,
 )
 from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.graph.node import Sink
+from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.exact_time import last_instant, plus
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session
@@ -379,6 +381,8 @@ _WHY_DROPPED: dict[type, str] = {
 
 def lineage_of(node: Any, recording: Recording) -> Lineage:
     """Return the rule for a node that is not open yet."""
+    if isinstance(node, Source | Sink):  # neither makes results of items, so their code need not be read
+        return Lineage(node, recording)
     kind = built_in_classes(node)[0]
     rule = _RULES.get(kind, _AtMost)
     if rule is Lineage:  # the function of a subclass may be a method that keeps something

@@ -65,7 +65,8 @@ class Recorded(NodeRunner):
         if rule := late_rule_of(self.node):
             self.recording.rules[self.node.name] = rule
         # Nodes report partly late items only to the gauge that measures lateness, so this stands in for that.
-        self.gauge = SimpleNamespace(late=lambda *_: None, partly_late=self._partly_late)  # type: ignore[assignment]
+        stand_in = SimpleNamespace(late=lambda *_: None, partly_late=self._partly_late)
+        self.gauge = stand_in  # type: ignore[assignment]  # only these two methods are called from now on
 
     def _seek_after_restart(self, kept: NodeSnapshot | None) -> None:
         super()._seek_after_restart(kept)
@@ -92,14 +93,15 @@ class Recorded(NodeRunner):
             super().send(port, origins, times)  # they come here again when they leave
             return
         name, place = self.node.name, f"{self.node.name}.{port}"
-        is_unpaired = isinstance(self.node, Zip) and port.endswith("_only")  # because the other input has ended
-        cause = self.ending if is_unpaired else self.cause
+        is_unpaired = port in ("left_only", "right_only")
+        # A Zip gives up on a partner only because the other input has ended.
+        cause = self.ending if is_unpaired and isinstance(self.node, Zip) else self.cause
         for index, made in enumerate(origins):
             time = times[index] if times else None
             step = Step(name, place, made.item, time, made.parents, span=made.span, sent_at=cause)
             self.sent[place].append(self.recording.add(step))
             if not self.outs[port]:
-                why = f"{name} found no partner for it, and " if port in ("left_only", "right_only") else ""
+                why = f"{name} found no partner for it, and " if is_unpaired else ""
                 self.recording.end(step, name, "dropped", f"{why}{place} leads to no node")
         super().send(port, [made.item for made in origins], times, may_defer=False)
 

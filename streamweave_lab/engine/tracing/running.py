@@ -81,7 +81,7 @@ class TracedCore(Core):
             runner.wired()
 
     def _next_source(self, runnable: int) -> NodeRunner:
-        """Let the source go on that is furthest back in event time, so that a trace of several covers one stretch."""
+        """Choose the source with the earliest event time, so that all sources cover the same period."""
         ready = [runner for runner in self.sources if runner.bit & runnable]
         if any(runner.source.time is None for runner in ready):
             return super()._next_source(runnable)

@@ -1,4 +1,4 @@
-"""What a trace records: the steps of items, their ends, and the moves of watermarks.
+"""A trace records the steps of items, their ends, and the moves of watermarks.
 
 A *step* is one item at one output port. Its `parents` are the steps of which its node has made it, so all steps form a
 graph without cycles, which begins with the items of the sources. These are numbered from 1 in the order of their

@@ -27,7 +27,7 @@ _NOT_GIVEN: Any = object()
 
 
 class Trace:
-    """What became of the first items of a graph. Items and results are each numbered from 1, in the order they came.
+    """A record of a graph's first items and their results. Both are numbered from 1, in the order they came.
 
     ```python
     seconds = sw.Replay("seconds", [1, 7, 12, 3], time=float)

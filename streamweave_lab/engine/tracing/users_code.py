@@ -14,7 +14,7 @@ from typing import Any
 
 from streamweave_lab import operators as op
 from streamweave_lab.config.model import Config
-from streamweave_lab.graph.code.changed_attributes import changed_attributes, names_changed_by
+from streamweave_lab.graph.code.changed_attributes import changed_attributes, names_changed_by, user_classes
 from streamweave_lab.graph.code.definitions import Definitions
 from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.code.name_uses import NameUses
@@ -54,8 +54,7 @@ class OwnAttributes:
     def may_keep(self) -> bool:
         """Return whether the node's code shows a place to keep something, other than `PerKey` values."""
         kind, uses = type(self._node), self._uses
-        classes = [base for base in kind.__mro__ if not is_package_module(base.__module__)]
-        members = {name: value for base in reversed(classes) for name, value in as_defined(base).items()}
+        members = {name: value for base in reversed(user_classes(kind)) for name, value in as_defined(base).items()}
         values = self._own(members) | self._first_values
         if users_hook(self._node, _HOOKS_WITHOUT_ITEM) or "kept" in uses.used:
             return True
@@ -111,7 +110,8 @@ def _assigns_outer_name(code: CodeType) -> bool:
 
 def _changes_its_object(function: Any) -> bool:
     """Return whether a bound method or a callable object of the user's changes an attribute of `self`."""
-    method = function if isinstance(function, MethodType) else getattr(function, "__call__", None)  # noqa: B004
+    call = getattr(function, "__call__", None)  # noqa: B004 - the method itself is needed, not whether there is one
+    method = function if isinstance(function, MethodType) else call
     if not isinstance(method, MethodType) or origin_of(method.__module__) != "user":
         return False
     methods: list[Any] = [method.__func__]

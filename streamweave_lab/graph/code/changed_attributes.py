@@ -44,15 +44,19 @@ class ChangedAttributes:
 _CACHE: WeakKeyDictionary[type, ChangedAttributes] = WeakKeyDictionary()
 
 
+def user_classes(kind: type) -> list[type]:
+    """Return a class and its bases, the nearest first, without those of this package and `Generic`."""
+    return [base for base in kind.__mro__ if base is not Generic and not is_package_module(base.__module__)]
+
+
 def changed_attributes(kind: type) -> ChangedAttributes:
     """Return what the user's own methods of a class change. Those of this package do not count."""
     if (cached := _CACHE.get(kind)) is not None:
         return cached
-    user_classes = [base for base in kind.__mro__ if base is not Generic and not is_package_module(base.__module__)]
     # `as_defined` is `vars` of a class as its body has defined it, without what this package has added.
     members = [
         (name, member)
-        for base in user_classes
+        for base in user_classes(kind)
         for name, member in as_defined(base).items()
         if name not in _CONSTRUCTORS
     ]
@@ -108,4 +112,4 @@ def _source_position(instruction: dis.Instruction) -> tuple[int | None, int | No
     return (None, None) if positions is None else (positions.lineno, positions.col_offset)
 
 
-__all__ = ["ChangedAttributes", "changed_attributes", "names_changed_by"]
+__all__ = ["ChangedAttributes", "changed_attributes", "names_changed_by", "user_classes"]

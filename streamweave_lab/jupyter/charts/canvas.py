@@ -1,4 +1,4 @@
-"""What charts and traces share: their colours, and the axes and the image of a picture without scripts.
+"""Charts and traces share these colours, and these axes and images for pictures without scripts.
 
 This file needs neither NumPy nor Bokeh, which take long to import.
 """

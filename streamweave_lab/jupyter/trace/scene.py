@@ -24,7 +24,7 @@ from streamweave_lab.operators.windows.sizes import Session, Sliding
 from streamweave_lab.showing import DATES_BEGIN, DATES_END, instant
 
 AFTER = 0.4
-"""What an item has caused is drawn so far to the right of it."""
+"""A result or a watermark is drawn this many ticks to the right of the item that has caused it."""
 _BLUE, _ORANGE, _GREEN, _RED, *_OTHER_COLOURS = COLOURS
 _PURPLE, _CYAN, _PINK, _YELLOW = _OTHER_COLOURS[:4]
 _OF_SOURCES, _OVERLAPPING = (_BLUE, _PURPLE, _CYAN), (_PURPLE, _YELLOW, _CYAN, _PINK)

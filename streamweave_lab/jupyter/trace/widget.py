@@ -47,9 +47,10 @@ class TracePicture(BaseWidget):
     _bokeh = traitlets.Unicode(bokeh.__version__).tag(sync=True)
 
     def __init__(self, traces: list[Trace]) -> None:
-        self._text = "\n".join(map(repr, traces))
+        summaries = [repr(trace) for trace in traces]
+        self._text = "\n".join(summaries)
         with collecting_less_often():  # nearly all that is made here stays
-            scenes = [Scene(trace._recording, repr(trace)) for trace in traces]
+            scenes = [Scene(trace._recording, summary) for trace, summary in zip(traces, summaries, strict=True)]
             axes = arrange(scenes)
             self._still = still_html(scenes, axes)
         whole = {"scenes": scenes, "after": AFTER, **axes._asdict()}

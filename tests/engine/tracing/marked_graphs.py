@@ -233,7 +233,7 @@ REPEATABLE: list[Draw] = [
     lambda name, dice: Previous(name),
     lambda name, dice: OrderedBursts(name, key=dice.choice(KEYS)),
 ]
-"""What these send depends neither on the clock nor on the sizes of batches."""
+"""These nodes send the same results whatever the clock and the sizes of batches are."""
 OTHERS: list[Draw] = [
     *[clock_window] * 4,
     *[enrich] * 3,

@@ -248,9 +248,9 @@ def test_an_async_step_is_refused_and_its_way_out_works():
         ({"items": ROWS}, wording("a trace of too many or too few items")),
         ({"inputs": ROWS}, wording("inputs of a trace without the name of a source")),
         ({"inputs": {"tens": ROWS}}, wording("inputs of a trace without the name of a source")),
-        ({"inputs": {"rows": "a.csv"}}, wording("inputs of a trace that are no items")),
-        ({"inputs": {"rows": ROWS[0]}}, wording("inputs of a trace that are no items")),
-        ({"inputs": {"rows": 5}}, wording("inputs of a trace that are no items")),
+        ({"inputs": {"rows": "a.csv"}}, wording("inputs of a trace have the wrong type")),
+        ({"inputs": {"rows": ROWS[0]}}, wording("inputs of a trace have the wrong type")),
+        ({"inputs": {"rows": 5}}, wording("inputs of a trace have the wrong type")),
     ],
 )
 def test_wrong_arguments_are_refused(arguments, message):

@@ -96,7 +96,7 @@ class Swapping(sw.Step[int, Any]):
         self.emit(self.out, [each for each in (self.swap(item), item) if each])
 
     def swap(self, item: int) -> Any:
-        raise NotImplementedError
+        raise NotImplementedError  # each subclass keeps the last item in its own way
 
 
 class WithHelper(Swapping):

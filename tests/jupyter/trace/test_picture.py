@@ -1,4 +1,4 @@
-"""What the picture of a trace has, before a browser draws it."""
+"""Python prepares the picture of a trace; these tests check it without a browser."""
 
 import json
 import re
