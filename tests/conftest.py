@@ -1,7 +1,6 @@
 """Options and settings for all tests."""
 
 import gc
-import signal
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,7 +12,7 @@ from hypothesis import strategies as st
 
 from streamweave_lab.state.class_names import _FIRST, first_name
 from streamweave_lab.state.codec import objects
-from tests import messages, sketches, suites
+from tests import messages, sketches
 from tests.benchmarks.jupyter.kernels import reserve_ports_of_kernels
 from tests.examples import ARE_ALWAYS_THE_SAME, examples
 from tests.postgres import pgbouncer, pgbouncer_in_session_mode, postgres, postgres_server
@@ -86,19 +85,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--reword", action="store_true", help="write to tests/messages.txt what the package says now")
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    suites.arrange(items)
-
-
-@pytest.hookimpl(wrapper=True)
-def pytest_pycollect_makeitem() -> Any:
-    cases = yield
-    if isinstance(cases, list):
-        suites.keep_representatives(cases)
-    return cases
-
-
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Any:
     """Hide the tests and their imports from the garbage collector, which would stop for half a second to visit them."""
@@ -120,20 +106,11 @@ def pytest_runtest_call() -> Any:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    _stop_ignoring_signals()
     reserve_ports_of_kernels()
     sketches.stand_in_if_missing()
     if config.getoption("reword", default=False):
         messages.reworded = {}
         pytest.raises, pytest.warns = _any_message(pytest.raises), _any_message(pytest.warns)
-
-
-def _stop_ignoring_signals() -> None:
-    """A background job ignores SIGINT, and `nohup` SIGHUP. The processes that tests send them to would inherit that."""
-    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
-        signal.signal(signal.SIGINT, signal.default_int_handler)
-    if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
-        signal.signal(signal.SIGHUP, lambda *_: None)  # a new program does not inherit a handler
 
 
 def _any_message(checked: Any) -> Any:

@@ -4,6 +4,8 @@ A test with the mark `long` is in the long suite. Of the others, those with the 
 all the rest are in the first command. So no test can be left out.
 """
 
+from typing import Any
+
 import pytest
 
 _FOLDERS_WITH_SERVERS = ("notebooks/runbooks/", "tests/systems/kafka/", "tests/systems/mqtt/", "tests/systems/redis/")
@@ -17,7 +19,8 @@ _SLOWEST_GROUPS = ("browser", "kafka", "notebooks/", "tests/test_reference.py", 
 _POSTGRES = ("postgres", "postgres_server", "pgbouncer", "pgbouncer_in_session_mode")
 
 
-def arrange(items: list[pytest.Item]) -> None:
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Mark each test with its suite and its group. The slowest come first, so that all processes end together."""
     for item in items:
         if _needs_more_than_python(item):
@@ -28,7 +31,15 @@ def arrange(items: list[pytest.Item]) -> None:
     items.sort(key=lambda item: not _group(item).startswith(_SLOWEST_GROUPS))
 
 
-def keep_representatives(cases: list[pytest.Item]) -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_pycollect_makeitem() -> Any:
+    cases = yield
+    if isinstance(cases, list):
+        _keep_representatives(cases)
+    return cases
+
+
+def _keep_representatives(cases: list[pytest.Item]) -> None:
     """Of a test with `one_case_in(n)`, keep the first case and every n-th after it. Mark the others as `long`."""
     for number, case in enumerate(cases):
         mark = case.get_closest_marker("one_case_in")
