@@ -25,7 +25,7 @@ def test_killed_workers_and_a_restart_of_postgres_leave_each_row_once(tmp_path):
     assert play("short", tmp_path, seed=1) == {"SQLite": Damage(), "PostgreSQL": Damage()}
 
 
-@pytest.mark.long
+@pytest.mark.soak
 @pytest.mark.parametrize("scene", ["machine", "network"])
 def test_many_faults_of_all_kinds_leave_each_row_once(scene):
     if scene == "network" and not network.is_possible():

@@ -1,7 +1,7 @@
-"""Which command of `tests/run` has a test, and in which order and process it runs.
+"""A plugin that says which command of `tests/run` has a test, and in which order and process it runs.
 
-A test with the mark `long` is in the long suite. Of the others, those with the mark `systems` are in that suite, and
-all the rest are in the first command. So no test can be left out.
+The first of the marks `soak`, `long` and `systems` that a test has names its suite. A test with none of them is in the
+first command. So no test can be left out.
 """
 
 from typing import Any
@@ -10,11 +10,6 @@ import pytest
 
 _FOLDERS_WITH_SERVERS = ("notebooks/runbooks/", "tests/systems/kafka/", "tests/systems/mqtt/", "tests/systems/redis/")
 _RUNBOOK_WITHOUT_SERVER = "notebooks/runbooks/01_operate_a_process.ipynb"
-_DAILY_RUNBOOKS = (
-    *("00_start_here", "01_operate_a_process", "commands_cannot_reach_the_run", "backpressure", "the_broker_is_away"),
-    *("a_reload_was_refused", "the_new_version_is_wrong", "a_damaged_checkpoint", "a_shard_is_missing"),
-)
-"""One fire drill for each kind of fault. That for a dead process is in `tests/notebooks/test_runbooks.py`."""
 _SLOWEST_GROUPS = ("browser", "kafka", "notebooks/", "tests/test_reference.py", "tests/typing/", "tests/verbs/")
 _POSTGRES = ("postgres", "postgres_server", "pgbouncer", "pgbouncer_in_session_mode")
 
@@ -25,7 +20,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if _needs_more_than_python(item):
             item.add_marker(pytest.mark.systems)
-        if item.nodeid.startswith("notebooks/runbooks/") and item.path.stem not in _DAILY_RUNBOOKS:
+        if item.get_closest_marker("soak"):
             item.add_marker(pytest.mark.long)
         item.add_marker(pytest.mark.xdist_group(_group(item)))
     items.sort(key=lambda item: not _group(item).startswith(_SLOWEST_GROUPS))

@@ -17,7 +17,14 @@ def bash(script, *arguments, **options):
 def test_an_unknown_suite_is_refused_with_the_known_ones():
     ended = bash("run", "system")
     assert (ended.returncode, ended.stdout) == (2, "")
-    assert "no suite 'system'; give systems, long, pythons or nothing" in ended.stderr
+    assert "no suite 'system'; give systems, long, soaks, pythons or nothing" in ended.stderr
+
+
+@pytest.mark.parametrize("part", ["0/7", "8/7", "3", "3/0", "-1/7", "a/b", "3/7 4/7"])
+def test_a_wrong_part_is_refused_before_anything_is_installed(part):
+    ended = bash("run", "long", *part.split())
+    assert (ended.returncode, ended.stdout) == (2, "")
+    assert f"'{part}' is not a part; give K/N" in ended.stderr
 
 
 def test_without_apt_the_missing_programs_are_named_and_that_is_a_failure(tmp_path):

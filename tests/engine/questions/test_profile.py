@@ -23,6 +23,8 @@ from streamweave_lab.graph.items.dict_rows import _loop_for
 from streamweave_lab.operators.windows.folds.several import compiled
 from streamweave_lab.testing.loop import run_virtual
 
+pytestmark = pytest.mark.timeout(method="thread")  # the profiler takes SIGALRM only if nobody else has it
+
 SECONDS = 0.5
 MANY, FEW = list(range(200_000)), list(range(2_000))
 PATTERN = re.compile(r"[a-c]\d")
@@ -148,12 +150,11 @@ def profile_of(*nodes, seconds=SECONDS, loop=asyncio.run):
 
 @pytest.fixture(autouse=True)
 def leaves_the_process_as_it_was():
-    """Meanwhile the suite's alarm and a coverage tool's trace function are away, so that ours are tested."""
-    alarm, timer = signal.signal(signal.SIGALRM, signal.SIG_DFL), signal.setitimer(signal.ITIMER_REAL, 0)
+    """Meanwhile a coverage tool's trace function is away, so that ours is tested."""
     trace, interval = sys.gettrace(), sys.getswitchinterval()
     sys.settrace(None)
     yield
-    left = sys.gettrace(), signal.signal(signal.SIGALRM, alarm), signal.setitimer(signal.ITIMER_REAL, *timer)
+    left = sys.gettrace(), signal.signal(signal.SIGALRM, signal.SIG_DFL), signal.setitimer(signal.ITIMER_REAL, 0)
     sys.settrace(trace)
     assert left == (None, signal.SIG_DFL, (0, 0))
     for thread in threading.enumerate():

@@ -30,7 +30,7 @@ def test_a_message_that_was_not_acknowledged_may_have_a_row_or_none():
     assert damage(ROWS, range(SENT - 1), SENT) == damage(ROWS[:-1], range(SENT - 1), SENT) == Damage()
 
 
-@pytest.mark.long
+@pytest.mark.soak
 @pytest.mark.parametrize("shards", [0, 16])
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_twenty_kills_and_five_restarts_of_the_server_keep_the_guarantee(system, shards, tmp_path):

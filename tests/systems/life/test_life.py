@@ -40,7 +40,7 @@ def test_a_service_that_drains_at_a_restart_is_caught_cutting_windows(tmp_path):
     assert "period" in {row.kind for row in caught.value.found["cut"]}
 
 
-@pytest.mark.long
+@pytest.mark.soak
 @pytest.mark.parametrize("size", [ONE_LOOP, Size(2)], ids=["one loop", "two workers"])
 def test_two_hundred_events_change_no_result(size, tmp_path):
     live(tmp_path, 200, seed=1, size=size)

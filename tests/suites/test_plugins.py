@@ -1,0 +1,118 @@
+"""The plugins of this folder, in pytest sessions of their own with the project's settings."""
+
+import os
+import shutil
+import subprocess
+import sys
+from collections import Counter
+from pathlib import Path
+
+import nbformat
+import pytest
+
+pytestmark = pytest.mark.systems
+
+ROOT = Path(__file__).parents[2]
+CASES = """
+import pytest
+
+@pytest.mark.one_case_in(3)
+@pytest.mark.parametrize("number", range(15))
+def test_case(number): ...
+"""
+
+
+@pytest.fixture
+def session(tmp_path):
+    """Return a function that runs pytest in `tmp_path` and returns what it prints."""
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
+
+    def run(*arguments, code=0, **environ):
+        command = [sys.executable, "-m", "pytest", "-q", "--nbval", *arguments, "."]
+        environ = os.environ | {"PYTHONPATH": str(ROOT), "TIMES_EXAMPLES": "1"} | environ
+        ended = subprocess.run(command, cwd=tmp_path, env=environ, capture_output=True, text=True)
+        assert ended.returncode == code, ended.stdout + ended.stderr
+        return ended.stdout + ended.stderr
+
+    return run
+
+
+def write_notebook(path, *cells):
+    nbformat.write(nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(cell) for cell in cells]), path)
+
+
+def selected(session, *arguments):
+    return [line for line in session("--collect-only", *arguments).splitlines() if "::" in line]
+
+
+@pytest.mark.parametrize("option", ["--part", "--part-of-files"])
+def test_each_test_is_in_one_part_and_a_notebook_stays_whole(session, tmp_path, option):
+    for name in "abcdefgh":
+        (tmp_path / f"test_{name}.py").write_text(CASES)
+    write_notebook(tmp_path / "book.ipynb", *["pass"] * 12)
+    parts = [selected(session, option, f"{number}/3") for number in (1, 2, 3)]
+    cases = [f"test_{name}.py::test_case[{number}]" for name in "abcdefgh" for number in range(15)]
+    cells = [f"book.ipynb::Cell {number}" for number in range(12)]
+    assert sorted(test for part in parts for test in part) == sorted(cases + cells)
+    assert cells in [[test for test in part if test in cells] for part in parts]
+
+
+def test_a_part_has_its_share_of_what_is_selected_in_each_file_whatever_other_files_there_are(session, tmp_path):
+    (tmp_path / "test_b.py").write_text(CASES)
+    alone = selected(session, "-m", "long", "--part", "2/3")
+    (tmp_path / "test_a.py").write_text(CASES)
+    together = selected(session, "-m", "long", "--part", "2/3")
+    assert [test for test in together if test.startswith("test_b")] == alone
+    shares = Counter(test.partition("::")[0] for test in together)
+    assert {shares["test_a.py"], shares["test_b.py"]} <= {3, 4}  # of 10
+
+
+def test_a_part_that_does_not_exist_is_refused(session):
+    assert "'8/7' is not a part; give K/N" in session("--part", "8/7", code=pytest.ExitCode.USAGE_ERROR)
+
+
+def test_a_test_that_hangs_fails_even_if_asyncio_swallows_the_first_alarm(session, tmp_path):
+    (tmp_path / "test_hangs.py").write_text("""
+import asyncio, time, pytest
+
+@pytest.mark.timeout(1, func_only=True)
+def test_hangs():
+    async def main():
+        asyncio.get_running_loop().call_soon(time.sleep, 300)
+        await asyncio.sleep(300)
+    asyncio.run(main())
+
+def test_next(): ...
+""")
+    said = session(code=pytest.ExitCode.TESTS_FAILED)
+    assert "Failed: Timeout" in said
+    assert "1 failed, 1 passed" in said
+
+
+def test_long_tests_and_soaks_get_more_time(session, tmp_path):
+    (tmp_path / "conftest.py").write_text("""
+def pytest_timeout_set_timer(item, settings):
+    print(item.name, settings.timeout)
+""")
+    marked = [f"@pytest.mark.{mark}\ndef test_{mark}(): ...\n" for mark in ("systems", "long", "soak")]
+    (tmp_path / "test_marks.py").write_text("import pytest\n" + "".join(marked))
+    said = session("-s")
+    for line in ("test_systems 600.0", "test_long 3600.0", "test_soak 10800.0"):
+        assert line in said
+
+
+def test_a_notebook_gets_the_users_time_zone_but_not_their_kernel_or_settings(session, tmp_path):
+    home = tmp_path / "home"
+    for name, text in {
+        ".ipython/profile_default/startup/mine.py": "mine = 1",
+        "jupyter/kernels/python3/kernel.json": '{"argv": ["false"], "display_name": "Mine", "language": "python"}',
+    }.items():
+        (home / name).parent.mkdir(parents=True)
+        (home / name).write_text(text)
+    write_notebook(
+        tmp_path / "book.ipynb",
+        "assert 'mine' not in globals()",
+        "import os; assert (os.getenv('VIRTUAL_ENV'), os.getenv('TZ')) == (None, 'Asia/Tokyo')",
+    )
+    users = {"IPYTHONDIR": str(home / ".ipython"), "JUPYTER_PATH": str(home / "jupyter"), "VIRTUAL_ENV": str(home)}
+    assert "2 passed" in session("--nbval-kernel-name=python3", TZ="Asia/Tokyo", **users)
