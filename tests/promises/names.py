@@ -48,20 +48,35 @@ OVERRIDDEN = ("Node", "Step", "Source", "AsyncSource", "Sink")
 RETURNED = ("LocalRun", "Run", "Status")
 """Named classes whose objects programs are given, and do not make."""
 
+CORE = f"{PACKAGE}.engine.core."
+"""A new list promises no class of these modules, even if an attribute such as `Fault.runner` leads to it.
+
+The lists of 769be4a and b868339 have some, so today's package is described with them for a comparison.
+"""
+
 Described = dict[str, Any]
 
 
-def describe() -> Described:
+def describe(*, with_core: bool = True) -> Described:
     """Return `{"names": {path: what}, "classes": {name: what}}`; names refer to classes, and so do their members."""
     names = {f"{path}.{name}": value for path, module in PLACES.items() for name, value in exported(module)}
     found: dict[str, type] = {}
     described = {path: thing(value, found) for path, value in sorted(names.items())}
     named = frozenset(value for value in names.values() if isinstance(value, type))
     classes: Described = {}
-    while waiting := sorted(found.keys() - classes.keys()):
+    while waiting := sorted(followed(found, with_core=with_core) - classes.keys()):
         for name in waiting:
             classes[name] = members(found[name], named, found)
+    for kind in classes.values():
+        for what in kind["has"].values():
+            if "gives" in what:
+                what["gives"] = [name for name in what["gives"] if name in classes]
     return {"names": described, "classes": dict(sorted(classes.items()))}
+
+
+def followed(found: dict[str, type], *, with_core: bool) -> set[str]:
+    """The names of those classes in `found` that are to be described."""
+    return {name for name, kind in found.items() if with_core or not kind.__module__.startswith(CORE)}
 
 
 def shortened(described: Described) -> Described:
@@ -257,4 +272,4 @@ def _called(kind: type) -> str:
 
 
 if __name__ == "__main__":
-    sys.stdout.write(as_text(shortened(describe())) + "\n")
+    sys.stdout.write(as_text(shortened(describe(with_core=False))) + "\n")

@@ -5,7 +5,7 @@ import pytest
 import streamweave_lab as sw
 from tests.promises.comparing import broken, uncallable
 from tests.promises.names import Described, completed, describe
-from tests.promises.stored import read, versions_with
+from tests.promises.stored import NEWEST, read, versions_with
 
 PROMISED = completed(read("names"))
 # These defaults misread many files, so they are detected now. tests/connectors checks that clean files read as before.
@@ -45,6 +45,13 @@ def test_the_description_is_of_what_programs_reach():
     assert "items_in" in PROMISED["classes"]["NodeStatus"]["has"], "reached by sw.Graph.start().status().nodes only"
     assert "problems" in PROMISED["classes"]["ConfigError"]["has"], "set in __init__"
     assert PROMISED["classes"]["Source"]["has"]["poll"]["takes"] == "(self, limit)"
+
+
+def test_a_new_list_does_not_lead_into_the_core_of_the_engine():
+    without_core = describe(with_core=False)
+    assert without_core["classes"]["Fault"]["has"]["runner"] == {"gives": []}
+    assert without_core["classes"].keys().isdisjoint({"NodeRunner", "Channel", "Reopening"})
+    assert missing(without_core, completed(read("names", NEWEST))) == []
 
 
 def test_a_method_that_is_gone_is_reported_by_its_public_path(monkeypatch: pytest.MonkeyPatch):

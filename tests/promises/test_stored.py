@@ -10,6 +10,7 @@ from contextlib import closing
 from itertools import product
 from pathlib import Path
 from pkgutil import resolve_name
+from typing import Any
 from zipfile import ZipFile
 
 import pytest
@@ -17,7 +18,7 @@ import pytest
 import streamweave_lab as sw
 from streamweave_lab.state.class_names import today_name
 from streamweave_lab.testing.loop import run_virtual
-from tests.promises.stored import NEWEST, STORED, example
+from tests.promises.stored import NEWEST, STORED
 from tests.promises.stored_graphs import GRAPHS, write_inputs
 from tests.promises.stored_history import Settings, configured
 from tests.promises.stored_results import results
@@ -27,10 +28,15 @@ RIGHT = {version.name: json.loads((version / "results.json").read_text()) for ve
 """What uninterrupted runs of each version brought out, by graph and node."""
 
 STORED_GRAPHS = [(version, name) for version in RIGHT for name in RIGHT[version]]
+
+
+def case(*values: str, is_typical: bool) -> Any:
+    """Return parameters of a test. Those that are not typical run with `systems`, to keep the first command short."""
+    return pytest.param(*values, marks=[] if is_typical else [pytest.mark.systems])
+
+
 RESUMES = [
-    example(
-        end, kind, version, name, long=(end, kind) != ("killed", "sqlite") and name not in ("keyed", "file", "table")
-    )
+    case(end, kind, version, name, is_typical=(end, kind) == ("killed", "sqlite") or name in ("keyed", "file", "table"))
     for end, kind, (version, name) in product(("killed", "suspended"), ("sqlite", "folder"), STORED_GRAPHS)
 ]
 
@@ -64,7 +70,7 @@ def test_a_run_goes_on_from_what_an_earlier_version_stored(left: Path, kind: str
 
 
 @pytest.mark.parametrize(
-    ("earlier", "name"), [example(each, name, long=each != NEWEST) for each, name in STORED_GRAPHS]
+    ("earlier", "name"), [case(each, name, is_typical=each == NEWEST) for each, name in STORED_GRAPHS]
 )
 def test_an_uninterrupted_run_brings_out_what_it_did_in_an_earlier_version(
     tmp_path: Path, earlier: str, name: str

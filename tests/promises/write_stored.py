@@ -8,7 +8,8 @@ functions were. `names.json`, `commands.json` and `routes.json` describe what pr
 runs of `write_jobs`, for which `pg_dump` must be in the PATH, and `folders.tar.xz` those of `write_folders`.
 
 Then run `write_pieces`, `write_savepoint`, `write_savepoint_of_workers`, `write_record`, `write_starts`,
-`write_streams`, `write_mqtt` and `write_web` in the same way, and set `NEWEST` in `stored.py`.
+`write_sliding`, `write_tuned`, `write_unfinished`, `write_streams`, `write_mqtt` and `write_web` in the same way, and
+set `NEWEST` in `stored.py`.
 """
 
 from __future__ import annotations
@@ -85,8 +86,8 @@ def main(version: str) -> None:
         lines = (f"{json.dumps(name)}:{json.dumps(each, separators=(',', ':'))}" for name, each in found.items())
         (target / "results.json").write_text("{" + ",\n".join(lines) + "}\n")
     write_history(target / "history.jsonl")
-    (target / "names.txt").write_text("".join(f"{name}\n" for name in stored_names()))
-    (target / "names.json").write_text(as_text(names.shortened(names.describe())) + "\n")
+    (target / "names.txt").write_text("".join(f"{name}\n" for name in stored_names(with_core=False)))
+    (target / "names.json").write_text(as_text(names.shortened(names.describe(with_core=False))) + "\n")
     (target / "commands.json").write_text(as_text(commands.describe(commands.main())) + "\n")
     (target / "routes.json").write_text(as_text(routes.described()) + "\n")
     write_jobs(target / "jobs.tar.xz")
