@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 import streamweave_lab as sw
+from streamweave_lab.clock import VirtualClock
 from streamweave_lab.cluster.moving import SavedRun, move_state
 from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import MemoryLog, VirtualShards
@@ -52,14 +53,15 @@ class _OneLoop(CheckpointWriter):
 class Journey:
     """The stages of one run. `saved` is its state after the last."""
 
-    def __init__(self, config: Any = None) -> None:
+    def __init__(self, config: Any = None, new_clock: Callable[[], VirtualClock] = VirtualClock) -> None:
+        self._new_clock = new_clock
         self.saved, self._config, self._runs = SavedRun(None, 1, {}), config, 0
 
     def go(self, graph: sw.Graph, *stages: Stage, may_fail: bool = False) -> Any:
         """Run these stages, and return the run of the last."""
         for stage in stages:
             self._runs += 1
-            with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+            with asyncio.Runner(loop_factory=lambda: VirtualLoop(self._new_clock())) as runner:
                 work = self._on_one_loop if stage.shards is None else self._on_shards
                 run = runner.run(asyncio.wait_for(work(graph, stage), _PATIENCE))
             for each in () if may_fail else [run] if stage.shards is None else run.shards.values():
