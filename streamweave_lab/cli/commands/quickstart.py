@@ -18,7 +18,7 @@ from streamweave_lab.cli.exit_codes import Exit, exit_code, sentence
 from streamweave_lab.cli.open_lab import open_lab
 from streamweave_lab.cli.output import say
 from streamweave_lab.engine.local_run import LocalRun
-from streamweave_lab.examples.flights import AirlineSoFar
+from streamweave_lab.examples.flights import MINUTE, AirlineSoFar
 from streamweave_lab.jupyter.lab.quickstart import NAME, TAG, Copy, find, place
 from streamweave_lab.showing import how_many
 
@@ -115,7 +115,7 @@ def table(run: LocalRun) -> Table:
 
 
 def counts(run: LocalRun) -> Iterator[str]:
-    """Yield sentences that say how many rows went where."""
+    """Yield sentences that say how many rows went where, and why some were late."""
     status = run.status()
     rows = status.node("departures").items_out["out"]  # what the node has sent through its main port
     flights = status.node("parse").items_out["out"]
@@ -123,6 +123,9 @@ def counts(run: LocalRun) -> Iterator[str]:
     hours = status.node("hourly").items_out["out"]
     too_late = how_many(run["too_late"].count, "flight")
     yield f"{how_many(hours, 'hour')} of airlines; {too_late} came too late for their hour"
+    if run["too_late"].count:
+        minutes = run["departures"].lag / MINUTE  # --config may have tuned it
+        yield f"They left after their scheduled hour had closed: it waits {minutes:g} min (the lag)"
     if status.uptime > 0:
         yield f"{status.uptime:.1f} s, {rows / status.uptime:,.0f} rows per second"
 

@@ -130,6 +130,7 @@ def test_the_quickstart_runs_the_whole_year_and_prints_its_result(start: Start, 
     out, err = command.communicate(timeout=120)
     assert command.returncode == 0, err
     assert "336,776 rows: 328,521 flights and 8,255 cancelled" in out
+    assert re.search(r"29,690 flights came too late.*\n.* 30 min \(the lag\)\n", out)
     assert "B6" in out
     assert "flights running" in err
     assert mentions(err, "flights has ended")
