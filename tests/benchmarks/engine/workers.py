@@ -1,11 +1,16 @@
-"""A function that keeps a processor busy for 36 µs an item: called on the loop, and by two workers."""
+"""A function that keeps a processor busy for 36 µs an item: called on the loop, and by two workers.
+
+The function uses a fixed processor time, and not a fixed number of steps. The speed of a shared core can halve from one
+second to the next, so a ratio of two runs with fixed steps would compare their moments. A rate times `ITEM_SECONDS` is
+the number of cores that work in the function, which needs no second run to compare with.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import sys
 from itertools import count
-from time import perf_counter
+from time import perf_counter, thread_time
 from typing import Any
 
 import streamweave_lab as sw
@@ -13,6 +18,7 @@ from tests.benchmarks.engine.lag import timer_lags
 from tests.benchmarks.report import Result, alone, answer, median, percentile, sized, told
 
 SECONDS = sized(3.0, quick=1.5)
+ITEM_SECONDS = 36e-6
 KINDS: dict[str, dict[str, Any]] = {
     "here": {},
     "processes": {"workers": 2},
@@ -21,11 +27,11 @@ KINDS: dict[str, dict[str, Any]] = {
 
 
 def busy(item: int) -> int:
-    """About 36 µs of work that holds the GIL."""
-    total = item
-    for number in range(450):
-        total = (total * 31 + number) % 1_000_003
-    return total
+    """Use at least `ITEM_SECONDS` of processor time, and hold the GIL."""
+    end = thread_time() + ITEM_SECONDS
+    while thread_time() < end:
+        pass
+    return item
 
 
 async def _measured(kind: str) -> dict[str, float]:
@@ -40,7 +46,7 @@ async def _measured(kind: str) -> dict[str, float]:
 
 
 def measure(rounds: int) -> list[Result]:
-    """Rates, what two processes gain, and how late the loop's other callers get their turn meanwhile."""
+    """Rates, the cores at work, and how late the loop's other callers get their turn meanwhile."""
     found: dict[str, list[dict[str, float]]] = {kind: [] for kind in KINDS}
     for _ in range(min(rounds, 3)):
         for kind in KINDS:
@@ -53,7 +59,8 @@ def measure(rounds: int) -> list[Result]:
         Result(group, "on the loop", rate["here"] / 1000, "k items/s", at_least=True),
         Result(group, "two processes", rate["processes"] / 1000, "k items/s", at_least=True),
         Result(group, "two threads", rate["threads"] / 1000, "k items/s", at_least=True),
-        Result(group, "two processes, times as fast as on the loop", rate["processes"] / rate["here"], "x", 1.5, True),
+        Result(group, "at work in the function, on the loop", rate["here"] * ITEM_SECONDS, "cores", at_least=True),
+        Result(group, "at work in the function, two processes", rate["processes"] * ITEM_SECONDS, "cores", 1.5, True),
         Result(group, "a timer fires late by, p99, two processes", late["processes"], "ms", 15.0),
         Result(group, "a timer fires late by, p99, on the loop", late["here"], "ms"),
     ]
