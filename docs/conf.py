@@ -14,7 +14,10 @@ sys.path.insert(0, str(Path(__file__).parent / "reference"))
 
 project = html_title = "streamweave_lab"
 root_doc = "README"
-include_patterns = ["README.md", "CONTRIBUTING.md", "docs/**.md", "notebooks/glossary.md", "notebooks/*/*.ipynb"]
+include_patterns = [
+    *("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"),
+    *("docs/**.md", "notebooks/glossary.md", "notebooks/*/*.ipynb"),
+]
 exclude_patterns = [".*", "artifacts", "binder", "build", "dist", "frontend", "streamweave_lab", "tests"]
 extensions = ["myst_nb", "sphinx.ext.autodoc", "sphinx_click", "python_names", "http_routes"]
 

@@ -84,10 +84,11 @@ def leads_somewhere(link: str, page: Path) -> bool:
     return anchor in {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
+TOP_PAGES = ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md")
 NOTEBOOKS = sorted(path.relative_to(ROOT).as_posix() for path in ROOT.glob("notebooks/*/*.ipynb"))
 
 
-@pytest.mark.parametrize("page", ["README.md", "CONTRIBUTING.md", "notebooks/glossary.md", *PAGES, *NOTEBOOKS])
+@pytest.mark.parametrize("page", [*TOP_PAGES, "notebooks/glossary.md", *PAGES, *NOTEBOOKS])
 def test_every_link_to_a_file_of_the_project_leads_to_that_file_and_heading(page: str) -> None:
     text = prose_of(ROOT / page)
     links = re.findall(r"\]\(([^)]+)\)", text) + re.findall(r'src="([^"]+)"', text)
