@@ -165,6 +165,7 @@ class Execution:
         """Whether the run has ended in a suspend without a store, so that a newer run takes its state from memory."""
         self.succession = Succession()
         """Knows the run that continues from the state of this one."""
+        self._has_finished = False
         self._has_entered_end = False
         self._before_halt: list[Callable[[], object]] = []
         self._on_end: list[Callable[[], object]] = []
@@ -346,6 +347,7 @@ class Execution:
         """End the run, because every node has ended and the last checkpoint, if there is one, is written."""
         if not self.lifecycle.over:
             self.is_handed_over = self.is_suspend_requested and self.checkpoints is None
+        self._has_finished = True
         self.end(State.STOPPED, self._add_finished_event)
 
     def _add_finished_event(self) -> None:
@@ -438,6 +440,8 @@ class Execution:
         self._resolve_barrier(None)
         if core.facts:
             self.act(core.take_facts())
+        if self.graph.cluster_run is None:  # else the coordinator warns once, for all shards
+            self.events.warn_of_leftovers(self.losses, is_orderly=self._has_finished)
 
     def _announce_end(self, state: State, describe: Callable[[], None]) -> None:
         """Add the last event, change the state, and notify everyone who waits for the end."""

@@ -160,7 +160,7 @@ class Node(DeclaredPorts):
         """Act at a time that was requested with `wake_at`. `now` is the present time of `self.clock`, in seconds."""
 
     def finished(self) -> None:
-        """Send what is still held back: every input has ended."""
+        """Send what is still held back: every input has ended. After a resume it is repeated only for new items."""
 
     def closed(self) -> None:
         """Release what `opened` has taken. Called however the run ends."""
@@ -321,9 +321,9 @@ class Node(DeclaredPorts):
     def restart_from(self, kept: Any) -> Any:
         """Return the state with which this node begins again after it failed and supervision restarts it.
 
-        `kept` is its state at the last checkpoint, or None. By default the node continues from there and forgets
+        `kept` is its state at the last checkpoint, or None. By default your node continues from there and forgets
         everything since, including what made it fail. Unlike in a resumed run, sources do not send those items again;
-        so a Sink continues from its present state instead. Called before `closed`, `opened` and `restore`.
+        so sinks and built-in nodes keep their present state instead. Called before `closed`, `opened` and `restore`.
         """
         return kept
 
@@ -371,7 +371,7 @@ class Node(DeclaredPorts):
         return True
 
     def ended(self, port: str) -> None:
-        """Note that nothing more will come on the input port `port`."""
+        """Note that nothing more will come on the input port `port` in this run."""
 
     # --- Former names: nodes may still call and override the hooks by them. ---
 
@@ -401,6 +401,9 @@ class Node(DeclaredPorts):
 
     _arguments: tuple[tuple[Any, ...], dict[str, Any]] = ((), {})
     """The constructor's args and kwargs. The check of edge types learns item types from the functions among them."""
+
+    _keeps_users_values: ClassVar[bool] = False
+    """Whether the state has values that a user's own hooks change, although this package saves them."""
 
     _placement: Placement | None = None
     """Where this copy runs, if the graph is divided into shards."""

@@ -21,10 +21,11 @@ class Supervision:
 
     - "escalate": the run fails, and names the node and the item.
     - "skip": the item is dropped and counted. An exception that is not about one item still fails the run.
-    - "restart": the item is dropped and counted, and the node is closed, opened again and continues from its state at
-      the last checkpoint, or empty. It forgets everything since, and items that it held count as dropped. A sink keeps
-      its present state, because what it has written stays. Define `Node.restart_from` to change this for your own node.
-    - "restart_group": all nodes with the same `group` restart together.
+    - "restart": the item is dropped and counted, and the node waits. Sinks and built-in nodes then continue with their
+      present state. A node of your own, also a `KeyedStep`, is closed, opened again and continues from its state at the
+      last checkpoint, or empty. It forgets everything since, and may send results again. The items that it held count
+      as dropped, but no more than have come since. Define `Node.restart_from` to choose another state.
+    - "restart_group": all nodes with the same `group` restart together. Results that are due leave first.
     - "stop": the node takes no more items, those that still come are dropped and counted, and the run drains.
 
     Before the first restart the node waits `backoff` seconds, and twice as long before each further one, changed at

@@ -9,10 +9,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Literal
 
+from streamweave_lab.engine.events.event_log import warn
 from streamweave_lab.engine.readings.read_losses import warn_of_losses
 from streamweave_lab.engine.reconfigure.fitting import config_for_start
 from streamweave_lab.engine.starting.given_store import given_store
 from streamweave_lab.launch.resume import find_resume
+from streamweave_lab.status.losses import leftovers_text
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -117,6 +119,8 @@ def run_to_end(
             raise ValueError(f"graph {graph.name!r}: shards= cannot be used with the other options of run_to_end")
         run = run_shards_to_end(graph, config, shards)
         losses = run.status().losses
+        if leftovers := leftovers_text(losses, is_orderly=True):  # these shards have no coordinator to warn
+            warn(f"run {graph.name!r}: {leftovers}")
     warn_of_losses(graph.name, losses, own_frames=2)  # point at the caller of `Graph.run_to_end`
     run._has_warned = True  # so that `run.done()` does not warn again
     return run

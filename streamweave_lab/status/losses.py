@@ -56,6 +56,13 @@ _WORDING_BY_CAUSE = {
             'use the policy "restart" to process them'
         ),
     ),
+    "left": _Wording(
+        "left in {0}",
+        (
+            "{0} has ended with items that it has neither sent nor saved; send them in finished() and set holds to 0, "
+            "and return them from snapshot() for a suspend"
+        ),
+    ),
     "pipe": _Wording("from the pipe of {0}", "{0} has ended before its pipe; to lose nothing, end the writer first"),
     "input": _Wording("", "{0} could not read all of its input, or cannot tell; see its warnings among the events"),
     "partly_late": _Wording(
@@ -86,6 +93,7 @@ class Loss:
     - "failure": a supervised node had them when it failed or restarted.
     - "stopped": they came to a node that its policy in `supervise=` had stopped after a failure.
     - "end": they were in flight when the run ended.
+    - "left": a node still had them after it had finished, or was suspended without a snapshot.
     - "pipe": they were written to a pipe and not sent. The writer may have had more than `items`.
     - "input": a source may have missed input, as in a truncated file or a gap in a topic. Nobody can count it, so
       `items` is 0.
@@ -157,3 +165,13 @@ def advice_of(losses: Iterable[Loss]) -> list[str]:
 def with_advice(losses: Sequence[Loss]) -> str:
     """Return the account with all places, and what to do."""
     return ". ".join([losses_text(losses, places=True), *advice_of(losses)])
+
+
+def leftovers_text(losses: Iterable[Loss], *, is_orderly: bool) -> str:
+    """Return the account of the items that an ended run should not have left behind; "" if there are none.
+
+    A stop or a failure is expected to drop the items in flight. An end that `is_orderly` is not.
+    """
+    causes = ("left", "end") if is_orderly else ("left",)
+    left = [loss for loss in losses if loss.cause in causes]
+    return f"ended with {with_advice(left)}" if left else ""

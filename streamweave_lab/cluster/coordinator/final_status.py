@@ -16,6 +16,7 @@ from streamweave_lab.cluster.coordinator.roster import Roster
 from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.reports import Checkpointed, Drained
+from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
 from streamweave_lab.status.document import DrainStatus, NodeStatus, Status
 from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of, how_ended
 from streamweave_lab.status.losses import by_the_end, losses_text
@@ -41,6 +42,8 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
         nodes = tuple(_count_unreported_as_dropped(each, roster) for each in status.nodes)
         status = status.model_copy(update={"edges": tuple(edges), "nodes": nodes})
     losses = status.losses
+    if warning := events.warn_of_leftovers(losses, is_orderly=is_clean):
+        say_under_the_cell(status.graph, warning.message, is_warning=True)
     dropped = by_the_end(losses)  # only what the end itself has dropped, by edge and node
     losses_sentence = losses_text(losses, "0 items dropped")  # the given text is used if there are no losses
     if unreported:

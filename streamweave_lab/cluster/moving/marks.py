@@ -7,6 +7,7 @@ a channel is the name under which the node knows one of its incoming edges:
 - "newest", "idle", "ended_in": of a source, its newest event time, and whether it was silent or had ended.
 - "inputs": the event time of each channel. "counts": items so far, under "edges" for each channel.
 - UNREAD: by channel, the items that were on their way at a move. AWAKE: the time until which the node ran.
+- FINISHED: the node has sent its last results.
 - "kind", MARK, CODE: the node's class, and fingerprints of its arguments and its code.
 """
 
@@ -17,7 +18,7 @@ from math import inf
 from typing import Any
 
 from streamweave_lab.engine.core.event_time.downtime import AWAKE
-from streamweave_lab.engine.core.snapshots.capture import UNREAD
+from streamweave_lab.engine.core.snapshots.capture import FINISHED, UNREAD
 from streamweave_lab.engine.core.snapshots.code_marks import CODE
 from streamweave_lab.engine.core.snapshots.made_with import MARK
 from streamweave_lab.status.shards.combined import RECEIVE
@@ -50,6 +51,8 @@ def merged_marks(saved: Sequence[Marks], shards: int) -> Marks:
     for name in time_names:
         merged[name] = min(marks[name] for marks in deciding) if is_complete else -inf
     merged["idle"] = is_complete and all(marks["idle"] for marks in saved)
+    if is_complete and all(FINISHED in marks for marks in saved):
+        merged[FINISHED] = True
     merged["inputs"] = {}
     return merged
 

@@ -47,6 +47,8 @@ class BarrierTracker(FactCollector):
         """The number (epoch) of the newest barrier that the sources have sent."""
         self.awaited = Barrier(0)
         """The newest barrier that is not a last one."""
+        self.suspension: Barrier | None = None
+        """The last barrier of a suspend, once it is sent."""
         self.missing: set[int] = set()
         """The indexes of the nodes that have not met `awaited`. Copy the set before reading it from another thread."""
         self.needs_final_snapshots = False
@@ -135,6 +137,7 @@ class BarrierTracker(FactCollector):
     def take_snapshot(self, runner: NodeRunner) -> None:
         """Take the snapshot of a node that has met a barrier."""
         self.barrier_snapshots[runner.node.name] = self.newest_snapshots[runner.node.name] = capture(runner)
+        runner.accepted_at_snapshot = runner.accepted
 
     def take_final_snapshot(self, runner: NodeRunner) -> None:
         """Take the snapshot of a node that has met its last barrier."""
@@ -165,6 +168,8 @@ class BarrierTracker(FactCollector):
     def _inject(self, barrier: Barrier) -> None:
         """Have every source send a barrier."""
         self.epoch = barrier.epoch
+        if barrier.suspend:
+            self.suspension = barrier
         with self.between_turns():
             for source in self.sources:
                 self._send_from(source, barrier)

@@ -196,6 +196,7 @@ class Turns(Protocol):
     halted: bool  # whether the run has failed or was stopped
     needs_final_snapshots: bool  # whether nodes take a snapshot when they end
     awaited: Barrier  # the newest barrier that does not end the run
+    suspension: Barrier | None  # the last barrier of a suspend, once it is sent
     missing: set[int]  # the nodes that have not met `awaited`
 
     # Sets of nodes, with one bit for each.

@@ -51,8 +51,10 @@ class _Runner(Protocol):
 class LongWork:
     """The queue of what one node still has to do before it takes anything else: generators of work, and plain calls.
 
-    Until all of it is done the node gets no items, watermarks, barriers or timers. So a snapshot never meets half-done
+    Until all of it is done the node gets no items, watermarks, barriers or timers. So no checkpoint has half-done
     work, and a watermark that the work caused never overtakes its results. The object is false while it is empty.
+
+    The trial of an edited graph does take a snapshot between two increments, so `restore` must accept such a one.
     """
 
     def __init__(self, runner: _Runner) -> None:

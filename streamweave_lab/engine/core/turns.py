@@ -40,6 +40,7 @@ from streamweave_lab.engine.core.interfaces import (
     Fact,
     Host,
 )
+from streamweave_lab.engine.core.leftovers import left_in
 from streamweave_lab.engine.core.opening import create_channel, create_runner
 from streamweave_lab.engine.core.recent_counters import Recent
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
@@ -47,7 +48,6 @@ from streamweave_lab.engine.core.runners.base import NodeFailed
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.snapshots.code_marks import code_at_the_start
-from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.fields.uses import tell_of_uses
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
@@ -405,12 +405,10 @@ class Core(BarrierTracker):
         now = self.clock.now()
         dropped: dict[str, int] = {}
         for runner in self.runners:
-            # A sink with a thread of its own may have ended, and still hold rows that wait for their commit.
-            if runner.ended and not unkept and not runner.works_apart:
-                continue
-            if left := runner.taken + _items_held_by(runner):
+            cause, left = left_in(runner, self.final_snapshots.get(runner.node.name), unkept=unkept)
+            if left:
                 dropped[runner.node.name] = left
-                runner.drop("end", left)
+                runner.drop(cause, left)
             runner.close()
         for channel in self.channels:
             channel.holds_up = 0
@@ -479,13 +477,3 @@ class Core(BarrierTracker):
         lowest_bit = candidates & -candidates
         self._last_source = lowest_bit.bit_length() - 1
         return self.runners[self._last_source]
-
-
-def _items_held_by(runner: NodeRunner) -> int:
-    """Return how many items a node holds; 0 if it cannot say."""
-    if isinstance(runner, AsyncRunner):
-        return runner.in_slots() + runner.node.holds
-    try:
-        return int(runner.node.holds)
-    except user_failure():
-        return 0

@@ -27,7 +27,7 @@ from streamweave_lab.graph.checks.user_functions import kind_of
 from streamweave_lab.graph.items.redaction import Redact, redact_error, redact_item
 from streamweave_lab.showing import printable, show_text, show_traceback
 from streamweave_lab.status.document import EndCause, EventStatus
-from streamweave_lab.status.losses import LOSS_WARNINGS, Loss, by_the_end, losses_text
+from streamweave_lab.status.losses import LOSS_WARNINGS, Loss, by_the_end, leftovers_text, losses_text
 
 Observer = Callable[[str, EventStatus, float], None]
 """Gets the name of the run, the event, and the real wall time."""
@@ -122,7 +122,7 @@ _END_EVENTS = {"run.stopped", "run.drained", "run.drain_timed_out"}
 """Events that say how a run has ended."""
 _MAX_PER_NODE = {"checkpoint.committed": 1, "node.item_refused": 10, "node.item_skipped": 10}
 """How many of these frequent events are kept for each node. More would push out others, and the Status counts them."""
-_ONCE_PER_MESSAGE = LOSS_WARNINGS | {"node.state_lost", "run.changed"}
+_ONCE_PER_MESSAGE = LOSS_WARNINGS | {"data.items_forgotten", "node.state_lost", "run.changed"}
 """Events that every shard adds with the same message. Only the first is kept."""
 _SECONDS_BETWEEN_REFUSALS = 1.0
 _MAX_QUOTED_CHARACTERS = 200
@@ -231,6 +231,11 @@ class Events:
         )
         self.adopt(entry)
         return entry
+
+    def warn_of_leftovers(self, losses: tuple[Loss, ...], *, is_orderly: bool) -> EventStatus | None:
+        """Add and return a warning if the run has ended with items that should have gone on."""
+        message = leftovers_text(losses, is_orderly=is_orderly)
+        return self.add("data.items_left", message, level="warning") if message else None
 
     def ended_in_order(self, message: str, cause: EndCause, losses: tuple[Loss, ...]) -> None:
         """Add the last event of a run that has finished or was suspended, with its losses if it has any."""

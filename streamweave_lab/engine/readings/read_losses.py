@@ -63,7 +63,7 @@ def warn_of_losses(run_name: str, losses: Sequence[Loss], *, own_frames: int = 1
 
     The warning names the user's line. `own_frames` is how many frames of this package lie between that line and here.
     """
-    if advice_of(losses):
+    if advice_of(loss for loss in losses if loss.cause != "left"):  # the event data.items_left warns of those
         with suppress(RuntimeWarning):  # where warnings are errors, the program still gets its finished run
             text = printable(f"run {run_name!r}: {with_advice(losses)}")
             warnings.warn(text, RuntimeWarning, stacklevel=2 + own_frames)

@@ -169,8 +169,7 @@ class HandOver(Replacing):
     async def _try_and_suspend(self, earlier: LocalRun) -> None:
         """Suspend `earlier`. If `check` could not try its state, do that first."""
         if self._trial_resume is None or earlier is not self.earlier[0]:
-            present_state = await asyncio.wrap_future(on_loop_of(earlier, partial(state_now, earlier)))
-            self._try_resume_from(present_state)
+            await self._try_present_state(earlier)
         await asyncio.wrap_future(self._suspend(earlier))
 
     def _suspend(self, earlier: BaseRun) -> Future[dict[str, int] | None]:

@@ -25,7 +25,7 @@ from streamweave_lab.engine.checkpoints.writer import Cut, UnkeptError, encode_s
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
-from streamweave_lab.engine.core.snapshots.capture import FINISHED, capture, with_marks
+from streamweave_lab.engine.core.snapshots.capture import capture, with_marks
 from streamweave_lab.engine.drain import Suspend
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.local_run import LocalRun
@@ -64,7 +64,8 @@ def check_sources(graph: Graph, earlier: Container[str]) -> None:
 def state_now(run: LocalRun) -> Cut:
     """Return a copy of the state of all nodes of a run, without disturbing it. Call this on its loop.
 
-    Items in flight are missing, so this is only good for a trial. Raises: StateError if a node has no snapshot to give.
+    Items in flight are missing, and so are results that a node is sending over several turns. So this is only good for
+    a trial. Raises: StateError if a node has no snapshot to give.
     """
     snapshots = {}
     for runner in run.core.runners:
@@ -85,8 +86,6 @@ def _copy_node_state(runner: NodeRunner) -> Any:
     """Return a copy of a node's state, or a stand-in for the trial if the node must not be asked now."""
     if isinstance(runner, DestinationRunner):
         return {}  # asking a sink of files or tables for its snapshot would begin a commit
-    if runner.long_work:  # it is in the middle of work that takes several turns, and changes its state
-        return None
     return at_once(copying_snapshot(runner.node))  # a deep copy, made in one go instead of over several turns
 
 
@@ -104,7 +103,6 @@ def suspend_into(holder: HandedOverState, run: LocalRun) -> dict[str, int]:
     def keep_last_snapshots() -> None:
         if execution.is_handed_over:  # the run has ended by this suspend, and not by a failure or a stop
             for runner in core.runners:
-                snapshots[runner.node.name].marks[FINISHED] = _has_finished(runner)
                 _note_output_place(runner, snapshots[runner.node.name])
             # `succession` knows the run that continues from this one.
             holder.keep(Cut(run.name, core.epoch, "suspend", snapshots, run.config), execution.succession)
@@ -127,11 +125,6 @@ def _writes_elsewhere(node: Node, kept: NodeSnapshot) -> bool:
         return False
     earlier_place = kept.marks.get(_OUTPUT_PLACE)
     return earlier_place is not None and earlier_place != node._place_written_to()
-
-
-def _has_finished(runner: NodeRunner) -> bool:
-    """Return whether a node has sent its last results. A destination must finish in each run, to close its files."""
-    return (runner.is_complete or runner.has_nothing_to_finish) and not isinstance(runner, DestinationRunner)
 
 
 def resume_from_memory(cut: Cut, graph: Graph, config: Config | None, *, allow_changed: bool) -> Resume:

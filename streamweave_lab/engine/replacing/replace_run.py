@@ -92,7 +92,7 @@ class Replacing:
         try:
             self._trial_resume = self._try_resume()
             self._has_made_trial = True
-        except (NotKnownYetError, TimeoutError):  # the start goes on without a trial
+        except (NotKnownYetError, TimeoutError):  # `_try_present_state` makes up for it
             return
         except user_failure() as error:
             self._notify_earlier_runs(self.graph.error_shown(error))
@@ -282,6 +282,9 @@ class Replacing:
         verb = self._verb
         if verb is None:
             verb = "suspend" if self.earlier[0]._has_store else "drain"
+        newest = self.earlier[0]
+        if not self._has_made_trial and isinstance(newest, LocalRun) and self._resumes_from_its_suspend(newest):
+            await self._try_present_state(newest)
         losses: list[Loss] = []
         for earlier in self.earlier:
             losses += await self._end_one(run, earlier, verb)
@@ -290,6 +293,12 @@ class Replacing:
         if by_the_end(losses):  # the replacement itself has dropped items
             say_under_the_cell(run.name, f"replaced an earlier run, {message}", is_warning=True)
         return message
+
+    async def _try_present_state(self, earlier: LocalRun) -> None:
+        """Make the trial for which `check` could not wait. Raises: StateError."""
+        from streamweave_lab.engine.replacing.live_state import state_now
+
+        self._try_resume_from(await asyncio.wrap_future(on_loop_of(earlier, partial(state_now, earlier))))
 
     async def _end_one(self, run: LocalRun, earlier: BaseRun, verb: str) -> tuple[Loss, ...]:
         """End one earlier run, within the usual time limit unless that would lose items. Return its losses."""

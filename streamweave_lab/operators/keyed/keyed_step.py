@@ -228,6 +228,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
 
     # Hooks that the engine calls
 
+    _keeps_users_values = True
     _key: Any = _NO_KEY
     """The key whose item or timer is being processed."""
     _last_subject: Any = None

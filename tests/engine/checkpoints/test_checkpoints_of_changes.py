@@ -161,17 +161,24 @@ def test_one_large_value_is_encoded_off_the_loop(tmp_path, monkeypatch):
     assert sw.FolderStore(tmp_path).latest("g").nodes["one"].value()["state"] == {None: ("k", [*range(50_000)])}
 
 
-def test_a_supervised_node_restarts_from_its_last_checkpoint(store):
+class GoingBack(sw.Reduce):
+    def restart_from(self, kept):
+        return kept
+
+
+@pytest.mark.parametrize(("kind", "values"), [(GoingBack, [1, "kept"]), (sw.Reduce, [1, "kept", "since"])])
+def test_checkpoints_continue_from_the_state_with_which_a_node_was_restarted(store, kind, values):
     async def test(watched):
         await watched.after([1], "kept")
-        watched.run["items"].due += [(1, "forgotten"), (2, "poison")]
+        watched.run["items"].due += [(1, "since"), (2, "poison")]
         await watched.after([])
         state = watched.run["lists"].snapshot()
-        assert (len(state), state[1]) == (KEYS, [1, "kept"])
+        assert (len(state), state[1]) == (KEYS, values)
         await watched.after([1], "later")
         watched.check()
 
-    with_large_state(test, store, supervise={"lists": "restart"})
+    node = kind("lists", appended, initial=[], key=lambda item: item[0])
+    with_large_state(test, store, node, supervise={"lists": "restart"})
 
 
 def test_small_state_keeps_the_format_that_earlier_versions_read(store):

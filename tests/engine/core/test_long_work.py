@@ -163,7 +163,7 @@ def test_a_stop_in_the_middle_counts_what_was_not_sent_and_ends_the_work() -> No
     async def main() -> None:
         run = graph().start()
         await half_sent(run)
-        left = run["slow"].holds
+        left = run["slow"].holds + 1  # with the text that waits behind the numbers
         await run.stop()
         assert run["slow"].at_work == 0
         assert {node.name: node.dropped for node in run.status().nodes}["slow"] == left

@@ -216,9 +216,9 @@ def test_a_sink_saves_its_items_as_they_were_at_the_barrier(sink, tmp_path):
     assert (number(whole[0]), number(resumed[0])) == (1, 0)
 
 
-@each_counter
+@pytest.mark.parametrize("counter", [COUNTERS["KeyedStep"], COUNTERS["own"]], ids=["KeyedStep", "own"])
 @pytest.mark.parametrize("resumes", [False, True])
-def test_every_restart_begins_with_the_state_of_the_checkpoint(counter, resumes, tmp_path):
+def test_every_restart_of_a_users_node_begins_with_the_state_of_the_checkpoint(counter, resumes, tmp_path):
     items = sw.Replay("items", [1, 2, 3, 4, "bad", 5, "bad", 6], every=10)
     graph = sw.Graph("g", items >> counter(Box([0])) >> sw.Collect("out"), supervise={"node": "restart"})
 

@@ -1,4 +1,7 @@
-"""Reopening: one restart of a failed node, which closes it and opens it again with its saved state.
+"""Reopening: one restart of a failed node, which closes it and opens it again with its state.
+
+Sources send nothing again for a restart. So a node that goes back to an older state forgets items, and repeats results.
+Only state that a user's own code keeps goes back, because that may be why the node has failed.
 
 Opening may fail too, as when a server is still down. The node's runner (the engine's wrapper around it, here called
 `state`) keeps this object, and calls `attempt` again after each backoff until one succeeds.
@@ -11,12 +14,30 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.snapshots.changed_keys import plain_copy
-from streamweave_lab.graph.node import Sink, configure_node
+from streamweave_lab.graph.node import Node, Sink, configure_node
+from streamweave_lab.graph.own_names import users_hook
+from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.values.copies import copy_state
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import NodeSnapshot
     from streamweave_lab.engine.core.runners.node import NodeRunner
+
+
+def restarts_from_snapshot(node: Node) -> bool:
+    """Return whether a restart needs the snapshot that the engine has kept. If not, the present state stays."""
+    if isinstance(node, Sink):
+        return type(node).restart_from is not Sink.restart_from
+    if isinstance(node, Source) or node._keeps_users_values:
+        return True
+    return users_hook(node, ("snapshot", "restore", "restart_from")) is not None
+
+
+def must_reopen(node: Node) -> bool:
+    """Return whether a restart closes the node. A built-in step has nothing to renew, and only waits."""
+    if isinstance(node, Sink) or restarts_from_snapshot(node):
+        return True
+    return users_hook(node, ("opened", "configure", "closed")) is not None
 
 
 class Reopening:
@@ -26,11 +47,11 @@ class Reopening:
         node = state.node
         self.kept = kept
         """While a source is closed, a checkpoint saves this snapshot for it."""
-        # `restart_from` chooses the state to restore. That of Sink ignores its argument, so a copy would be wasted.
-        uses_snapshot = type(node).restart_from is not Sink.restart_from
+        uses_snapshot = restarts_from_snapshot(node)
         saved = plain_copy(kept.state) if kept is not None and uses_snapshot else None
-        self._restart_state = node.restart_from(saved)
+        self._restart_state = node.restart_from(saved) if uses_snapshot else node.snapshot()
         """The state that each attempt restores; None if there is none."""
+        self._goes_back = uses_snapshot and self._restart_state is saved and not isinstance(node, Source)
         self._items_held = node.holds
         """How many items the node held when it failed."""
 
@@ -55,7 +76,25 @@ class Reopening:
 
     def count_lost(self, state: NodeRunner) -> None:
         """Count as dropped the items that the node held before the restart, and does not hold any more."""
-        state.drop("failure", max(0, self._items_held - state.node.holds))
+        lost = max(0, self._items_held - state.node.holds)
+        if self._goes_back:
+            forgotten = state.accepted - state.accepted_at_snapshot
+            state.accepted_at_snapshot = state.accepted
+            # The older state may hold as many items, but none of those that have come since.
+            lost = max(lost, min(self._items_held, forgotten))
+            if forgotten > 0 or state.node.holds > self._items_held:
+                _warn_of_going_back(state)
+        state.drop("failure", lost)
+
+
+def _warn_of_going_back(state: NodeRunner) -> None:
+    node = state.node
+    message = (
+        f"{node.name} went back to its last checkpoint, or to its start, when it was restarted: it has forgotten the "
+        f'items since then, and may send results again; to keep its state, use the policy "skip", or define '
+        f"{node.kind}.restart_from(kept) and return self.snapshot()"
+    )
+    state.tell("data.items_forgotten", message, "warning")
 
 
 def _close(state: NodeRunner) -> None:

@@ -5,8 +5,8 @@ run, or "escalate", which fails the run and is the default.
 
 A failure is handled in two steps, because a node cannot be closed in the middle of its own turn. `Restarts.tolerate` is
 called at once, and drops the items. `Restarts.handle_failures` is called after the turn, and asks the `Supervisor` for
-a decision. A node that is to restart gets no turns during a backoff, which doubles with each failure. It is then
-closed, and opened again from its last snapshot.
+a decision. A node that is to restart gets no turns during a backoff, which doubles with each failure. `reopening.py`
+says what then becomes of its state.
 
 A *runner* drives one node for the `core`, the run's scheduler. `runner.taken` counts the items of the turn in progress,
 and `runner.drop(cause, n)` counts n items as lost. The core keeps sets of nodes as bit masks, made of `runner.bit`.
@@ -128,6 +128,7 @@ class Restarts:
             lost = runner.taken
             runner.taken = 0
             runner.drop("failure", lost)
+            runner.accepted_at_snapshot += lost  # so that the restart does not count them again
         failure = Failure(name, item, error)
         if policy != "skip" and not any(failing.runner is runner for failing in core.failing):
             core.failing.append(Failing(runner, failure, on_item=items > 0, lost=lost))
@@ -212,14 +213,17 @@ class Restarts:
         indexes = {runner.index for runner in waiting.runners}
         self.due = {index: when for index, when in self.due.items() if index not in indexes}
         for runner in waiting.runners:
-            # A source that was drained need not be restarted. After a failure the whole group waits again.
-            if not runner.finished and not self._restart(runner):
-                break
+            if runner.long_work:  # it sends the rest first, for which the later nodes of its group must make room
+                runner.long_work.then(self._restart, runner)
+            elif not self._restart(runner):
+                break  # the whole group waits again
         core.mark_changed(waiting.bits)  # the scheduler looks again whether these nodes can run
 
     def _restart(self, runner: NodeRunner) -> bool:
         """Restart a node, and return whether that has worked. If not, it waits for the next try, or the run fails."""
         core, name = self._core, runner.node.name
+        if runner.finished:  # such as a source that was drained meanwhile
+            return True
         try:
             # A source continues where it is: what it has brought in must not come twice.
             snapshot = capture(runner) if isinstance(runner, SourceRunner) else core.newest_snapshots.get(name)

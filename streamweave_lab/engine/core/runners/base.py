@@ -11,7 +11,6 @@ turn. *Admission* limits how many items the sources bring in. A *drill* is a fau
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -95,7 +94,16 @@ class RunnerBase:
     """Whether the node's input has ended for good, and not only for a suspend."""
 
     finished_earlier = False
-    """Whether the input had already ended for good in the run that has handed its state over to this one."""
+    """Whether the input had already ended for good in the run whose state this one continues."""
+
+    finishes_in_each_run = False
+    """Whether the node's `finished` is called even if an earlier run has called it, and no item has come since."""
+
+    accepted_at_snapshot = 0
+    """What `accepted` was at the snapshot from which the node would restart."""
+
+    deferred_items = 0
+    """How many items the node has sent that wait behind its `long_work`."""
 
     was_cut_short = False
     """Whether the run resumes from an end or a drain, at which open windows were sent."""
@@ -258,6 +266,11 @@ class RunnerBase:
                 held += channel.left - channel.queued
         return held
 
+    @property
+    def accepted(self) -> int:
+        """Items that were taken in, and were neither refused nor late."""
+        return sum(self.items_in.values()) - self.errors - self.late_items
+
     def seconds_run(self, now: float) -> float:
         """Return the seconds in which the node itself was working, including the turn in progress. From any thread."""
         seconds, core = self.run_seconds, self.core
@@ -317,7 +330,8 @@ class RunnerBase:
     def send(self, port: str, items: list[Any], times: list[float] | None = None, may_defer: bool = True) -> None:
         """Put items on every edge of an output port; after the unfinished long work, unless `may_defer` is False."""
         if self.defers_sends and may_defer:
-            self.long_work.then(partial(self.send, port, items, times, may_defer=False))
+            self.deferred_items += len(items)
+            self.long_work.then(self._send_deferred, port, items, times)
         elif items:
             self.items_out[port] += len(items)
             batch = Batch(items, times)
@@ -325,6 +339,10 @@ class RunnerBase:
             for channel in self.outs[port]:
                 channel.put(batch)
                 core.changed |= channel.receiver_bit
+
+    def _send_deferred(self, port: str, items: list[Any], times: list[float] | None) -> None:
+        self.deferred_items -= len(items)
+        self.send(port, items, times, may_defer=False)
 
     def reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
         """Count a failure, and send the item to the error port. If that is not connected, supervision decides."""
@@ -361,7 +379,7 @@ class RunnerBase:
         """Count dropped items under one of the causes of `Loss`, and warn when a cause occurs for the first time."""
         if not items:
             return
-        if cause not in self.dropped_by and cause not in ("end", "pipe"):  # the run's last event tells of these
+        if cause not in self.dropped_by and cause not in ("end", "left", "pipe"):  # the run's end tells of these
             event = "node.late_dropped" if cause == "late" else "node.items_dropped"
             self.tell(event, Loss(self.node.name, cause, items).advice, "warning")
         # A new dictionary, because Statuses and other threads have the old one.

@@ -49,6 +49,7 @@ class DestinationRunner(SelectiveRunner):
 
     node: DestinationSink
     works_apart = True  # it can be busy, in its thread, without needing a turn
+    finishes_in_each_run = True  # to close its files
 
     driver: Driver | None = None
     """Set when the sink is open."""
@@ -158,11 +159,11 @@ class DestinationRunner(SelectiveRunner):
 
     def _must_join_checkpoint(self) -> bool:
         """Return whether the sink must join a checkpoint by itself: its input has ended, and rows need a commit."""
-        core, waiting = self.core, self._waiting_barrier
+        waiting = self._waiting_barrier
         # `holds_items`: some items cannot become rows yet, so a snapshot would lack them.
         is_after_commit = isinstance(self.driver, AfterCommit) and not self.driver.holds_items
         waits_for_commit = waiting is not None and waiting.last and is_after_commit
-        return waits_for_commit and self.index in core.missing and self._met_epoch != core.awaited.epoch
+        return waits_for_commit and self._missed_barrier() is not None
 
     def _would_take(self, channel: Channel) -> bool:
         """Return whether the next entry of this input can be taken now. None can while a barrier waits."""

@@ -34,7 +34,7 @@ from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.channel import Alignment, Channel
 from streamweave_lab.engine.core.event_time.watermarks import Frontier
 from streamweave_lab.engine.core.failures.interrupts import callback_failure
-from streamweave_lab.engine.core.failures.reopening import Reopening
+from streamweave_lab.engine.core.failures.reopening import Reopening, must_reopen
 from streamweave_lab.engine.core.interfaces import (
     BLOCKED,
     BUSY,
@@ -184,7 +184,7 @@ class NodeRunner(RunnerBase):
         """Take a barrier from one input, and act on it if all inputs have reached it."""
         # `aligned` is None while some inputs have not reached the barrier.
         aligned = barrier if self.alignment is None else self.alignment.arrive(channel, barrier)
-        channel.ended = barrier.last
+        channel.ended |= barrier.last
         if barrier.last and not barrier.suspend:
             if aligned is None or not aligned.last:  # other inputs go on, and this one holds them back no longer
                 self.progress.end(channel)
@@ -219,7 +219,7 @@ class NodeRunner(RunnerBase):
     @property
     def has_nothing_to_finish(self) -> bool:
         """Whether the node has sent its last results in an earlier run, and has had no item since."""
-        return self.finished_earlier and not any(self.items_in.values())
+        return self.finished_earlier and sum(self.items_in.values()) == self.taken_earlier
 
     def meet(self, barrier: Barrier) -> None:
         """Configure the node or finish it, because every input has met `barrier`, and pass the barrier on."""
@@ -290,16 +290,19 @@ class NodeRunner(RunnerBase):
     # Restarting after a failure
 
     def begin_again(self, kept: NodeSnapshot | None) -> None:
-        """Close the node, and open it again with the state in `kept`. Items that it held are dropped and counted.
+        """Restart the node, whose last snapshot is `kept`. Items that it loses by this are counted.
 
         If an error leaves `reopening` set, the node is closed, and this can be called again. `kept` is ignored then.
         """
-        self.reopening = reopening = self.reopening or Reopening(self, kept)
-        NodeRunner.cancel(self)  # only the timer and the long work, not what subclasses cancel too
-        reopening.attempt(self, self._seek_after_restart)
-        self.reopening = None
+        if must_reopen(self.node):
+            self.reopening = reopening = self.reopening or Reopening(self, kept)
+            NodeRunner.cancel(self)  # only the timer, not what subclasses cancel too
+            reopening.attempt(self, self._seek_after_restart)
+            self.reopening = None
+            reopening.count_lost(self)
+        else:
+            self.node._emitted = {}  # of the turn that has failed, whose items count as dropped
         self.restarts += 1
-        reopening.count_lost(self)
         self.core.report("node.restarted", f"{self.node.name} was restarted", node=self.node.name)
 
     def before_closing_for_restart(self) -> None:
@@ -409,10 +412,12 @@ class NodeRunner(RunnerBase):
         while self._wakeups and self._wakeups[0] <= now + _TICK:
             now = max(now, heappop(self._wakeups))
         self.node._item_time = self.frontier if self.frontier > -inf else None
-        self.node.woken(now)
+        try:
+            self.node.woken(now)
+        finally:  # supervision may let the node go on
+            if self._wakeups:
+                self._set_alarm()
         self.node.flush()
-        if self._wakeups:
-            self._set_alarm()
         self._after_work(self.promise, self.idle)  # the node may have sent what held the frontier back
 
     def _should_join(self, items: int, limit: int) -> bool:

@@ -49,6 +49,11 @@ class SelectiveRunner(NodeRunner):
         self._met_epoch = barrier.epoch
         super().meet(barrier)
 
+    def _missed_barrier(self) -> Barrier | None:
+        """For a node whose inputs have all ended: return the barrier under way, if it has yet to act on that."""
+        core = self.core
+        return core.awaited if self.index in core.missing and self._met_epoch != core.awaited.epoch else None
+
     def _choose_input(self) -> Channel:
         """Return the acceptable input that was read longest ago, so that none is favoured."""
         channel = next(filter(self._would_take, self._rotation))

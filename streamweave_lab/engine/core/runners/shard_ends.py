@@ -28,6 +28,7 @@ class SendingEndRunner(NodeRunner):
     """Runs the sink that sends to other shards, and gives it each watermark to forward."""
 
     node: Any
+    finishes_in_each_run = True  # the receivers wait for the end of this very run
 
     def __init__(self, core: Turns, index: int, node: Node) -> None:
         super().__init__(core, index, node)

@@ -5,7 +5,8 @@ While such a node holds items, its runner holds back what would overtake them:
 - the watermark, the promise that no earlier event time follows, and the signal that the inputs are idle;
 - the last barrier, which ends the input, unless the node may send its items early at the end (`cut_short_at_end`).
 
-After each turn the runner checks whether these can go on now.
+After each turn the runner checks whether these can go on now. While the last barrier waits, no edge brings the barriers
+of checkpoints, configurations and a suspend. The runner then takes those from the core.
 
 The methods override hooks of the base runners: `promise` sends the watermark, and `meet` acts on a barrier that has
 arrived on all inputs. `node.holds` is the number of items that wait in the node.
@@ -32,6 +33,11 @@ class WaitingRunner(SelectiveRunner):
 
     def step(self) -> int:
         """Take a turn, and pass on the watermark or the end that the sent items had held back."""
+        if (barrier := self._barrier_to_join()) is not None:
+            self.marking = True
+            self.mark(self.ins[0], barrier)
+            self.marking = False
+            return 0
         taken = super().step()
         self._release_marks()
         return taken
@@ -80,6 +86,12 @@ class WaitingRunner(SelectiveRunner):
     def _has_items(self) -> bool:
         return self.node.holds > 0
 
+    def _barrier_to_join(self) -> Barrier | None:
+        """Return the barrier that the node must take now, because its inputs have ended and its items still wait."""
+        if self._pending_end is None or self.finished or self.long_work:
+            return None
+        return self._missed_barrier() or self.core.suspension
+
     def _release_marks(self) -> None:
         """Pass on the watermark and the last barrier, as far as no waiting item holds them back."""
         if self.finished or self.long_work:  # `long_work`: the node is in the middle of work that takes several turns
@@ -91,11 +103,11 @@ class WaitingRunner(SelectiveRunner):
             self.meet(last)
 
     def has_input(self) -> bool:
-        """Return whether an input has something to accept, or the last barrier can go on."""
+        """Return whether an input has something to accept, or a barrier can go on."""
         # The waiting items can vanish outside a turn: supervision drops them when the node has failed.
         if self._pending_end is not None and not self._has_items():
             self.wakeup_due = True  # gives the node a turn although no input has anything
-        return super().has_input()
+        return self._barrier_to_join() is not None or super().has_input()
 
     def _must_take(self) -> bool:
         """Return whether the node must accept items although it is full: it was stopped, or a barrier is on its way."""
@@ -119,6 +131,10 @@ class AsyncRetryRunner(AsyncRunner, WaitingRunner):
     def _has_items(self) -> bool:
         # `_in_flight` of the Retry has the items whose repeated attempts are under way.
         return bool(self.node._in_flight) or super()._has_items()
+
+    def _barrier_to_join(self) -> Barrier | None:
+        # A barrier that was taken waits for the attempts under way, because no snapshot has their items.
+        return None if self._waits_for_barrier else super()._barrier_to_join()
 
     def _send_results(self) -> None:
         super()._send_results()

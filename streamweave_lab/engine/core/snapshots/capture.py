@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from streamweave_lab.engine.core.event_time.downtime import active_until_mark
 from streamweave_lab.engine.core.event_time.watermarks import Frontier
+from streamweave_lab.engine.core.failures.reopening import restarts_from_snapshot
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
@@ -29,7 +30,7 @@ from streamweave_lab.engine.core.snapshots.older_classes import fitted_to_the_it
 from streamweave_lab.engine.core.snapshots.own_state import unsaved_attributes
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Watermark
-from streamweave_lab.graph.node import Node, Sink
+from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.supervision import ESCALATE
 from streamweave_lab.operators.values.copies import at_once, copy_state
@@ -46,7 +47,7 @@ The value has a list for each input, whose entries are `[items, times]` or `[wat
 UNSAVED = "unsaved"
 """The key of the names of attributes that the node has changed, and that its snapshot leaves out."""
 FINISHED = "finished"
-"""The key of a flag: the node's inputs had ended before its run handed its state to a newer run in memory."""
+"""The key of a flag: the node's inputs have ended, and it has sent its last results."""
 
 
 class Restorable(Protocol):
@@ -90,6 +91,8 @@ def with_marks(runner: NodeRunner, copied: Any) -> NodeSnapshot:
     # A node that has ended stays ended when its shard resumes within the same run, whose number is `cluster_run`.
     if runner.is_complete and runner.core.graph.cluster_run is not None:
         marks["ended_in"] = runner.core.graph.cluster_run
+    if runner.ins and (runner.is_complete or runner.has_nothing_to_finish) and not runner.finishes_in_each_run:
+        marks[FINISHED] = True
     position = None
     if isinstance(runner, SourceRunner):
         position = runner.source.position
@@ -105,16 +108,13 @@ def log_changes(runner: NodeRunner, is_taken: Callable[[], bool]) -> None:
     `is_taken()` says whether the store still accepts such incremental snapshots.
     """
     if StateLog.suits(runner.node):
-        # A node with the `restart_from` of Sink restarts from its present state, and needs no snapshot for that.
-        restarts_from_snapshot = type(runner.node).restart_from is not Sink.restart_from
-        runner.state_log = StateLog(
-            runner.node, may_restart=restarts_from_snapshot and _may_restart(runner), is_taken=is_taken
-        )
+        runner.state_log = StateLog(runner.node, may_restart=_may_go_back(runner), is_taken=is_taken)
 
 
-def _may_restart(runner: NodeRunner) -> bool:
-    """Return whether supervision would restart the node after a failure."""
-    return runner.core.graph.supervise.get(runner.node.name, ESCALATE).policy in ("restart", "restart_group")
+def _may_go_back(runner: NodeRunner) -> bool:
+    """Return whether supervision would restart the node from its last snapshot after a failure."""
+    policy = runner.core.graph.supervise.get(runner.node.name, ESCALATE).policy
+    return policy in ("restart", "restart_group") and restarts_from_snapshot(runner.node)
 
 
 def restore(core: Restorable, runner: NodeRunner, kept: NodeSnapshot) -> None:
@@ -124,14 +124,15 @@ def restore(core: Restorable, runner: NodeRunner, kept: NodeSnapshot) -> None:
         # A notebook may have defined the classes in the state anew.
         saved_state = fitted_to_the_items(runner, migrated(node, kept))
         # The node may change what it gets, and a restart needs the original.
-        restore_logic(node, copy_state(saved_state) if _may_restart(runner) else saved_state, kept)
+        restore_logic(node, copy_state(saved_state) if _may_go_back(runner) else saved_state, kept)
     # If the node fails before the next checkpoint, it restarts from here.
     core.newest_snapshots[node.name] = replace(kept, version=node.state_version, state=saved_state)
     marks = kept.marks
     if runner.core.graph.continues_counts and "counts" in marks:
         continue_counts(runner, marks["counts"])
     runner.is_complete = "ended_in" in marks and marks["ended_in"] == runner.core.graph.cluster_run
-    runner.finished_earlier = marks.get(FINISHED, False)
+    runner.finished_earlier = marks.get(FINISHED, False) and not runner.finishes_in_each_run
+    runner.accepted_at_snapshot = runner.accepted
     runner.frontier = marks["frontier"]
     runner.promised = marks["promised"]
     runner.idle = marks["idle"]

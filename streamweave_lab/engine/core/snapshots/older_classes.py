@@ -86,8 +86,8 @@ def warn_of_replaced_classes(runners: Iterable[NodeRunner], replaced: Collection
     if not key_classes:
         return
     for runner in runners:
-        is_in_mid_work = runner.long_work or runner.works_apart  # it cannot be asked for a snapshot now
-        if runner.finished or is_in_mid_work or not _may_have_keys(runner.node):
+        # A sink that `works_apart` would begin a commit if it were asked for its snapshot.
+        if runner.finished or runner.works_apart or not _may_have_keys(runner.node):
             continue
         try:
             # `at_once` runs the copying generator to its end.

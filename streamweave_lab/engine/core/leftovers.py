@@ -1,0 +1,38 @@
+"""Count the items that are still in a node when its run ends.
+
+Every node is asked, also one that has ended in order and should have none. So a mistake in a node or in the engine
+shows as a loss, and not only as a missing result.
+"""
+
+from __future__ import annotations
+
+from streamweave_lab.engine.core.interfaces import NodeSnapshot
+from streamweave_lab.engine.core.runners.async_node import AsyncRunner
+from streamweave_lab.engine.core.runners.node import NodeRunner
+from streamweave_lab.errors import user_failure
+
+
+def left_in(runner: NodeRunner, final: NodeSnapshot | None, *, unkept: bool) -> tuple[str, int]:
+    """Return the cause of the `Loss` that the run's end is for a node, and its number of items.
+
+    `final` is the snapshot with which the node has ended. `unkept` says that it had to be saved, and was not.
+    """
+    items = runner.taken + runner.deferred_items
+    if isinstance(runner, AsyncRunner):
+        items += runner.in_slots()
+    # A sink with a thread of its own may have ended, and still hold rows that wait for their commit.
+    if not runner.ended or unkept or runner.works_apart:
+        return "end", items + _held_by(runner)
+    waits_for_resume = not runner.is_complete and final is not None and final.state is not None
+    if not waits_for_resume:
+        items += _held_by(runner)
+    emitted_too_late = sum(len(unsent) for unsent, _ in runner.node._emitted.values())
+    return "left", items + emitted_too_late
+
+
+def _held_by(runner: NodeRunner) -> int:
+    """Return how many items a node holds; 0 if it cannot say."""
+    try:
+        return max(0, int(runner.node.holds))
+    except user_failure():
+        return 0
