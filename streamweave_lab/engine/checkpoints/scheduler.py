@@ -311,7 +311,9 @@ class CheckpointScheduler:
 
     def _take_if_due(self) -> None:
         state = self._run.lifecycle.state
-        if state is State.RUNNING or (self._is_requested and state in _STATES_FOR_REQUESTS):
+        is_stepping = state is State.PAUSED and not self._run.core.paused  # a step waits for the sink that asks
+        grants_requests = is_stepping or state in _STATES_FOR_REQUESTS
+        if state is State.RUNNING or (self._is_requested and grants_requests):
             self._is_requested = False
             self._is_taking = True
             self._run_as_task(self._take_due(), "checkpoint")

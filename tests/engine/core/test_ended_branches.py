@@ -8,6 +8,7 @@ import streamweave_lab as sw
 from streamweave_lab.testing.loop import run_virtual
 from tests.cluster.moving.stages import Journey, Stage
 from tests.engine.holders import HOLDERS, fails_once, number_of, rows
+from tests.ledger import Ledger, To, numbered, numbers_in
 
 each_waiting = pytest.mark.parametrize("kind", ["delay", "retry", "awaited retry"])
 
@@ -110,6 +111,21 @@ def test_shards_save_the_items_that_wait_behind_an_ended_source(kind):
     graph, journey = waiting(HOLDERS[kind]()), Journey()
     assert journey.go(graph, Stage(2, 1.0, crashes={0.5: 0}))["out"].items == []
     assert journey.go(graph, Stage(3))["out"].items == [45]
+
+
+def test_steps_go_on_when_the_sink_of_an_ended_branch_needs_a_commit(tmp_path):
+    short = sw.Replay("short", numbered(2)) >> To("out", Ledger, tmp_path / "rows.db")
+    graph = sw.Graph("g", short, sw.Replay("long", range(99), every=1) >> sw.Count("count"))
+
+    async def main():
+        run = graph.start(store=tmp_path / "state.db")
+        await run.pause()
+        steps = [await run.step(items=1) for _ in range(8)]
+        await run.stop()
+        return {(step.items, step.ended_by) for step in steps}
+
+    assert run_virtual(main()) == {(1, None)}
+    assert numbers_in(tmp_path / "rows.db") == [0, 1]
 
 
 def books(amounts):
