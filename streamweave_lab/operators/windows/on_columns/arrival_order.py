@@ -9,8 +9,6 @@ and the last of each group, and one pair that is out of order. Of the times 1, 2
 
 from __future__ import annotations
 
-from contextlib import suppress
-
 import numpy as np
 
 from streamweave_lab.columns.batch import Columns
@@ -25,28 +23,33 @@ from streamweave_lab.operators.windows.on_columns.placing import intervals
 
 def watch_columns(order: ArrivalOrder, columns: Columns, times: Times) -> None:
     """Show `order` enough rows of a batch for it to warn as if it had seen all."""
-    # NeedsRows says that a time or a key cannot be handled as a column. The window has already taken this batch as
-    # columns, so only rows that it did not use can cause that error, and it is ignored.
-    with suppress(NeedsRows):
-        bounds, interval_of_row = intervals(times.seconds, order.interval)
+    try:
+        _watch_groups(order, columns, times)
+    except NeedsRows:  # the window has taken the batch already, so the engine must not try it again
+        order.watch(columns.tolist(), times.tolist())
 
-        # Leave out late rows: those whose windows had closed, by the event time that the node had reached
-        # (`frontier`) or that their source had announced before them (`watermarks`).
-        watermarks = order.frontier if times.watermarks is None else np.maximum(times.watermarks, order.frontier)
-        closing_times = np.array([order.closes(start) for start, _ in bounds])
-        on_time = np.flatnonzero(closing_times[interval_of_row] > watermarks)
-        if not len(on_time):
-            return
 
-        groups = Groups.of_codes(interval_of_row[on_time], len(bounds))  # one group for each interval
-        keys = [None] * len(groups.first_rows)  # the key of each group
-        if (key := expression_of(order.key)) is not None:  # None if the Window has no key
-            groups, keys = by_key(groups, key, columns.at(on_time))  # divides each group further
+def _watch_groups(order: ArrivalOrder, columns: Columns, times: Times) -> None:
+    """Show `order` the rows that matter in each group. Raises: NeedsRows, before any row is shown."""
+    bounds, interval_of_row = intervals(times.seconds, order.interval)
 
-        seconds = times.seconds[on_time]
-        shown = _rows_to_show(groups.of_row, seconds)
-        for group, time in zip(groups.of_row[shown].tolist(), seconds[shown].tolist(), strict=True):
-            order.note(keys[group], time)
+    # Leave out late rows: those whose windows had closed, by the event time that the node had reached
+    # (`frontier`) or that their source had announced before them (`watermarks`).
+    watermarks = order.frontier if times.watermarks is None else np.maximum(times.watermarks, order.frontier)
+    closing_times = np.array([order.closes(start) for start, _ in bounds])
+    on_time = np.flatnonzero(closing_times[interval_of_row] > watermarks)
+    if not len(on_time):
+        return
+
+    groups = Groups.of_codes(interval_of_row[on_time], len(bounds))  # one group for each interval
+    keys = [None] * len(groups.first_rows)  # the key of each group
+    if (key := expression_of(order.key)) is not None:  # None if the Window has no key
+        groups, keys = by_key(groups, key, columns.at(on_time))  # divides each group further
+
+    seconds = times.seconds[on_time]
+    shown = _rows_to_show(groups.of_row, seconds)
+    for group, time in zip(groups.of_row[shown].tolist(), seconds[shown].tolist(), strict=True):
+        order.note(keys[group], time)
 
 
 def _rows_to_show(group_of_row: Array, seconds: Array) -> Array:
