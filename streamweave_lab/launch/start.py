@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from streamweave_lab.engine.events.event_log import warn
 from streamweave_lab.engine.readings.read_losses import warn_of_losses
 from streamweave_lab.engine.reconfigure.fitting import config_for_start
+from streamweave_lab.engine.resuming.resume import resume_choice
 from streamweave_lab.engine.starting.given_store import given_store
 from streamweave_lab.launch.resume import find_resume
 from streamweave_lab.status.losses import leftovers_text
@@ -45,6 +46,7 @@ def start(
     """Start the graph, and return its run at once. `workers`, `cluster` or `shards` puts it on worker processes."""
     config = config_for_start(graph, config)
     store = given_store(store)  # a path or URL becomes a store
+    resume = resume_choice(resume)
     if workers is None and cluster is None and shards is None:
         from streamweave_lab.engine.starting.start import start as start_on_one_loop
 
@@ -97,6 +99,7 @@ def run_to_end(
     """
     config = config_for_start(graph, config)
     store = given_store(store)
+    resume = resume_choice(resume)
     run: LocalRun | ShardedRun
     if shards is None:
         from streamweave_lab.engine.starting.run_to_end import run_to_end as run_one_loop_to_end

@@ -31,6 +31,7 @@ from streamweave_lab.connectors.files.read.records.source import RecordSource
 from streamweave_lab.connectors.files.write.file_sink import FileSink
 from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
 from streamweave_lab.engine.reconfigure.fitting import config_class_of, misfits, with_node_names
+from streamweave_lab.engine.resuming.resume import ResumeChoice, resume_choice
 from streamweave_lab.engine.starting.given_store import given_store
 from streamweave_lab.errors import ConfigError, NotRunningError, StateError, user_failure
 from streamweave_lab.graph.node import configure_node
@@ -39,6 +40,7 @@ from streamweave_lab.state.find_store import StoreOrPlace
 from streamweave_lab.state.outages import impatiently, is_locked_or_away
 from streamweave_lab.state.savepoint_returns import has_gone_back
 from streamweave_lab.state.savepoints import read_savepoint
+from streamweave_lab.state.store import Checkpoint
 from streamweave_lab.state.stores.database import TransactionalStore
 from streamweave_lab.state.stores.folder import FolderStore
 from streamweave_lab.state.stores.sqlite import SqliteStore
@@ -153,11 +155,15 @@ def validate(
         notes += only_in_files(type(loaded))  # settings that no environment variable can set
         notes += overridden_in(loaded)  # values that have no effect
 
+    try:
+        choice, stored_state_problems = resume_choice(resume), []
+    except StateError as error:
+        choice, stored_state_problems = True, [str(error)]
     with impatiently():  # wait only a second for a locked store
-        anew = begins_anew(graph.name, store, resume)
-        stored_state_problems = list(store_problems(store, graph.name))
+        anew = begins_anew(graph.name, store, choice)
+        stored_state_problems += store_problems(store, graph.name)
         if not any(isinstance(problem, BusyStoreProblem) for problem in stored_state_problems):
-            stored_state_problems += checkpoint_problems(graph.name, store, resume)
+            stored_state_problems += checkpoint_problems(graph.name, store, choice)
 
     environment: list[str] = [problem for problem in load_problems if isinstance(problem, ExternalProblem)]
     environment += graph_problems(graph, anew=anew)
@@ -250,9 +256,9 @@ def store_problems(store: Store | None, graph: str) -> Iterator[str]:
         yield TransientProblem(f"store: {lock_problem}")
 
 
-def checkpoint_problems(graph: str, store: Store | None, resume: bool | int | str) -> Iterator[str]:
+def checkpoint_problems(graph: str, store: Store | None, resume: ResumeChoice) -> Iterator[str]:
     """Yield what is wrong with the checkpoint or savepoint that `resume` names, if it names one."""
-    if store is None or isinstance(resume, bool):
+    if store is None or isinstance(resume, bool | Checkpoint):
         return
     if not _may_exist(store):
         what = f"savepoint {resume!r}" if isinstance(resume, str) else f"checkpoint {resume}"
@@ -268,7 +274,7 @@ def checkpoint_problems(graph: str, store: Store | None, resume: bool | int | st
         yield f"store: {error}"
 
 
-def begins_anew(graph: str, store: Store | None, resume: bool | int | str) -> bool:
+def begins_anew(graph: str, store: Store | None, resume: ResumeChoice) -> bool:
     """Return whether a run of `graph` would begin without a checkpoint. Does not create the store."""
     if store is None or resume is False:
         return True

@@ -54,7 +54,7 @@ class Beginning:
         is_kept: bool = True,
     ) -> None:
         self.log = log
-        self.resume = resume or False  # on workers, None and 0 also mean to begin anew
+        self.resume = resume
         self._shards = shards
         self._allow_changed = allow_changed
         self.is_kept = is_kept

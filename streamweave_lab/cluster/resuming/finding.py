@@ -20,7 +20,7 @@ from streamweave_lab.state.store import Checkpoint, Store
 from streamweave_lab.state.stores.database import TransactionalStore
 
 
-def find(store: Store | None, graph: str, resume: ResumeChoice | None) -> WholeState | None:
+def find(store: Store | None, graph: str, resume: ResumeChoice) -> WholeState | None:
     """Return the state to resume from; None to begin anew. This changes nothing. Raises: StateError.
 
     `resume` is True for the newest state, a checkpoint or its id, or the name of a savepoint (a named checkpoint). A
@@ -28,7 +28,7 @@ def find(store: Store | None, graph: str, resume: ResumeChoice | None) -> WholeS
     """
     if isinstance(resume, Checkpoint):
         return WholeState.of_one_loop(resume)
-    if store is None or resume is None or resume is False:
+    if store is None or resume is False:
         return None
     if resume is True:
         return _find_newest(store, graph)

@@ -13,6 +13,7 @@ sentence for each newer checkpoint that was skipped because it is damaged.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from math import inf
 from typing import Any, Protocol
@@ -81,7 +82,6 @@ class CheckpointOptions:
         record_bytes(self.record, has_store=self.store is not None)  # only for its errors
         if self.store is not None and not isinstance(self.store, Store):
             raise StateError(f"store= needs a store, such as sw.SqliteStore(path), not {show(self.store)}")
-        _check_resume_choice(self.resume)
         if self.at_end not in ("close", "suspend"):
             raise ValueError(f'at_end must be "close" or "suspend", not {show(self.at_end)}')
         if self.store is None and self.at_end == "suspend":
@@ -118,19 +118,19 @@ class CheckpointOptions:
         return self.find_resume(self, graph, config, has_lease=has_lease)
 
 
-def _check_resume_choice(resume: object) -> None:
-    """Raise StateError unless `resume` is a valid ResumeChoice, or None."""
-    if isinstance(resume, str):  # a text that is no valid name of a savepoint gets the error below
-        try:
-            check_name(resume)
-            return
-        except StateError:
-            pass
-    if not isinstance(resume, int | Checkpoint | None):
-        raise StateError(
-            f"resume= needs True for the newest checkpoint, an id as a number, or the name of a savepoint, not "
-            f"{show(resume, 80)}"
-        )
+def resume_choice(resume: object) -> ResumeChoice:
+    """Return what a user's `resume=` means, for every kind of run. None and 0 become False. Raises: StateError."""
+    if isinstance(resume, Checkpoint):
+        return resume
+    if isinstance(resume, int | None):
+        return resume or False
+    if isinstance(resume, str):
+        with suppress(StateError):  # a text that is no valid name of a savepoint gets the error below
+            return check_name(resume)
+    raise StateError(
+        f"resume= needs True for the newest checkpoint, an id as a number, or the name of a savepoint, not "
+        f"{show(resume, 80)}"
+    )
 
 
 # --- From a stored state to a Resume ---
