@@ -214,9 +214,12 @@ class Node(DeclaredPorts):
     def reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
         """Send `item` to the port `error` as a `Failure`.
 
-        If nothing is connected there, the graph's `supervise` decides. By default the run fails.
+        If nothing is connected there, the graph's `supervise` decides. By default the run fails. A list, dict or set
+        that this node keeps in an attribute is copied, as in `emit`.
         """
-        self._outbox_for("reject").reject(item, error, time)
+        # `_copy_if_kept` would remember today's attributes, and a node may get more before it first emits.
+        kept = map(vars(self).get, container_attributes(vars(self), self._internal_attributes))
+        self._outbox_for("reject").reject(copy_containers(item, kept), error, time)
 
     def tell(self, event: str, message: str, level: str = "info") -> None:
         """Report an event of this node in the run's Status, log and console.

@@ -185,6 +185,12 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
             item = self._copy_to_send(item)
         super().emit(port, item, time)
 
+    def reject(self, item: Any, error: BaseException, time: float | None = None) -> None:
+        """Refuse an item as `Node.reject` does. A `PerKey` value is copied, and so is such a container in the item."""
+        own_values = self._handed_out.values()
+        copied = self._copy_to_send(item) if id(item) in map(id, own_values) else copy_containers(item, own_values)
+        super().reject(copied, error, time)
+
     def at(self, time: float) -> None:
         """Call `on_timer(time)` for this key once the frontier has reached `time` (seconds of event time).
 

@@ -32,6 +32,7 @@ from streamweave_lab.operators.function_base import check_value
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
+from streamweave_lab.operators.values.copies import copy_state
 from streamweave_lab.operators.values.exact_time import plus
 from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
@@ -156,6 +157,10 @@ class WindowState:
         if self.row_maker:
             return how, self.row_maker.make
         return how, fold_result(how, self.options.resends)
+
+    def refused_contents(self, accumulator: Any) -> Any:
+        """Return the `items` of a refused Pane. They are a copy, because the window may go on with its accumulator."""
+        return copy_state(accumulator) if isinstance(self.options.how, Fold) else list(accumulator)
 
     # Each size of window defines these.
 
@@ -285,7 +290,7 @@ class WindowState:
                     if type(result) is CoroutineType or type(value) is CoroutineType:
                         check_value(node, "how", result if type(result) is CoroutineType else value)
                 except user_failure() as error:
-                    node.reject(Pane(key, start, end, value), error, time)
+                    node.reject(Pane(key, start, end, self.refused_contents(value)), error, time)
                 else:
                     if node._emitted is not emitted:  # the engine has sent the previous results
                         emitted = node._emitted

@@ -136,6 +136,12 @@ class SessionState(WindowState):
             return fold, lambda key, start, end, pair: row_maker.make(key, start, end, pair[0])
         return fold, fold_result(fold, self.options.resends)
 
+    def refused_contents(self, accumulator: Any) -> Any:
+        """Return the `items` of a refused Pane, without what `choose_fold` has added for merging."""
+        if not isinstance(self.options.how, Fold):
+            return [item for _, item in accumulator]
+        return super().refused_contents(accumulator[0] if self._numbers_items else accumulator)
+
     def take(self, batch: Batch) -> None:
         """Put each item into its session, starting, extending or merging sessions as needed."""
         if batch.times is None:
