@@ -67,7 +67,8 @@ class Graph(OwnNames):
     - `redact(port, item)` returns what may be shown of an item outside the graph, for example when a port such as
       "parse.out" is tapped. By default that is the item's `repr`, cut to 200 characters. If you give such a function,
       errors are shown by type and place only, because their text may quote an item. The program that runs the graph
-      gets both unchanged from a RunFailedError: `failed.item` and `failed.error`.
+      gets both unchanged from a RunFailedError: `failed.item` and `failed.error`. Warnings then quote no value.
+      Names of fields, files and splits are still shown, and so is how far event time has come.
     - `supervise` says by the name of a node what happens when it fails: a `Supervision` or the name of its policy, as
       in `supervise={"parse": "restart"}`. If a node fails that is not named here, the run fails.
     - `quiet` says by the name of a source how long it may bring no item before that counts as trouble: a duration,
@@ -242,7 +243,7 @@ class Graph(OwnNames):
         - `resume=True` continues from the newest checkpoint in `store`, or begins anew if there is none. Without a
           store it takes over the open windows, totals, results and source positions of the run of this name that still
           works here. A number names a checkpoint by its id, and a text a savepoint; `rehearse` says what going back to
-          one does to the output.
+          one does to the output. Ids begin at 1: 0 and None begin anew, as False does.
         - `allow_changed=True` also accepts a checkpoint of a graph with other nodes. New nodes then begin empty.
         - `at_end="suspend"` leaves windows open when the sources have ended, so that a later run which resumes can add
           to them. By default they are closed and their results sent; a later run would then send a second result for

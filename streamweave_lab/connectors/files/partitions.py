@@ -15,7 +15,6 @@ from typing import Any
 from urllib.parse import unquote
 
 from streamweave_lab.connectors.formats.findings import Findings
-from streamweave_lab.showing import show
 
 _INTEGER = r"(?:0|-?[1-9][0-9]{0,17})"
 _DAY = r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
@@ -114,7 +113,7 @@ class PartitionTypes:
         if (value := _parse_as(kind, text)) is not None:
             return value
         message = (
-            f"a new folder gives the column {column!r} the value {show(text, 80)}, which stays text although the "
+            f"a new folder gives the column {column!r} a value that stays text although the "
             f"earlier folders have the type {kind}; rename the folder, or name the column's type with types="
         )
         self._findings.warn("source.partition_type", message, about=column)

@@ -279,7 +279,7 @@ def _check_no_second_header(
             if any(cell == own for other in below if other != row for cell, own in zip(other, row, strict=False)):
                 continue  # it shares a value with the data
             message = (
-                f"the header may be the first row or {[cell[:30] for cell in row[:8]]}; "
+                f"the header may be the first row or row {line_numbers[index]}; "
                 f"give skip_rows={line_numbers[filled[0]] - 1} for the first, "
                 f"or skip_rows={line_numbers[index] - 1} for the other"
             )

@@ -286,7 +286,7 @@ class SessionReader(SplitReader):
         numbered = enumerate(packet_ids, before["count"])
         self._unacknowledged.extend((count, packet_id) for count, packet_id in numbered if packet_id)
         if self._has_store and not all(packet_ids):
-            source._warn_of_qos_0(arrivals[packet_ids.index(0)].topic)
+            source._warn_of_qos_0()
         position_after = partial(_position_after, before, packet_ids)
         self._position = position_after(len(packet_ids))
         times = (arrivals[0].time, arrivals[-1].time)

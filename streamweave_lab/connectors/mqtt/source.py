@@ -27,7 +27,6 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone
-from streamweave_lab.showing import show
 
 T = TypeVar("T")
 
@@ -179,11 +178,11 @@ class MQTT(MessageSource[T, MQTTServer]):
         """Return whether an older checkpoint brings messages back. No: the broker forgets acknowledged ones."""
         return False
 
-    def _warn_of_qos_0(self, topic: str) -> None:
-        """Warn once that messages, such as one on `topic`, come with QoS 0."""
+    def _warn_of_qos_0(self) -> None:
+        """Warn once that messages come with QoS 0. Their topic is a part of the item, and may be confidential."""
         if not self._has_warned_of_qos_0:
             self._has_warned_of_qos_0 = True
-            sentence = f"{self.name} gets messages that were published with QoS 0, such as on {show(topic)}"
+            sentence = f"{self.name} gets messages that were published with QoS 0"
             self.tell(
                 "source.qos_0", f"{sentence}; those are lost in an outage or restart, so publish with 1", "warning"
             )

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.graph.values.node_warnings import quoted
 
 EXCEL = "excel"
 """The `date_format` of Excel's serial dates, which count days since 1899-12-30."""
@@ -84,7 +85,8 @@ def date_advice(date_format: str, number: float, field: str, *, takes_format: bo
         remedy = f'time=lambda row: datetime.strptime(str(int(row["{field}"])), "{date_format}") and a zone='
     kind = "Excel's serial dates" if date_format == EXCEL else "dates"
     year = 1970 + int(number / _SECONDS_PER_DAY / 365.2425)
+    example = quoted(f", so {number:.15g} is in the year {year}", instead="")
     return (
-        f"the numbers in {field!r} look like {kind}, but they count as seconds since 1970, so {number:.15g} is in the "
-        f"year {year}. To read them as dates, give {remedy}; if they are seconds, give time={column}.cast(float)"
+        f"the numbers in {field!r} look like {kind}, but they count as seconds since 1970{example}. "
+        f"To read them as dates, give {remedy}; if they are seconds, give time={column}.cast(float)"
     )

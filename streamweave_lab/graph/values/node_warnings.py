@@ -11,6 +11,8 @@ import threading
 from collections.abc import Callable
 from typing import Any, Protocol
 
+from streamweave_lab.graph.items.redaction import show_item
+
 
 class NodeWarnings(Protocol):
     """The part of a run that reports ambiguous or absent values for one node."""
@@ -27,6 +29,8 @@ class NodeWarnings(Protocol):
 
 class Run(Protocol):
     """A run, which calls its nodes one at a time."""
+
+    graph: Any
 
     def _current_node_warnings(self) -> NodeWarnings | None:
         """Return the NodeWarnings of the node that is being called; None if there is none."""
@@ -46,10 +50,19 @@ def current_node_warnings() -> NodeWarnings | None:
     return None if run is None else run._current_node_warnings()
 
 
+def quoted(text: str, *, instead: str) -> str:
+    """Return `text`, which quotes a value for a warning; or `instead` if the graph has its own `redact`.
+
+    Outside a node's turn the graph is not known, and the answer is `instead`.
+    """
+    run = CURRENT_RUN.run
+    return text if run is not None and run.graph.redact is show_item else instead
+
+
 def warn_once(event: str, sentence: str) -> None:
     """Report a warning through the node that is being called, once. `event` is a name such as "data.never_equal".
 
-    The sentence must quote no value of an item: items may be confidential, and nothing redacts this text.
+    The sentence may have a value of an item only through `quoted`, because nothing else redacts this text.
     """
     if (node_warnings := current_node_warnings()) is not None:
         node_warnings.warn(event, sentence)

@@ -101,7 +101,8 @@ class SocketDestination:
         sink = self._sink
         error = error_for_close(sink, closed, connected_at=self._connected_at)
         if self._has_sent:
-            sink.tell("sink.gap", f"{sink.name}: {error}, so the last messages may not have arrived", "warning")
+            problem, _, _ = str(error).partition(" (")  # the server's reason follows, which may quote an item
+            sink.tell("sink.gap", f"{sink.name}: {problem}, so the last messages may not have arrived", "warning")
         self.close()
         return error
 

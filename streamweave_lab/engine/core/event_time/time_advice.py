@@ -15,6 +15,7 @@ from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.items.event_time import UNITS
 from streamweave_lab.graph.items.number_dates import date_advice, likely_format
 from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.values.node_warnings import quoted
 from streamweave_lab.showing import DATES_END
 
 _TIMES_CHECKED = 32
@@ -50,8 +51,9 @@ def check_number_dates(source: Source[Any], items: list[Any]) -> tuple[bool, str
 
 def repeated_hour_advice(time: float, zone: tzinfo) -> str:
     """Return the warning for a time that the clocks of `zone` have shown twice."""
+    which = quoted(f"the time {datetime.fromtimestamp(time, zone):%Y-%m-%d %H:%M}", instead="the time of an item")
     return (
-        f"the time {datetime.fromtimestamp(time, zone):%Y-%m-%d %H:%M} came twice in {zone}, "
+        f"{which} came twice in {zone}, "
         f"because the clocks went back. Times without a zone count as the first, so those of the second hour "
         f"are late or join the first; record times in UTC or with their offset"
     )
@@ -62,4 +64,5 @@ def unit_advice(time: float) -> str:
     # The coarsest unit in which the time is before the year 10000.
     unit = next((unit for unit, per_second in UNITS.items() if time / per_second < DATES_END), None)
     remedy = f"; if these are {unit}, divide them by {UNITS[unit]:,}" if unit else ""
-    return f"event times must be seconds, and {time:.4g} s is after the year 10000{remedy}"
+    which = quoted(f"{time:.4g} s", instead="the time of an item")
+    return f"event times must be seconds, and {which} is after the year 10000{remedy}"
