@@ -17,8 +17,9 @@ The class attributes are flags for the engine and the base classes:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from importlib import import_module
+from itertools import islice
 from threading import Thread
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Literal, overload
@@ -29,9 +30,11 @@ from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import not_awaited_error
 from streamweave_lab.graph.fields.picking import Names, expression_of, predicate_of
+from streamweave_lab.graph.items.iterators import MOST_COLLECTED, too_many
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import I_contra, O_co, T
+from streamweave_lab.operators.combining.holding import do_in_turns
 from streamweave_lab.operators.function_base import C, Failed, FunctionNode
 from streamweave_lab.operators.map_process import Outcome, call_each
 from streamweave_lab.showing import show, show_text
@@ -284,22 +287,35 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
     and the item leaves by `error`. A string, bytes or a dict is rejected: return `[text]` to send it whole, or
     `list(text)` to send its letters. With `config=FlightsConfig` the node calls `f(item, config)` with the current
     configuration.
+
+    An item with more than 10,000,000 results is rejected, unless they are a list or tuple. With `stream=True` nothing
+    is collected: results leave as they come, as fast as later nodes take them, and stay sent if the iterable raises.
+    Event time and checkpoints wait for its end. This costs more for each item, so it is for long iterables.
     """
 
     keeps_times = True
+    _streams = False
 
     spread = "anywhere"
 
     @overload
-    def __init__(self, name: str, f: Callable[[I_contra], Iterable[O_co]] | str) -> None: ...
+    def __init__(self, name: str, f: Callable[[I_contra], Iterable[O_co]] | str, *, stream: bool = False) -> None: ...
     @overload
-    def __init__(self, name: str, f: Callable[[I_contra, C], Iterable[O_co]], *, config: type[C]) -> None: ...
-    def __init__(self, name: str, f: Callable[..., Any] | str, *, config: type[Config] | None = None) -> None:
+    def __init__(
+        self, name: str, f: Callable[[I_contra, C], Iterable[O_co]], *, config: type[C], stream: bool = False
+    ) -> None: ...
+    def __init__(
+        self, name: str, f: Callable[..., Any] | str, *, config: type[Config] | None = None, stream: bool = False
+    ) -> None:
         super().__init__(name)
         self._set_picker(f, config)
+        self._streams = stream
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Call the function for each item, and send everything that it returns."""
+        if self._streams:
+            do_in_turns(self, self._streaming(batch))
+            return
         if batch.times is not None:
             self._with_times(batch.items, batch.times)
             return
@@ -308,10 +324,13 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
         for item in batch.items:
             try:
                 results = f(item)
-                if type(results) is not list:
+                if type(results) is not list and type(results) is not tuple:
                     if type(results) in _NOT_LISTS:
                         raise _not_a_list(results)
-                    results = list(results)  # before any is added to `out`, because it may raise halfway
+                    # Before any is added to `out`, because it may raise halfway. A call of `collected` would be slower.
+                    results = [*islice(results, MOST_COLLECTED + 1)]
+                    if len(results) > MOST_COLLECTED:
+                        raise _too_many_results(self.name, results)
                 out += results
                 f = unchecked
             except user_failure() as error:
@@ -325,19 +344,49 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
         for item, time in zip(items, times, strict=True):
             try:
                 results = f(item)
-                if type(results) in _NOT_LISTS:
-                    raise _not_a_list(results)
-                out.extend(results)
+                if type(results) is not list and type(results) is not tuple:
+                    if type(results) in _NOT_LISTS:
+                        raise _not_a_list(results)
+                    results = [*islice(results, MOST_COLLECTED + 1)]
+                    if len(results) > MOST_COLLECTED:
+                        raise _too_many_results(self.name, results)
+                out += results
+                out_times += [time] * len(results)
                 f = unchecked
             except user_failure() as error:
-                del out[len(out_times) :]  # the results that the iterable gave before it raised
                 self.reject(item, error, time)
-            out_times.extend([time] * (len(out) - len(out_times)))  # one for each new result
         self.send("out", out, out_times)
+
+    def _streaming(self, batch: Batch) -> Iterator[None]:
+        """Send the results of each item, and yield after each result for a possible pause."""
+        self.holds = len(batch)
+        for index, item in enumerate(batch.items):
+            self._item_time = time = batch.times[index] if batch.times else None
+            is_paused = False
+            try:
+                results = self._checked_logic(item)
+                if type(results) in _NOT_LISTS:
+                    raise _not_a_list(results)
+                for result in results:
+                    self.emit(self.out, result)
+                    is_paused = True
+                    yield
+                    is_paused = False
+            except user_failure() as error:
+                if is_paused:  # the run has closed this work, which is no fault of the item
+                    raise
+                self.reject(item, error, time)
+            self.holds -= 1
 
 
 _NOT_LISTS = frozenset((str, bytes, bytearray, dict, type(None)))
 """Types that nearly always mean one item, though most of them can be iterated."""
+
+
+def _too_many_results(node: str, results: list[Any]) -> ValueError:
+    """Return the error for results that have passed the limit. Free them, as its traceback would keep them alive."""
+    results.clear()
+    return too_many(f"the function of {node}", "give the FlatMap stream=True to send them as they come")
 
 
 def _not_a_list(result: Any) -> TypeError:

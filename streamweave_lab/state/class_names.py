@@ -128,6 +128,7 @@ FIRST_NAMES: Final = {
     "graph.batch:Watermark": "streamweave_lab.graph.batch:Watermark",
     "graph.fields.settings:setting": "streamweave_lab.graph.fields.settings:setting",
     "graph.graph:Graph": "streamweave_lab.graph.graph:Graph",
+    "graph.items.iterators:TooManyItemsError": "streamweave_lab.graph.items.iterators:TooManyItemsError",
     "graph.names.expressions:Expression": "streamweave_lab.graph.fields.expressions:Expression",
     "graph.names.expressions:col": "streamweave_lab.graph.fields.expressions:col",
     "graph.node:Node": "streamweave_lab.graph.node:Node",

@@ -20,6 +20,7 @@ from streamweave_lab.connector_base.own_thread import OwnThread
 from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.items.gc_pacing import collecting_less_often
+from streamweave_lab.graph.items.iterators import MOST_COLLECTED, too_many
 from streamweave_lab.showing import show
 from streamweave_lab.threads import outcome_of
 
@@ -162,7 +163,14 @@ class ReaderCalls:
         """Return the answer of the reader's `read` as a list. `kind` is the name of the reader's class."""
         if isinstance(answer, Chunk) or not isinstance(answer, Iterable):
             raise TypeError(f"{kind}.read must yield chunks or return a list, not {show(answer)}")
-        return [self._checked_chunk(chunk, kind) for chunk in answer]
+        chunks: list[Chunk] = []
+        size = 0
+        for chunk in answer:
+            if size > MOST_COLLECTED and not isinstance(answer, list | tuple):
+                raise too_many(f"{kind}.read of {self._source.name}", "return after about `limit` items of each split")
+            chunks.append(self._checked_chunk(chunk, kind))
+            size += len(chunk.items) or 1  # empty chunks need memory too
+        return chunks
 
     def _checked_chunk(self, chunk: Chunk, kind: str) -> Chunk:
         if not isinstance(chunk, Chunk) or not isinstance(chunk.items, list):

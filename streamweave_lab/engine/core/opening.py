@@ -30,6 +30,7 @@ from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.engine.core.runners.shard_ends import ReceivingEndRunner, SendingEndRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.runners.split_source import SplitsRunner
+from streamweave_lab.engine.core.runners.streaming import StreamingRunner
 from streamweave_lab.engine.core.runners.waiting_node import AsyncRetryRunner, WaitingRunner
 from streamweave_lab.engine.core.snapshots.capture import UNREAD, Restorable, capture, restore
 from streamweave_lab.graph.node import Node
@@ -87,6 +88,8 @@ def runner_class(core: Turns, node: Node) -> type[NodeRunner]:
         from streamweave_lab.engine.core.runners.pool_map import WorkersRunner  # processes are rare, and slow to import
 
         return WorkersRunner
+    if isinstance(node, FlatMap) and node._streams:
+        return StreamingRunner
     if isinstance(node, WaitingStep):
         return AsyncRetryRunner if node.awaits else WaitingRunner
     if node.choosy:  # it decides from which inputs it takes items

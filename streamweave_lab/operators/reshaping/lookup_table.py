@@ -18,6 +18,7 @@ from msgspec.json import Encoder
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.fields.fields import nearest_names
+from streamweave_lab.graph.items.iterators import collected
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.values.equality import join_key
 from streamweave_lab.operators.replay.tables import lasting, table_in
@@ -74,7 +75,7 @@ def _cells_of(owner: object, table: Any) -> dict[Any, list[Any]]:
         return library_table.cells()
     if isinstance(table, Mapping) or not isinstance(table, Iterable):
         raise GraphError(f"{owner} needs {expected}, not a {type(table).__name__}")
-    rows = list(table)
+    rows = collected(table, f"the table of {owner}")
     for index, row in enumerate(rows):
         try:
             rows[index] = row if type(row) is dict else row_of(row)

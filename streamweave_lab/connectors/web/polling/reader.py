@@ -26,6 +26,7 @@ from streamweave_lab.connectors.web.client import Answer, TooLargeError, WebClie
 from streamweave_lab.connectors.web.polling.cursor import NewRows, Row
 from streamweave_lab.connectors.web.polling.pages import Pages, checked_address, next_link
 from streamweave_lab.errors import ServerError, user_failure
+from streamweave_lab.graph.items.iterators import collected
 from streamweave_lab.showing import how_many, show, show_error
 
 if TYPE_CHECKING:
@@ -170,7 +171,7 @@ class PollReader(SplitReader):
         rows = self._source.items(page)
         if isinstance(rows, str | bytes | Mapping):
             raise TypeError(f"it must give a list, not a {type(rows).__name__}")
-        return [] if rows is None else list(rows)
+        return [] if rows is None else collected(rows, f"items= of {self._source.name}")
 
     def _take_rows_and_advance(self, page: Any, values: list[Any], answer: Answer, poll: Poll) -> _PageResult:
         """Select the new rows of a decoded page, and move the poll on to the next page."""

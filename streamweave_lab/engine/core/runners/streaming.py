@@ -1,0 +1,27 @@
+"""StreamingRunner: runs a `FlatMap(stream=True)`, whose long work for one item may never end."""
+
+from __future__ import annotations
+
+from streamweave_lab.engine.core.runners.node import NodeRunner
+
+
+class StreamingRunner(NodeRunner):
+    """Gives its node one item at a time, and closes the work on it when no later node needs more results."""
+
+    def step(self) -> int:
+        """Take an entry, or continue the work on the present item."""
+        self.limit = 1  # a node that has failed finishes its batch without a pause, and the next item may be endless
+        if self.long_work and not self._is_wanted():
+            self.long_work.drop()
+            self.node.holds = 0
+        return super().step()
+
+    def _is_wanted(self) -> bool:
+        """Return whether the results can still reach an end of the graph. The node's port `error` does not count."""
+        reached = {channel.receiver for channel in self.outs["out"]}
+        for runner in self.core.runners:  # senders come before their receivers
+            if runner.index in reached and not runner.needs_no_more:
+                if not runner.out_channels:
+                    return True
+                reached.update(channel.receiver for channel in runner.out_channels)
+        return False
