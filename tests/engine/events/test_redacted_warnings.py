@@ -1,9 +1,9 @@
 """A warning quotes no value of an item if the graph has a `redact`."""
 
+import pandas as pd
 import pytest
 
 import streamweave_lab as sw
-from tests.connectors.files.read.test_record_sources import workbook
 
 
 def warning_of(source, event, **options):
@@ -38,8 +38,8 @@ def test_a_misread_time_is_quoted_only_without_redact(value, zone, event, quote)
 
 
 def test_a_row_that_may_be_the_header_is_named_by_its_number(tmp_path):
-    rows = [["tag", "value", "size"], [], ["b", "Smith", "big"], ["c", 3, 1], ["d", 4, 2]]
-    (path := tmp_path / "a.xlsx").write_bytes(workbook(rows))
+    rows = [["tag", "value", "size"], [None] * 3, ["b", "Smith", "big"], ["c", 3, 1], ["d", 4, 2]]
+    pd.DataFrame(rows).to_excel(path := tmp_path / "a.xlsx", header=False, index=False)
     message = warning_of(sw.connectors.XLSX("rows", path), "source.header_unclear", redact=hidden)
     assert "row 3" in message
     assert "Smith" not in message
