@@ -29,7 +29,6 @@ print({"state": s.state, "in": s.node("ticks").items_out["out"], "left": sum(e.s
 pytestmark = pytest.mark.browser
 
 
-@pytest.mark.long
 def test_a_run_of_another_process_is_watched_lost_found_and_drained(lab: Lab, tmp_path: Path) -> None:
     process = Process(tmp_path)
     process.settings.write_text("schema_version = 1\nlimit = 20\n")

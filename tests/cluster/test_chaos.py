@@ -20,7 +20,7 @@ def test_the_check_notices_rows_that_are_lost_doubled_or_wrong():
     assert damage(rows, len(rows) - 1) == Damage(wrong=1)
 
 
-@pytest.mark.long
+@pytest.mark.systems
 def test_killed_workers_and_a_restart_of_postgres_leave_each_row_once(tmp_path):
     assert play("short", tmp_path, seed=1) == {"SQLite": Damage(), "PostgreSQL": Damage()}
 

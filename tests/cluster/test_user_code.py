@@ -104,7 +104,6 @@ def test_each_start_on_the_same_workers_runs_the_files_as_they_are_then(project)
         workers.close()
 
 
-@pytest.mark.long
 def test_a_worker_that_restarts_after_an_edit_runs_the_code_of_the_start(project):
     async def main():
         run = project.graph().start(workers=1, shards=1)

@@ -82,7 +82,6 @@ def received(status: sw.Status) -> int:
     return status.node("total").items_in["in"]
 
 
-@pytest.mark.long
 def test_nothing_is_lost_or_counted_twice_when_a_worker_is_killed(tmp_path: Path) -> None:
     async def main() -> None:
         run = graph("killed").start(Settings(), workers=2, shards=4, store=sw.SqliteStore(tmp_path / "state.db"))
@@ -100,7 +99,6 @@ def test_nothing_is_lost_or_counted_twice_when_a_worker_is_killed(tmp_path: Path
     asyncio.run(main())
 
 
-@pytest.mark.long
 def test_shards_of_a_killed_worker_continue_with_what_was_tuned_and_every_item_arrives_once() -> None:
     class Stamp(sw.MapAsync[int, tuple[int, int]]):
         spread = "anywhere"

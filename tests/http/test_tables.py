@@ -330,7 +330,7 @@ def test_a_service_stays_for_the_last_rows_only_if_it_has_sent_tables(
     asyncio.run(main())
 
 
-@pytest.mark.long
+@pytest.mark.systems
 def test_a_table_and_a_chart_outlive_a_killed_process_and_go_on_with_the_next(
     process: Process, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

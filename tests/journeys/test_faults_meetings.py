@@ -23,7 +23,6 @@ pytestmark = pytest.mark.systems
 OTHER = "another-token-that-is-as-good-as-the-first"
 
 
-@pytest.mark.long
 def test_a_second_process_is_turned_away_while_the_first_one_works_or_drains_and_then_goes_on(
     one: Plant, whole: tuple[str, str]
 ) -> None:
@@ -137,7 +136,6 @@ def test_a_signal_during_the_start_ends_it_and_leaves_nothing_half_done(one: Pla
     assert one.output() == whole
 
 
-@pytest.mark.long
 def test_a_signal_while_a_checkpoint_cannot_be_written_says_what_held_the_drain(
     one: Plant, whole: tuple[str, str]
 ) -> None:
@@ -153,7 +151,6 @@ def test_a_signal_while_a_checkpoint_cannot_be_written_says_what_held_the_drain(
     assert one.output()[0] == whole[0], "the windows were closed by the drain"
 
 
-@pytest.mark.long
 def test_a_signal_while_a_reload_is_verified_does_not_wait_for_that(one: Plant, whole: tuple[str, str]) -> None:
     settings = one.folder / "settings.toml"
     settings.write_text("schema_version = 1\n")
@@ -174,7 +171,6 @@ class Saturated(Plant):
     kept = False
 
 
-@pytest.mark.long
 def test_a_signal_leaves_a_suspend_that_goes_on_no_more_time_than_it_says(tmp_path: Path) -> None:
     one = Saturated(tmp_path)
     try:

@@ -27,7 +27,6 @@ def stalls(one: Plant, by: str) -> list[dict[str, Any]]:
     ]
 
 
-@pytest.mark.long
 def test_a_killed_process_leaves_its_port_and_its_work_to_the_next(one: Plant, whole: tuple[str, str]) -> None:
     one.start().bring(1234)
     assert one.end(signal.SIGKILL) == -signal.SIGKILL
@@ -41,7 +40,6 @@ def test_a_killed_process_leaves_its_port_and_its_work_to_the_next(one: Plant, w
     assert one.output() == whole
 
 
-@pytest.mark.long
 @pytest.mark.skipif(sys.platform == "win32", reason="no process can be paused there by a signal")
 def test_a_paused_process_goes_on_and_tells_of_a_pause_and_blames_no_node(one: Plant, whole: tuple[str, str]) -> None:
     with managing() as manager:
@@ -104,7 +102,6 @@ def fed(heard: list[Message]) -> int:
     return sum("WATCHDOG" in message for message in heard)
 
 
-@pytest.mark.long
 def test_a_wall_clock_that_jumps_by_days_changes_nothing_but_what_is_told_of_the_time(
     one: Plant, whole: tuple[str, str]
 ) -> None:

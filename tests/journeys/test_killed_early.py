@@ -27,7 +27,7 @@ def lines(path: Path) -> list[Any]:
     return [json.loads(line) for line in path.read_text().splitlines()]
 
 
-@pytest.mark.long
+@pytest.mark.systems
 def test_a_process_killed_before_its_first_regular_checkpoint_neither_doubles_nor_loses_rows(tmp_path: Path) -> None:
     (tmp_path / "append.jsonl").write_text('"what was there"\n')
     assert live(tmp_path, die_at=0) == -signal.SIGKILL

@@ -63,7 +63,6 @@ def holding() -> Iterator[Callable[[str], subprocess.Popen[str]]]:
         process.communicate()
 
 
-@pytest.mark.one_case_in(2)
 def test_a_second_process_is_refused_with_the_name_of_the_first_until_that_is_killed(
     where: str, holding: Callable[[str], subprocess.Popen[str]]
 ) -> None:

@@ -178,7 +178,7 @@ def test_the_command_says_that_its_store_is_locked_and_runs_when_it_is_free(
     assert (code, "the run continues after" in err) == (0, True)
 
 
-@pytest.mark.long
+@pytest.mark.systems
 def test_what_a_killed_run_had_not_finished_is_finished_by_the_next_and_nothing_is_doubled(
     begin: Start, start: Start, here: Path
 ) -> None:

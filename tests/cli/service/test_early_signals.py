@@ -70,7 +70,7 @@ def importing(start: Start, tmp_path: Path) -> Iterator[Begin]:
         process.communicate()
 
 
-@pytest.mark.one_case_in(6)
+@pytest.mark.one_case_in(3)
 @pytest.mark.systems
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 @pytest.mark.parametrize("body", [WAITS, SWALLOWS, OUTSIDE_PYTHON], ids=["waits", "swallows", "outside Python"])
@@ -82,7 +82,7 @@ def test_a_signal_ends_a_graph_that_is_still_being_imported(importing: Begin, bo
     assert mentions(said, "a signal came before the run began", name=signal.Signals(number).name)
 
 
-@pytest.mark.long
+@pytest.mark.systems
 def test_a_job_that_has_not_begun_is_not_done(importing: Begin) -> None:
     process, first = importing(WAITS, "run", "--to-end", "late.py:graph")
     os.kill(first, signal.SIGTERM)

@@ -127,7 +127,8 @@ def test_the_last_process_gets_its_own_verdict(serve, tmp_path, fault, on_term, 
     assert verdicts(tmp_path / "here") == [(kind, cause)] * 3
 
 
-@pytest.mark.long
+@pytest.mark.systems
+@pytest.mark.one_case_in(2)
 def test_a_kill_loop_at_the_start_is_a_loop_and_leaves_no_note_once_a_run_begins(serve, tmp_path):
     for _ in range(2):
         serve("killed while it loads")

@@ -17,7 +17,7 @@ from tests.cluster.stage import PATIENCE, ROOT, SHARDS, Stage, is_alive
 from tests.journeys.small_disk import small_disk
 from tests.postgres import Server
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.systems
 
 KILLED = "The process was killed"
 
@@ -99,6 +99,7 @@ def test_a_worker_that_dies_is_replaced(stage):
     check_that_it_is_over(stage)
 
 
+@pytest.mark.long
 def test_a_worker_that_hangs_and_wakes_up_is_refused(stage):
     on_cluster(stage)
     before = stage.until_well(workers=2)
@@ -113,6 +114,7 @@ def test_a_worker_that_hangs_and_wakes_up_is_refused(stage):
     check_that_it_is_over(stage)
 
 
+@pytest.mark.long
 def test_a_worker_of_this_machine_that_keeps_hanging_is_killed_and_replaced(stage):
     process = stage.process(on_workers(stage).shards[0].worker)
     process.suspend()
@@ -133,6 +135,7 @@ def test_the_run_continues_when_a_dead_scheduler_and_its_workers_are_started_aga
     check_that_it_is_over(stage)
 
 
+@pytest.mark.long
 def test_the_run_waits_for_a_store_that_is_away_for_a_minute(tmp_path):
     with Server() as server, Stage(Shop(tmp_path, server.url), server.url) as stage:
         on_workers(stage)
@@ -150,6 +153,7 @@ def test_the_run_waits_for_a_store_that_is_away_for_a_minute(tmp_path):
         check_that_it_is_over(stage)
 
 
+@pytest.mark.long
 def test_a_shard_that_kills_its_workers_waits_and_continues_when_the_cause_is_gone(stage):
     on_workers(stage)
     (stage.folder / "poison").touch()
@@ -165,6 +169,7 @@ def test_a_shard_that_kills_its_workers_waits_and_continues_when_the_cause_is_go
     check_that_it_is_over(stage)
 
 
+@pytest.mark.long
 def test_a_lost_quorum_returns_with_a_new_worker(stage):
     _, worker = on_cluster(stage, workers=1)
     worker.kill()
@@ -176,6 +181,7 @@ def test_a_lost_quorum_returns_with_a_new_worker(stage):
     check_that_it_is_over(stage)
 
 
+@pytest.mark.long
 def test_the_run_waits_while_the_disk_of_its_store_and_table_is_full(tmp_path):
     with small_disk(tmp_path / "disk") as disk:
         subprocess.run(["mount", "-o", "remount,size=32m", disk.path], check=True)  # SQLite's log alone grows to 4 MB
@@ -193,6 +199,7 @@ def test_the_run_waits_while_the_disk_of_its_store_and_table_is_full(tmp_path):
             check_that_it_is_over(stage)
 
 
+@pytest.mark.long
 def test_an_added_worker_gets_half_of_the_shards(stage):
     on_cluster(stage, workers=1)
     first, since = stage.until_well().shards[0].worker, time()
@@ -203,6 +210,7 @@ def test_an_added_worker_gets_half_of_the_shards(stage):
     check_that_it_is_over(stage)
 
 
+@pytest.mark.long
 def test_the_store_says_how_far_a_cluster_was_that_is_down(stage):
     on_workers(stage)
     last = stage.until_well(workers=2)
@@ -270,6 +278,7 @@ def new_kernel(stage):
 FIRST_START = f"run = graph.start(config, workers=2, shards={SHARDS}, store=store)"
 
 
+@pytest.mark.long
 def test_an_interrupted_kernel_keeps_its_workers_and_can_get_another(stage, new_kernel):
     kernel = new_kernel()
     kernel.start(FIRST_START)
@@ -294,6 +303,7 @@ def test_the_workers_of_a_killed_kernel_end_and_a_new_kernel_resumes(stage, new_
     kernel.check_that_it_is_over()
 
 
+@pytest.mark.long
 def test_a_cluster_continues_without_its_kernel_and_a_new_kernel_takes_over(stage, new_kernel):
     start_cluster(stage, workers=2)
     stage.until_a_worker_is_there()

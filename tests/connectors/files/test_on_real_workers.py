@@ -63,7 +63,7 @@ async def cause(run, fault, server):
             os.kill(process, signal.SIGCONT)
 
 
-@pytest.mark.long
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize(
     ("kept", "faults"),
     [

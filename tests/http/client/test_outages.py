@@ -62,7 +62,6 @@ def test_a_killed_process_leaves_its_last_status_which_grows_old_until_it_is_bac
     until(lambda: "run.started" in [event.event for event in told])
 
 
-@pytest.mark.long
 def test_a_process_that_hangs_is_noticed_and_does_once_what_it_was_asked_meanwhile(
     shared: Process, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -97,7 +96,6 @@ def test_a_control_whose_answers_are_lost_is_carried_out_once(lossy: Lossy) -> N
     run.ask("resume").result(30)
 
 
-@pytest.mark.long
 def test_a_control_is_not_asked_a_second_time_of_another_process(
     process: Process, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -114,7 +112,6 @@ def test_a_control_is_not_asked_a_second_time_of_another_process(
     assert run.status().state == "running", "the new process goes on"
 
 
-@pytest.mark.long
 def test_another_graph_at_the_same_address_is_not_taken_for_it(process: Process) -> None:
     run = process.attach()
     process.kill()

@@ -288,7 +288,6 @@ async def more_in(kafka, topic):
             pass
 
 
-@pytest.mark.long
 def test_a_broker_that_is_away_makes_the_run_wait_and_nothing_is_lost_or_doubled(store):
     async def main(kafka):
         graphs = [endless(kafka, guarantee) for guarantee in GUARANTEES]

@@ -87,7 +87,7 @@ def test_a_password_in_an_address_is_not_copied_to_a_file_that_others_can_read(s
     assert not (tmp_path / "units").exists()
 
 
-@pytest.mark.long
+@pytest.mark.systems
 def test_a_restart_in_the_middle_of_a_window_leaves_it_whole(shop):
     command = [Path(sys.executable).with_name("streamweave-lab"), "run", "shop.py:graph", "--config", "shop.toml"]
     with RedisProcess() as redis:

@@ -168,7 +168,7 @@ def test_a_wrong_argument_is_named(options):
         c.HTTPEndpoint("out", "http://127.0.0.1", **options)
 
 
-@pytest.mark.long
+@pytest.mark.systems
 def test_no_row_is_lost_between_two_apis_while_workers_are_killed(serve, tmp_path):
     table, inbox = Table(0, size=7, descending=True), Inbox()
     source = c.HTTP("api", c.WebServer(address=serve(table).address, token=KEY), **SINCE)

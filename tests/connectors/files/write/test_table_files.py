@@ -187,7 +187,8 @@ def each_kind(tmp_path):
     return [Files(tmp_path / kind[1:] / f"rows{kind}") for kind in KINDS]
 
 
-@pytest.mark.long
+@pytest.mark.systems
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("kills", [[25], [1, 2, 17, 12, 3, 14, 7]])
 def test_each_row_is_there_once_after_sigkill_and_resume(tmp_path, each_kind, kills):
     for step in (*kills, 0):
@@ -210,7 +211,7 @@ def test_a_run_to_the_end_writes_each_row_once(each_kind, how):
         assert files.numbers() == list(range(500))
 
 
-@pytest.mark.long
+@pytest.mark.systems
 def test_each_row_is_there_once_after_a_worker_was_killed(tmp_path, each_kind):
     for file in range(12):
         (tmp_path / f"{file}.in").write_text("".join(f'{{"n": {n}}}\n' for n in range(file, 12_000, 12)))
