@@ -123,7 +123,8 @@ class Operator:
 
     async def step(self) -> None:
         await self._run.pause()
-        await self._run.step()
+        stepped = await self._run.step()
+        assert "the time is up" not in (stepped.ended_by or ""), stepped
         await self._run.resume()
 
     async def look(self) -> None:

@@ -51,8 +51,6 @@ class Plan:
         """How many items each supervised node must count as lost."""
         self.partly_late: set[str] = set()
         """The windows for which a row may be partly late."""
-        self.own_nodes: set[str] = set()
-        """The nodes that are not built in, and would forget their state in a restart."""
         self.tunings: list[tuple[str, dict[str, Any]]] = []
         """Nodes and new arguments for them that change no result."""
         self.can_drain = True
@@ -92,5 +90,6 @@ class Plan:
         return sw.Graph("random", *self._paths, supervise=self.supervise)
 
     def describe(self) -> list[str]:
-        edges = [f"{edge}, capacity {edge.capacity}" for edge in self.graph().edges]
-        return [*edges, *(f"{name}: {choices}" for name, choices in self.nodes.items() if choices)]
+        edges = [f"{edge}, capacity {edge.capacity or 'as usual'}" for edge in self.graph().edges]
+        nodes = [f"{name}: {choices}" for name, choices in self.nodes.items() if choices]
+        return [*edges, *nodes, *(f"{name}: {how}" for name, how in self.supervise.items())]

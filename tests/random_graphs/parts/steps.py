@@ -1,18 +1,20 @@
 """Steps from one stream to another. Their rows and event times do not depend on timing, so any part may follow."""
 
 import asyncio
+from collections.abc import Callable
 from math import inf
 
 import streamweave_lab as sw
-from tests.random_graphs.model import Item, Row, is_one_in, item, row_of, sliding_panes
-from tests.random_graphs.parts.windows import sessions, sliding
+from tests.random_graphs.model import INSTANT, Item, Row, is_one_in, item, row_of, sliding_panes
+from tests.random_graphs.parts.windows import grid, sessions, sliding
 from tests.random_graphs.plan import Plan, Stream
 
 
 def any_step(plan: Plan, stream: Stream) -> Stream:
     with_state = (sliding, sliding, sliding, sessions, sessions, timers, deduplicate, merge, retry, delay, throttle)
-    others = (chain, expressions, burst, diamond, iterate, awaited, in_threads, refusing)
-    return plan.one_of(*with_state, *others)(plan, stream)
+    others = (chain, expressions, burst, diamond, iterate, awaited, in_threads)
+    supervised = (refusing, restarting_window, restarting_group, restarting_group, restarting_group)
+    return plan.one_of(*with_state, *others, *supervised)(plan, stream)
 
 
 class Buckets(sw.KeyedStep):
@@ -38,7 +40,6 @@ class OrderedBuckets(Buckets):
 def timers(plan: Plan, stream: Stream) -> Stream:
     kind = plan.one_of(Buckets, OrderedBuckets)
     node = kind(plan.name("timers", kind.__name__), key="k")
-    plan.own_nodes.add(node.name)
     sums = [Row(end, key, sum(values)) for (end, key), values in sliding_panes(stream.rows, 10, 10).items()]
     return plan.through(stream, node, sums)
 
@@ -138,16 +139,50 @@ def retry(plan: Plan, stream: Stream) -> Stream:
 
 
 def refusing(plan: Plan, stream: Stream) -> Stream:
-    """Add a supervised node that refuses some rows. Only those may be lost."""
-    rare, policy = plan.scale.rare, plan.one_of("skip", "restart")
+    """Add a supervised node without state that refuses some rows."""
+    policy = plan.one_of("skip", "restart")
+    node = sw.Map(plan.name("refusing"), _refuser(plan.scale.rare))
+    plan.supervise[node.name] = _supervision(policy)
+    return plan.through(stream, node, _not_refused(plan, node.name, stream))
 
+
+def restarting_window(plan: Plan, stream: Stream) -> Stream:
+    """Add a window that restarts after each row that it refuses. It must keep its panes."""
+    checked, size = _refuser(plan.scale.rare), plan.one_of(10, 30)
+    name = plan.name("restarting_window", size)
+    node = sw.Window(name, sw.sum("v"), grid(size, 10), key=lambda each: checked(each)["k"])
+    plan.supervise[name] = _supervision("restart")
+    panes = sliding_panes(_not_refused(plan, name, stream), size, 10)
+    sums = plan.through(stream, node, [Row(end - INSTANT, key, sum(values)) for (end, key), values in panes.items()])
+    return plan.mapped(sums, lambda result: item(result.end - INSTANT, result.key, result.value))
+
+
+def restarting_group(plan: Plan, stream: Stream) -> Stream:
+    """Add built-in nodes that hold items, and restart whenever the node before or after them refuses a row."""
+    first = len(plan.nodes)
+    holding = plan.one_of(sliding, sliding, sessions, deduplicate, merge, retry, delay, awaited)
+    for step in plan.dice.sample([holding, refusing], 2):
+        stream = step(plan, stream)
+    for name in list(plan.nodes)[first:]:
+        plan.supervise[name] = _supervision("restart_group", group=f"group_{first}")
+    return stream
+
+
+def _supervision(policy: str, group: str | None = None) -> sw.Supervision:
+    return sw.Supervision(policy=policy, group=group, backoff=0.001, quiet=0, max_restarts=99)
+
+
+def _refuser(rare: int) -> Callable[[Item], Item]:
     def checked(item: Item) -> Item:
         if is_one_in(rare, row_of(item)):
             raise ValueError("a bad row")
         return item
 
-    node = sw.Map(plan.name("refusing", policy), checked)
-    good = [row for row in stream.rows if not is_one_in(rare, row)]
-    plan.supervise[node.name] = sw.Supervision(policy=policy, backoff=0.001, quiet=0, max_restarts=99)
-    plan.refusals[node.name] = len(stream.rows) - len(good)
-    return plan.through(stream, node, good)
+    return checked
+
+
+def _not_refused(plan: Plan, name: str, stream: Stream) -> list[Row]:
+    """Return the rows that a node with a `_refuser` takes, and note that it must count the others as lost."""
+    taken = [row for row in stream.rows if not is_one_in(plan.scale.rare, row)]
+    plan.refusals[name] = len(stream.rows) - len(taken)
+    return taken
