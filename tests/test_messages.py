@@ -18,7 +18,6 @@ IMPORTED = (
     "postgres",
     "recording/patience",
     "sketches",
-    "suites",
 )
 TESTS = """
 import pytest
