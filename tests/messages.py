@@ -39,10 +39,12 @@ def write(head: str, messages: dict[str, str], file: Path = FILE) -> None:
 
 def used() -> set[str]:
     """Return the keys that tests refer to."""
+    sources = (file.read_text(encoding="utf-8") for file in FILE.parent.rglob("*.py"))
     calls = (
         (node.func.id, node.args)
-        for file in FILE.parent.rglob("*.py")
-        for node in ast.walk(ast.parse(file.read_text(encoding="utf-8")))
+        for source in sources
+        if "wording(" in source or "mentions(" in source
+        for node in ast.walk(ast.parse(source))
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id in ("wording", "mentions")
     )
     keys = (arguments[name == "mentions"] for name, arguments in calls)

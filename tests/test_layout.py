@@ -34,10 +34,11 @@ def count(kind: type[ast.AST], expression: ast.AST) -> int:
 
 
 def dense_lines(source: str) -> Iterator[tuple[int, str]]:
+    loop = ast.For | ast.AsyncFor | ast.comprehension
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.IfExp) and count(ast.IfExp, node) > 1:
             yield node.lineno, "a nested conditional expression"
-        elif isinstance(node, ast.For | ast.AsyncFor | ast.comprehension) and isinstance(node.iter, ast.IfExp):
+        elif isinstance(node, loop) and isinstance(node.iter, ast.IfExp):
             yield node.iter.lineno, "a condition in the head of a loop"
         elif isinstance(node, ast.BoolOp) and count(ast.NamedExpr, node) > 1:
             yield node.lineno, "several walruses"

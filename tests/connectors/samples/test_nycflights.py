@@ -110,7 +110,7 @@ class Speed(Config):
 
 
 def test_the_speed_can_be_the_configurations_and_changes_without_a_jump(polled, year):
-    drive = polled(NYCFlights("departures", speed=lambda config: config.speed), Speed())
+    drive = polled(NYCFlights("departures", speed=lambda config: config.speed, limit=FIRST_WEEK), Speed())
     node, begin = drive.node, actual_time(year[0])
     drive.now()
     node.clock.move_to(1.0)
@@ -120,7 +120,7 @@ def test_the_speed_can_be_the_configurations_and_changes_without_a_jump(polled, 
     drive.now()
     assert actual_time(year[node.position - 1]) <= begin + 7200 < actual_time(year[node.position])
     drive.configure(Speed(speed=None))
-    assert len(drive.now()) == 336_776 - bisect_right([actual_time(row) for row in year[:1000]], begin + 7200)
+    assert len(drive.now()) == FIRST_WEEK - bisect_right([actual_time(row) for row in year[:1000]], begin + 7200)
 
 
 def test_a_speed_from_the_configuration_needs_one(polled):

@@ -32,22 +32,13 @@ def table():
     return calendar.sort_values("left", kind="stable").head(FLIGHTS).reset_index(drop=True)
 
 
-@pytest.fixture(scope="module")
-def run():
-    """Return a run over these flights. Its watermark stays so far behind that no flight is late."""
+def results_of(aggregate, size, key):
+    """Return the results of a window over these flights. The watermark stays so far behind that no flight is late."""
     departures = NYCFlights("departures", lag=DAY, limit=FLIGHTS)
-    return sw.Graph(
-        "year",
-        departures
-        >> sw.Window("tumbling", quantiles(miles, 0.5), sw.Tumbling(seconds=DAY), key=lambda row: row.carrier)
-        >> sw.Collect("medians"),
-        departures
-        >> sw.Window("session", sw.sum(miles), Session(gap=3 * HOUR), key=lambda row: row.dest)
-        >> sw.Collect("sessions"),
-        departures
-        >> sw.Window("counting", sw.mean(miles), Counting(1000), key=lambda row: row.dest)
-        >> sw.Collect("thousands"),
-    ).run_to_end(deterministic=False)
+    graph = sw.Graph("year", departures >> sw.Window("window", aggregate, size, key=key) >> sw.Collect("results"))
+    run = graph.run_to_end(deterministic=False)
+    assert run.status().nodes[0].items_out["out"] == FLIGHTS
+    return run["results"].items
 
 
 def rows(results):
@@ -55,32 +46,34 @@ def rows(results):
 
 
 @pytest.mark.long
-def test_the_medians_of_each_carrier_and_day(table, run):
+def test_the_medians_of_each_carrier_and_day(table):
+    results = results_of(quantiles(miles, 0.5), sw.Tumbling(seconds=DAY), lambda row: row.carrier)
     days = table.time // DAY * DAY
     expected = table.groupby([table.carrier, days]).distance.median()
-    assert [(key, start, value[0]) for key, start, value in rows(run["medians"].items)] == [
+    assert [(key, start, value[0]) for key, start, value in rows(results)] == [
         (carrier, day, median) for (carrier, day), median in expected.items()
     ]
 
 
 @pytest.mark.long
-def test_the_miles_flown_to_each_place_between_two_pauses_of_three_hours(table, run):
+def test_the_miles_flown_to_each_place_between_two_pauses_of_three_hours(table):
+    results = results_of(sw.sum(miles), Session(gap=3 * HOUR), lambda row: row.dest)
     ordered = table.sort_values(["dest", "time"], kind="stable")
     first = ordered.groupby("dest").time.diff().fillna(np.inf) >= 3 * HOUR
     flown = ordered.groupby(first.cumsum())
     expected = zip(
         ordered.dest[first], ordered.time[first], flown.time.max() + 3 * HOUR, flown.distance.sum(), strict=True
     )
-    sessions = sorted((r.key, r.start, r.end, r.value) for r in run["sessions"].items)
+    sessions = sorted((r.key, r.start, r.end, r.value) for r in results)
     assert sessions == list(expected)
     assert len(sessions) > 7_000
 
 
-def test_the_mean_of_every_thousand_flights_to_a_place(table, run):
+def test_the_mean_of_every_thousand_flights_to_a_place(table):
+    results = results_of(sw.mean(miles), Counting(1000), lambda row: row.dest)
     expected = table.groupby([table.dest, table.groupby("dest").cumcount() // 1000]).distance.mean()
-    found = pd.Series([r.value for r in run["thousands"].items], [r.key for r in run["thousands"].items])
+    found = pd.Series([r.value for r in results], [r.key for r in results])
     assert sorted(found.round(6).items()) == sorted((dest, mean) for (dest, _), mean in expected.round(6).items())
-    assert run.status().nodes[0].items_out["out"] == FLIGHTS
 
 
 def test_flights_from_each_airport_in_every_three_hours_and_those_that_left_too_late_for_them(table):

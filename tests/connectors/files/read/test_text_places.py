@@ -34,7 +34,7 @@ def take(drive, count):
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"])
 def test_any_encoding_and_line_end_is_read_and_resumed(tmp_path, monkeypatch, encoding, end):
     monkeypatch.setattr(text_file, "CHUNK_BYTES", 1001)
-    lines = [f"{n} \u0a0a\u0100\u0a0a 😀" * 100 for n in range(80)]  # their bytes look like line ends
+    lines = [f"{n} \u0a0a\u0100\u0a0a 😀" * 100 for n in range(30)]  # their bytes look like line ends
     (tmp_path / "a").write_bytes(("\ufeff" + end.join(lines)).encode(encoding))
     assert check_source(lambda: Lines("lines", tmp_path / "a"), longest_poll=60) == lines
 

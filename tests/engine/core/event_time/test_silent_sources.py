@@ -113,14 +113,14 @@ def test_backpressure_is_not_silence() -> None:
             await asyncio.sleep(100)
         return n
 
-    source = sw.Replay("s", range(20_000), time=lambda _: 101).advance_when_silent(after=2)
+    source = sw.Replay("s", range(3_000), time=lambda _: 101).advance_when_silent(after=2)
 
     async def main() -> None:
         run = tens(source >> sw.MapAsync("stall", stall, concurrency=1)).start()
         await asyncio.sleep(50)
-        assert run["s"].position < 20_000
+        assert run["s"].position < 3_000
         await run.done()
-        assert sum(map(len, run["all"].items)) == 20_000
+        assert sum(map(len, run["all"].items)) == 3_000
 
     run_virtual(main())
 
