@@ -235,3 +235,26 @@ def test_while_a_run_is_paused_its_nodes_are_idle_whatever_they_have_before_them
         assert {node.name: node.busy_seconds + node.blocked_seconds for node in run.status().nodes} == before
 
     run_virtual(main())
+
+
+def test_no_time_is_missing_after_fused_nodes_have_become_slow_and_take_turns_again() -> None:
+    seconds = [1e-5] * 30 + [1.3e-4] * 70
+
+    async def main() -> None:
+        slowing = Map("slowing", lambda n: spending(seconds[n])(n))
+        run = await after(Graph("fused", Every("ticks", 1.0) >> slowing >> Map("quick", abs) >> Count("all")), 99.5)
+        assert run.status().node("slowing").run_seconds == pytest.approx(sum(seconds))
+        await run.stop()
+
+    run_virtual(main())
+
+
+def test_the_recent_counters_cover_only_the_last_seconds_though_items_are_rare() -> None:
+    async def main() -> None:
+        run = await after(Graph("rare", Every("ticks", 1.0) >> Count("all")), 20.5)
+        recent = run.core.recent.growth()
+        assert recent.seconds == pytest.approx(2.5)
+        assert recent.done[-1] == 2
+        await run.stop()
+
+    run_virtual(main())

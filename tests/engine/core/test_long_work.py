@@ -245,3 +245,28 @@ def test_work_that_the_end_begins_behind_other_work_sends_all_its_results(capaci
     slow = sw.Replay("slow", rows[:2], time="at", lag=100, every=1)
     graph = sw.Graph("ends", short >> window, slow >> window, (window >> sw.Collect("out")).capacity(capacity))
     assert len(graph.run_to_end()["out"].items) == 10
+
+
+def test_a_timer_that_is_due_during_the_work_fires_after_it() -> None:
+    class WithTimer(Slow):
+        def advanced(self, frontier: float) -> None:
+            self.wake_at(self.clock.now() + 100 * PIECE)
+            super().advanced(frontier)
+
+        def woken(self, now: float) -> None:
+            self.emit(self.out, "woken")
+
+    async def numbers() -> AsyncIterator[int]:
+        for n in range(1001):
+            yield n
+            if n in (999, 1000):
+                await asyncio.sleep(60)
+
+    source = sw.Replay("numbers", numbers(), time=lambda n: n // 1000 * 1000.0)
+
+    async def main() -> None:
+        run = sw.Graph("long", source >> WithTimer("slow") >> sw.Collect("end")).start()
+        await run.done()
+        assert run["end"].items[-3:] == ["sent at 1000.0", "woken", "over"]
+
+    run_virtual(main())

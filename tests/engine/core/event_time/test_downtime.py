@@ -151,3 +151,21 @@ def test_the_backlog_of_a_source_that_was_idle_at_the_checkpoint_is_not_late(tmp
     graph = sw.Graph("g", steady >> counts, rare >> counts, counts >> sw.Collect("out"))
     (windows,) = results(tmp_path, graph, suspend, [101])
     assert {window.start: window.value for window in windows}[20] == 3
+
+
+def test_a_source_that_was_idle_at_the_checkpoint_and_stays_silent_holds_the_frontier_only_briefly(tmp_path):
+    steady = Beats("steady", [(n, n) for n in range(100)], time=float)
+    rare = Beats("rare", [(0, 0)], time=float, idle_after=30)
+    counts = sw.Window("counts", sw.count(), sw.Tumbling(seconds=2))
+    graph = sw.Graph("g", steady >> counts, rare >> counts, counts >> sw.Collect("out"))
+
+    async def main():
+        first = graph.start(store=tmp_path / "state.db")
+        await asyncio.sleep(40.5)
+        await first.suspend()
+        resumed = graph.start(store=tmp_path / "state.db", resume=True)
+        await asyncio.sleep(4)
+        assert resumed["out"].items[-1].end == 44
+        await resumed.stop()
+
+    run_virtual(main())
