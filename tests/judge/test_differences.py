@@ -58,6 +58,7 @@ EXPRESSIONS = {
     "division by zero is refused": (col("n") / col("zero"), REFUSED, "n / zero", -inf),
     "whole numbers do not overflow": (col("small") + col("small"), 200, "small + small", REFUSED),
     "float32 is calculated as float64": (col("share") * 3, 0.30000000447034836, "share * 3", 0.30000001192092896),
+    "a widened float32 equals its constant": (col("share") - 0 > 0.1, False, "share::DOUBLE - 0 > 0.1", True),
     "a quotient of decimals is a decimal": (col("price") / 4, Decimal("0.25"), "price / 4", 0.25),
     "a constant such as 0.1 is a float": (col("n") * 0.1, -0.7000000000000001, "n * 0.1", Decimal("-0.7")),
     "fill_null keeps the type of its value": (col("nothing").fill_null("7"), "7", "coalesce(\"nothing\", '7')", 7),
