@@ -408,6 +408,9 @@ class Node(DeclaredPorts):
     _keeps_users_values: ClassVar[bool] = False
     """Whether the state has values that a user's own hooks change, although this package saves them."""
 
+    _unseen_items_in: tuple[str, ...] = ()
+    """If the items that this node `holds` still wait for a user's hook: the attributes that a restart must keep."""
+
     _placement: Placement | None = None
     """Where this copy runs, if the graph is divided into shards."""
 
@@ -509,6 +512,8 @@ class Step(Node, Inlet[I_contra], Outlet[O_co]):
         def restore(self, state: float) -> None:
             self.last = state
     ```
+
+    If your node keeps items back, set `self.holds` to their number. The run then counts those that get lost.
 
     All branches of a graph get the same object, not copies. So do not change an item: send a new one, such as
     `{**item, "total": 3}`. `sw.testing.check_logic` finds nodes that change items.

@@ -24,7 +24,8 @@ class Supervision:
     - "restart": the item is dropped and counted, and the node waits. Sinks and built-in nodes then continue with their
       present state. A node of your own, also a `KeyedStep`, is closed, opened again and continues from its state at the
       last checkpoint, or empty. It forgets everything since, and may send results again. The items that it held count
-      as dropped, but no more than have come since. Define `Node.restart_from` to choose another state.
+      as dropped, but no more than have come since. Items that wait because of `in_order` stay. Define
+      `Node.restart_from` to choose another state.
     - "restart_group": all nodes with the same `group` restart together. Results that are due leave first.
     - "stop": the node takes no more items, those that still come are dropped and counted, and the run drains.
 

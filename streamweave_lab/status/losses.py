@@ -59,7 +59,7 @@ _WORDING_BY_CAUSE = {
     "left": _Wording(
         "left in {0}",
         (
-            "{0} has ended with items that it has neither sent nor saved; send them in finished() and set holds to 0, "
+            "{0} has ended with items that it has not sent; send them in finished() and set holds to 0, "
             "and return them from snapshot() for a suspend"
         ),
     ),
@@ -75,7 +75,11 @@ _WORDING_BY_CAUSE = {
 }
 _ADVICE_AFTER_CURE = "items came too late for {0} under an earlier lag; the present lag keeps such items"
 _DEFAULT_WORDING = _Wording("in {0}", "")
-_TEXT_OF_UNCOUNTED = {"input": "{0} may have lost input", "partly_late": "items came too late for some results of {0}"}
+_TEXT_OF_UNCOUNTED = {
+    "forgotten": "{0} has forgotten earlier items in a restart",
+    "input": "{0} may have lost input",
+    "partly_late": "items came too late for some results of {0}",
+}
 """The causes that add nothing to the number of dropped items, and what to say instead of a number."""
 
 
@@ -97,6 +101,8 @@ class Loss:
     - "pipe": they were written to a pipe and not sent. The writer may have had more than `items`.
     - "input": a source may have missed input, as in a truncated file or a gap in a topic. Nobody can count it, so
       `items` is 0.
+    - "forgotten": a restart took a user's node back to an older state. Which results that spoils is not known, so
+      `items` is 0; the events data.items_forgotten say how many items the state lacks.
     - "partly_late": items were used, but came too late for some results. None is dropped, so `items` is 0; the
       node's `partly_late` counts them.
     - "other": an older release has counted them without a cause.
@@ -107,7 +113,7 @@ class Loss:
 
     @property
     def advice(self) -> str:
-        """What happens and how to avoid it; empty for the causes "end" and "other"."""
+        """What happens and how to avoid it; empty for the causes "end", "forgotten" and "other"."""
         if self.is_cured:
             return _ADVICE_AFTER_CURE.format(self.place)
         return _WORDING_BY_CAUSE.get(self.cause, _DEFAULT_WORDING).advice.format(self.place)

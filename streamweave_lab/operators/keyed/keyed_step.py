@@ -255,6 +255,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         self._handed_out = {}
         self._has_warned_of_sharing = False
         if self.in_order:
+            self._unseen_items_in = ("_waiting", "_arrived", "_reached", "holds")
             options = (as_seconds(self, "every", self.every), self.hold)
             if options != (self._every.seconds, self._hold):
                 message = (

@@ -18,6 +18,7 @@ from streamweave_lab.graph.node import Node, Sink, configure_node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.values.copies import copy_state
+from streamweave_lab.showing import how_many
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import NodeSnapshot
@@ -52,6 +53,8 @@ class Reopening:
         self._restart_state = node.restart_from(saved) if uses_snapshot else node.snapshot()
         """The state that each attempt restores; None if there is none."""
         self._goes_back = uses_snapshot and self._restart_state is saved and not isinstance(node, Source)
+        self._unseen = {name: getattr(node, name) for name in node._unseen_items_in}
+        """The attributes with items that no hook has got yet. Going back would lose or repeat those."""
         self._items_held = node.holds
         """How many items the node held when it failed."""
 
@@ -67,6 +70,8 @@ class Reopening:
             state.open = True
             if self._restart_state is not None:
                 node.restore(copy_state(self._restart_state))  # a copy, because the node may change it and then fail
+            for name, value in self._unseen.items():
+                setattr(node, name, value)
             configure_node(node, state.config)
             last_step(self.kept)
         except BaseException:
@@ -80,21 +85,25 @@ class Reopening:
         if self._goes_back:
             forgotten = state.accepted - state.accepted_at_snapshot
             state.accepted_at_snapshot = state.accepted
-            # The older state may hold as many items, but none of those that have come since.
-            lost = max(lost, min(self._items_held, forgotten))
+            if not self._unseen:  # the older state may hold as many items, but none of those that have come since
+                lost = max(lost, min(self._items_held, forgotten))
             if forgotten > 0 or state.node.holds > self._items_held:
-                _warn_of_going_back(state)
+                _report_going_back(state, max(0, forgotten))
         state.drop("failure", lost)
 
 
-def _warn_of_going_back(state: NodeRunner) -> None:
+def _report_going_back(state: NodeRunner, forgotten: int) -> None:
+    """Add an event, which warns the first time. Whether forgotten items had reached the results is not known."""
     node = state.node
+    level = "info" if "forgotten" in state.dropped_by else "warning"
+    state.dropped_by = state.dropped_by | {"forgotten": 0}
+    where = "its last checkpoint" if node.name in state.core.newest_snapshots else "its start"
     message = (
-        f"{node.name} went back to its last checkpoint, or to its start, when it was restarted: it has forgotten the "
-        f'items since then, and may send results again; to keep its state, use the policy "skip", or define '
-        f"{node.kind}.restart_from(kept) and return self.snapshot()"
+        f"{node.name} was restarted from {where}: it has forgotten {how_many(forgotten, 'item')}, and may repeat "
+        f'results; to keep its state, use the policy "skip", or define {node.kind}.restart_from(kept) and return '
+        f"self.snapshot()"
     )
-    state.tell("data.items_forgotten", message, "warning")
+    state.tell("data.items_forgotten", message, level)
 
 
 def _close(state: NodeRunner) -> None:

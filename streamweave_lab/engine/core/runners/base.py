@@ -268,8 +268,9 @@ class RunnerBase:
 
     @property
     def accepted(self) -> int:
-        """Items that were taken in, and were neither refused nor late."""
-        return sum(self.items_in.values()) - self.errors - self.late_items
+        """Items that the node's hooks have got, and that were neither refused nor late."""
+        unseen = self.node.holds if self.node._unseen_items_in else 0
+        return sum(self.items_in.values()) - self.errors - self.late_items - unseen
 
     def seconds_run(self, now: float) -> float:
         """Return the seconds in which the node itself was working, including the turn in progress. From any thread."""

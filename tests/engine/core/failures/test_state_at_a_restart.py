@@ -9,6 +9,7 @@ from streamweave_lab.testing.loop import run_virtual
 from tests.engine.holders import HOLDERS, KEYED, Buckets, number_of, rows
 
 GROUP = sw.Supervision(policy="restart_group", group="both", backoff=0.01)
+FORGOTTEN = ("data.items_forgotten", "warning")
 RESTART = sw.Supervision(policy="restart", backoff=0.01)
 
 
@@ -41,7 +42,7 @@ def losses(run):
 
 
 def warnings_of(run):
-    return [event.message for event in run.events if event.event == "data.items_forgotten"]
+    return [event.message for event in run.events if (event.event, event.level) == FORGOTTEN]
 
 
 @pytest.mark.parametrize("kind", KEYED)
@@ -64,6 +65,37 @@ def test_a_users_node_sends_its_last_results_before_its_group_restarts_it():
     path = paced() >> Buckets("holder", key="n") >> sw.Map("picky", refusing(82))
     run = finished(path.capacity(2) >> sw.Collect("out"), {"holder": GROUP, "picky": GROUP})
     assert sorted(run["out"].items) == [n for n in range(100) if n != 82]
+
+
+@pytest.mark.parametrize("bad", [3, 50])
+def test_the_items_that_wait_for_their_turn_in_a_keyed_step_do_not_go_back(bad):
+    class Ordered(sw.KeyedStep):
+        in_order = True
+
+        def on_item(self, row):
+            self.emit(self.out, refusing(bad)(row))
+
+    source = sw.Replay("rows", rows(100), time="at", lag=15, every=0.1)
+    run = finished(source >> Ordered("step", key="n") >> sw.Collect("out"), {"step": RESTART})
+    assert run["out"].items == [n for n in range(100) if n != bad]
+    assert sum(losses(run).values()) == 1
+
+
+@pytest.mark.parametrize("is_ordered", [False, True])
+def test_a_node_that_holds_no_items_says_how_many_its_state_has_forgotten(is_ordered):
+    class Counting(sw.KeyedStep):
+        in_order = is_ordered
+        count = sw.PerKey(0)
+
+        def on_item(self, row):
+            refusing(50)(row)
+            self.count += 1
+            self.emit(self.out, self.count)
+
+    run = finished(paced() >> Counting("step", key=bool) >> sw.Collect("out"), {"step": RESTART})
+    (warning,) = warnings_of(run)
+    assert f"from its last checkpoint: it has forgotten {99 - run['out'].items[-1]} items" in warning
+    assert losses(run) == {"refused": 1, "forgotten": 0}
 
 
 class Tens(sw.Step):
