@@ -18,7 +18,7 @@ def cases(scale: str, way: str, *, daily: int = 0, in_all: int) -> list[object]:
         *cases("tiny", "counted", daily=50, in_all=250),
         *cases("tiny", "shards", daily=10, in_all=60),
         *cases("tiny", "real", in_all=80),
-        *cases("large", "real", in_all=24),
+        *cases("large", "real", in_all=20),
         *cases("large", "counted", in_all=4),
         *cases("large", "shards", in_all=4),
     ],

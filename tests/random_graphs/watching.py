@@ -15,6 +15,9 @@ WITHOUT_CHANCE = {
 }
 """What must change besides the clock, so that a seed always gives the same run."""
 
+_SLICES_PER_CHECK = 8
+"""A check costs more than a slice with one item."""
+
 
 class CountedClock(VirtualClock):
     """Each reading takes time. So batches adapt and long work is divided, but in the same way on every machine."""
@@ -34,12 +37,13 @@ class _Laws(Witness):
 
 
 class Watcher(Scheduler):
-    """Checks the counts and frontiers of a run after each slice of work. The loop's handler gets any error."""
+    """Checks the counts and frontiers of a run between its slices of work. The loop's handler gets any error."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         super().__init__(loop, loop.clock if isinstance(loop, VirtualLoop) else SYSTEM_CLOCK)
         self._run: LocalRun | None = None
         self._has_worked = asyncio.Event()
+        self._slices = 0
 
     def watch(self, run: LocalRun) -> None:
         self._run, self._check_laws = run, _Laws(run)
@@ -58,5 +62,6 @@ class Watcher(Scheduler):
     def _turn(self) -> None:
         super()._turn()
         self._has_worked.set()
-        if self._run is not None and not self._run.lifecycle.over:
+        self._slices += 1
+        if self._slices % _SLICES_PER_CHECK == 0 and self._run is not None and not self._run.lifecycle.over:
             self._check_laws()

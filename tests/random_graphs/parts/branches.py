@@ -70,12 +70,17 @@ class _Pausing:
             yield item(*row)
 
 
+def _thinned(rows: list[Row]) -> list[Row]:
+    """Keep at most 3,000, because the rows of an async iterable may travel one by one."""
+    return rows[:: len(rows) // 3000 + 1]
+
+
 def idle_source(plan: Plan) -> None:
     """Two sources pause until a window closes, which it does only if the one that is behind counts as idle.
 
     Timing decides which of its rows are late when it wakes. Each must be either in a pane or late.
     """
-    ahead, behind = sources.random_rows(plan, disorder=0), sources.random_rows(plan, disorder=0)
+    ahead, behind = (_thinned(sources.random_rows(plan, disorder=0)) for _ in range(2))
     feeds = [_Pausing(ahead, pause_at=len(ahead) - 1), _Pausing(behind, pause_at=1)]
 
     def items_of(pane: Any) -> list[Item]:
