@@ -106,7 +106,9 @@ class Operator:
     async def checkpoint(self) -> None:
         run = self._run
         report = await run.checkpoint()
-        assert report.committed or run.status().state != "running", report.problem
+        # A run whose nodes have all ended is still "running" while a thread writes its last checkpoint.
+        is_ending = run.status().state != "running" or all(runner.ended for runner in run.core.runners)
+        assert report.committed or is_ending, report.problem
 
     async def configure(self) -> None:
         await self._run.configure(least=-self._dice.randint(2, 999))
