@@ -11,7 +11,7 @@ import os
 import re
 import signal
 from collections.abc import Callable
-from functools import partial, wraps
+from functools import cache, partial, wraps
 from typing import Any
 
 import pytest
@@ -128,12 +128,19 @@ def _in_a_fork(graph: sw.Graph, run_to_end: Callable[[], Any]) -> dict[str, Any]
     return json.loads(answer) if answer else {"did not end": True}
 
 
+@cache
+def _import_what_shards_need() -> None:
+    """Else each fork would import it, which takes ten times as long as a small graph."""
+    sw.Graph("first", sw.Replay("numbers", [1]) >> sw.Count("all")).run_to_end(shards=2)
+
+
 class Comparison:
     """Replaces `Graph.run_to_end`, for at most `most` calls. Runs with options are not repeated."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, most: int = 1000) -> None:
         self.compared, self.rows_compared, self.is_on = 0, 0, True
         self.differences: list[str] = []
+        _import_what_shards_need()
         original = sw.Graph.run_to_end
 
         @wraps(original)

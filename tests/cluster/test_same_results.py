@@ -63,13 +63,19 @@ def test_the_graphs_of_a_notebook_give_the_same(
     assert comparison.differences == []
 
 
+FOLDERS = ("operators", "engine", "graph", "connectors", "promises", "state", "status", "testing")
+SHARES = 21
+"""So many that none holds up its part of the long suite."""
+
+
 @pytest.mark.long
-@pytest.mark.parametrize(
-    "folder", ["operators", "engine", "graph", "connectors", "promises", "state", "status", "testing"]
-)
-def test_the_graphs_of_other_tests_give_the_same(folder: str) -> None:
-    files = [path for path in (ROOT / "tests" / folder).rglob("test_*.py") if b"run_to_end" in path.read_bytes()]
-    command = [sys.executable, "-m", "pytest", "-q", "-m", "not long", "--on-shards=3", *sorted(files)]
+@pytest.mark.parametrize("share", range(SHARES))
+def test_the_graphs_of_other_tests_give_the_same(share: int) -> None:
+    every = sorted(path for folder in FOLDERS for path in (ROOT / "tests" / folder).rglob("test_*.py"))
+    files = [path for path in every if b"run_to_end" in path.read_bytes()][share::SHARES]
+    repeated = "test_stored.py and systems"  # the same graphs, for each earlier version
+    command = [sys.executable, "-m", "pytest", "-q", "-m", "not long", "-k", f"not ({repeated})", "--on-shards=3"]
+    command += files
     assert files
     assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
 
