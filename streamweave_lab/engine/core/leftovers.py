@@ -6,17 +6,25 @@ shows as a loss, and not only as a missing result.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
+
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.errors import user_failure
 
 
-def left_in(runner: NodeRunner, final: NodeSnapshot | None, *, unkept: bool) -> tuple[str, int]:
-    """Return the cause of the `Loss` that the run's end is for a node, and its number of items.
+def leftovers(
+    runners: Iterable[NodeRunner], final: Mapping[str, NodeSnapshot], *, unkept: bool
+) -> list[tuple[NodeRunner, str, int]]:
+    """Return each node with the cause of its `Loss` at the run's end, and the number of items, which may be 0.
 
-    `final` is the snapshot with which the node has ended. `unkept` says that it had to be saved, and was not.
+    `final` has the snapshots with which nodes have ended. `unkept` says that these had to be saved, and were not.
     """
+    return [(runner, *_left_in(runner, final.get(runner.node.name), unkept=unkept)) for runner in runners]
+
+
+def _left_in(runner: NodeRunner, final: NodeSnapshot | None, *, unkept: bool) -> tuple[str, int]:
     items = runner.taken + runner.deferred_items
     if isinstance(runner, AsyncRunner):
         items += runner.in_slots()

@@ -40,7 +40,7 @@ from streamweave_lab.engine.core.interfaces import (
     Fact,
     Host,
 )
-from streamweave_lab.engine.core.leftovers import left_in
+from streamweave_lab.engine.core.leftovers import leftovers
 from streamweave_lab.engine.core.opening import create_channel, create_runner
 from streamweave_lab.engine.core.recent_counters import Recent
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
@@ -404,8 +404,7 @@ class Core(BarrierTracker):
         self._account_all()
         now = self.clock.now()
         dropped: dict[str, int] = {}
-        for runner in self.runners:
-            cause, left = left_in(runner, self.final_snapshots.get(runner.node.name), unkept=unkept)
+        for runner, cause, left in leftovers(self.runners, self.final_snapshots, unkept=unkept):
             if left:
                 dropped[runner.node.name] = left
                 runner.drop(cause, left)
