@@ -60,7 +60,10 @@ def measure(rounds: int) -> list[Result]:
         Result(group, "two processes", rate["processes"] / 1000, "k items/s", at_least=True),
         Result(group, "two threads", rate["threads"] / 1000, "k items/s", at_least=True),
         Result(group, "at work in the function, on the loop", rate["here"] * ITEM_SECONDS, "cores", at_least=True),
-        Result(group, "at work in the function, two processes", rate["processes"] * ITEM_SECONDS, "cores", 1.5, True),
+        Result(
+            group, "at work in the function, two processes", rate["processes"] * ITEM_SECONDS, "cores", at_least=True
+        ),
+        Result(group, "two processes, times as fast as on the loop", rate["processes"] / rate["here"], "x", 1.5, True),
         Result(group, "a timer fires late by, p99, two processes", late["processes"], "ms", 15.0),
         Result(group, "a timer fires late by, p99, on the loop", late["here"], "ms"),
     ]
