@@ -100,7 +100,7 @@ class RunnerBase:
     """Whether the node's `finished` is called even if an earlier run has called it, and no item has come since."""
 
     accepted_at_snapshot = 0
-    """What `accepted` was at the snapshot from which the node would restart."""
+    """The value of `accepted` at the snapshot from which the node would restart."""
 
     deferred_items = 0
     """How many items the node has sent that wait behind its `long_work`."""
