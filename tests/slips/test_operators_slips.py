@@ -36,5 +36,6 @@ def test_on_shards_with_each_source(request, sink):
 @pytest.mark.long
 @pytest.mark.parametrize(("shards", "seeds"), [(0, range(100, 190)), (2, range(100, 118))], ids=["one loop", "shards"])
 @pytest.mark.parametrize("sink", SINKS)
-def test_in_many_more_sequences(request, sink, shards, seeds):
-    play(request, sink, shards, seeds)
+@pytest.mark.parametrize("fifth", range(5))
+def test_in_many_more_sequences(request, sink, shards, seeds, fifth):
+    play(request, sink, shards, seeds[fifth::5])
