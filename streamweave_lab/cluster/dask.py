@@ -23,6 +23,7 @@ from distributed import Client, fire_and_forget, secede
 from streamweave_lab.cluster import owner_only  # noqa: F401 - the import registers streamweave:// addresses with Dask
 from streamweave_lab.cluster.local_workers import LocalWorkers
 from streamweave_lab.cluster.messages import PackedJob, pack, unpack
+from streamweave_lab.cluster.tls_errors import clear_errors_at_each_close
 from streamweave_lab.cluster.worker import PAUSED, run_shard
 from streamweave_lab.errors import ConfigError, RemoteError, UnreachableError
 from streamweave_lab.showing import show_error
@@ -39,6 +40,8 @@ _NO_CERTIFICATES = (
 )
 CONNECT_SECONDS = 15.0
 ANSWER_SECONDS = 5.0
+
+clear_errors_at_each_close()  # at the import, which is all that a scheduler does with this file
 
 
 def configure() -> None:

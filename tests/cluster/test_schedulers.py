@@ -2,10 +2,13 @@
 
 import asyncio
 import subprocess
+from contextlib import suppress
+from importlib import import_module
 from types import SimpleNamespace
 
 import pytest
 from distributed import Client, LocalCluster, Security
+from distributed.comm import CommClosedError, connect, listen
 
 import streamweave_lab as sw
 
@@ -67,3 +70,27 @@ def test_a_cluster_object_and_its_clients_lend_their_certificates_and_stay_open(
 def test_a_cluster_that_cannot_be_used_is_refused_before_any_connection(cluster, error, said):
     with pytest.raises(error, match=said):
         GRAPH.start(cluster=cluster)  # without a store, so it could not get as far as connecting
+
+
+def test_a_write_to_a_worker_that_has_gone_leaves_the_other_tls_connections_open(tmp_path):
+    import_module("streamweave_lab.cluster.dask")  # as the scheduler's `--preload` does
+    security, accepted = certificates(tmp_path), asyncio.Queue()
+
+    async def both_ends(scheduler):
+        worker = await connect(scheduler.contact_address, **security.get_connection_args("worker"))
+        return worker, await accepted.get()
+
+    async def hear_the_healthy_worker():
+        async with listen("tls://127.0.0.1", accepted.put, **security.get_listen_args("scheduler")) as scheduler:
+            gone, to_gone = await both_ends(scheduler)
+            healthy, to_healthy = await both_ends(scheduler)
+            gone.abort()
+            with suppress(CommClosedError):
+                while True:  # the system accepts the first write
+                    await to_gone.write("are you there?")
+            heard, _ = await asyncio.gather(to_healthy.read(), healthy.write("still here"))
+            healthy.abort()
+            to_healthy.abort()
+            return heard
+
+    assert asyncio.run(hear_the_healthy_worker()) == "still here"
