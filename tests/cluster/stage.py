@@ -110,7 +110,7 @@ class Stage:
         port = str(reserve())
         self.scheduler = f"tls://{host}:{port}"
         where = ("--protocol", "tls", "--host", f"tls://{host}", "--port", port)
-        scheduler = self.start("dask", "scheduler", *where, *NO_DASHBOARD)
+        scheduler = self.start("dask", "scheduler", *where, "--preload", "streamweave_lab.cluster.dask", *NO_DASHBOARD)
         self.wait("the scheduler listens", lambda: int(port) in {c.laddr.port for c in scheduler.net_connections()})
         return scheduler
 
