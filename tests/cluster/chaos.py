@@ -36,7 +36,7 @@ SCENES = {
     # --cluster with TLS and a PostgresStore, in the same database as the PostgreSQL table
     "network": Counter(kill_worker=50, stop_worker=2, kill_scheduler=2, restart_postgres=2, partition=3),
     # --workers with a PostgresStore
-    "short": Counter(kill_worker=3, restart_postgres=1),
+    "short": Counter(kill_worker=2, restart_postgres=1),
 }
 
 

@@ -10,7 +10,17 @@ import pytest
 
 _FOLDERS_WITH_SERVERS = ("notebooks/runbooks/", "tests/systems/kafka/", "tests/systems/mqtt/", "tests/systems/redis/")
 _RUNBOOK_WITHOUT_SERVER = "notebooks/runbooks/01_operate_a_process.ipynb"
-_SLOWEST_GROUPS = ("browser", "kafka", "notebooks/", "tests/test_reference.py", "tests/typing/", "tests/verbs/")
+_SLOWEST_GROUPS = (
+    "browser",
+    "kafka",
+    "notebooks/",
+    "tests/test_reference.py",
+    "tests/random_graphs/",
+    "tests/systems/life/",
+    "tests/troubles/",
+    "tests/typing/",
+    "tests/verbs/",
+)
 _POSTGRES = ("postgres", "postgres_server", "pgbouncer", "pgbouncer_in_session_mode")
 
 

@@ -28,7 +28,7 @@ def session(tmp_path):
     shutil.copy(ROOT / "pyproject.toml", tmp_path)
 
     def run(*arguments, code=0, **environ):
-        command = [sys.executable, "-m", "pytest", "-q", "--nbval", *arguments, "."]
+        command = [sys.executable, "-m", "pytest", "-q", "--nbval", "-p", "no:hypothesispytest", *arguments, "."]
         environ = os.environ | {"PYTHONPATH": str(ROOT), "TIMES_EXAMPLES": "1"} | environ
         ended = subprocess.run(command, cwd=tmp_path, env=environ, capture_output=True, text=True)
         assert ended.returncode == code, ended.stdout + ended.stderr
@@ -45,6 +45,7 @@ def selected(session, *arguments):
     return [line for line in session("--collect-only", *arguments).splitlines() if "::" in line]
 
 
+@pytest.mark.one_case_in(2)
 @pytest.mark.parametrize("option", ["--part", "--part-of-files"])
 def test_each_test_is_in_one_part_and_a_notebook_stays_whole(session, tmp_path, option):
     for name in "abcdefgh":

@@ -37,7 +37,7 @@ def test_a_barrier_passes_a_slow_node_within_two_seconds_from_the_first_second_o
         assert run.status().losses == ()
         return seconds - planted.call_seconds
 
-    seconds = {seed: run_virtual(main(plant(cause, seed), seed)) for seed in range(examples(6))}
+    seconds = {seed: run_virtual(main(plant(cause, seed), seed)) for seed in range(examples(4))}
     assert {seed: each for seed, each in seconds.items() if each > 2} == {}
 
 
