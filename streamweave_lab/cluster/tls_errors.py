@@ -17,7 +17,7 @@ _close = SSLIOStream.close_fd
 
 def clear_errors_at_each_close() -> None:
     """Let Tornado, which carries Dask's connections, empty the queue whenever it closes one with TLS."""
-    SSLIOStream.close_fd = _close_and_clear_errors  # type: ignore[method-assign]
+    SSLIOStream.close_fd = _close_and_clear_errors  # type: ignore[method-assign, assignment]
 
 
 def _close_and_clear_errors(self: SSLIOStream) -> None:
