@@ -150,7 +150,9 @@ def test_a_change_that_does_not_help_says_so_and_is_undone(lab: Lab) -> None:
 def test_late_rows_are_cured_in_the_tab_late(lab: Lab) -> None:
     book, console = shown(lab, LATE_ROWS)
     console.get_by_role("button", name="Late?").click()
-    console.locator(".sw-late").get_by_role("button", name="Raise lag to").click()
+    console.page.mouse.move(0, 0)  # an offer holds still under the mouse
+    # The first 500 rows suggest 55 s, with which some later ones are still late.
+    console.locator(".sw-late").get_by_role("button", name="Raise lag to 65 s").click()
     expect(console.locator(".sw-strip [data-stage=helped]")).to_contain_text("late items")
     expect(console.locator(".sw-reasons")).to_be_hidden()  # it no longer says to raise the lag
     assert book.problems == []
