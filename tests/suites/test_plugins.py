@@ -28,7 +28,7 @@ def session(tmp_path):
     shutil.copy(ROOT / "pyproject.toml", tmp_path)
 
     def run(*arguments, code=0, **environ):
-        command = [sys.executable, "-m", "pytest", "-q", "--nbval", "-p", "no:hypothesispytest", *arguments, "."]
+        command = [sys.executable, "-m", "pytest", "-q", "--nbval", *arguments, "."]
         environ = os.environ | {"PYTHONPATH": str(ROOT), "TIMES_EXAMPLES": "1"} | environ
         ended = subprocess.run(command, cwd=tmp_path, env=environ, capture_output=True, text=True)
         assert ended.returncode == code, ended.stdout + ended.stderr
