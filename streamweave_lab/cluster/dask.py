@@ -41,7 +41,7 @@ _NO_CERTIFICATES = (
 CONNECT_SECONDS = 15.0
 ANSWER_SECONDS = 5.0
 
-clear_errors_at_each_close()  # at the import, which is all that a scheduler does with this file
+clear_errors_at_each_close()  # a scheduler's `--preload` only imports this file, so the call must be here
 
 
 def configure() -> None:

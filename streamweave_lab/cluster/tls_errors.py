@@ -16,7 +16,8 @@ _close = SSLIOStream.close_fd
 
 
 def clear_errors_at_each_close() -> None:
-    """Let Tornado, which carries Dask's connections, empty the queue whenever it closes one with TLS."""
+    """Make Tornado clear OpenSSL's errors each time it closes a TLS connection."""
+    # Dask connects through Tornado and has no hook for this. So we replace the method, which mypy forbids.
     SSLIOStream.close_fd = _close_and_clear_errors  # type: ignore[method-assign, assignment]
 
 
