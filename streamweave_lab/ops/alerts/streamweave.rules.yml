@@ -69,15 +69,17 @@ groups:
 
       # 1 for a target that has served a run, and 0 if that run was about to finish its input: its process then ends,
       # most likely between two scrapes. This keeps its last value for as long as the target exists.
+      # It looks back for the last good scrape, because a failed one may follow before the rules are evaluated.
       - record: instance:streamweave_must_answer:bool
         expr: |
           0 * count by (job, instance) (
-              streamweave_progress_left_seconds == 0
+              last_over_time(streamweave_progress_left_seconds[2m]) == 0
             or
-              streamweave_progress_left_seconds < 120 and delta(streamweave_progress_left_seconds[5m]) < 0
+              last_over_time(streamweave_progress_left_seconds[2m]) < 120
+                and delta(streamweave_progress_left_seconds[5m]) < 0
           )
             or
-          group by (job, instance) (streamweave_ready)
+          group by (job, instance) (last_over_time(streamweave_ready[2m]))
             or
           last_over_time(instance:streamweave_must_answer:bool[1h]) and on (job, instance) up
 

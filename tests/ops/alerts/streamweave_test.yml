@@ -72,6 +72,28 @@ tests:
         eval_time: 200m
         exp_samples: [{labels: '{instance="down"}', value: 1}, {labels: '{instance="job killed halfway"}', value: 1}]
 
+  - name: the last scrape decides whether a target is missed, also if it falls between two evaluations of the rules
+    interval: 15s
+    input_series:
+      - {series: 'up{job="weave", instance="killed at once"}', values: '0 1 0x80'}
+      - {series: 'streamweave_ready{job="weave", instance="killed at once", graph_id="g"}', values: '_ 1 stale'}
+      - {series: 'up{job="weave", instance="short job"}', values: '0 1 1 0x80'}
+      - {series: 'streamweave_ready{job="weave", instance="short job", graph_id="g"}', values: '_ 1 1 stale'}
+      - {series: 'streamweave_progress_left_seconds{job="weave", instance="short job", graph_id="g"}', values: '_ 20 5 stale'}
+      - {series: 'up{job="weave", instance="job evaluated once"}', values: '1 1 1 0x80'}
+      - {series: 'streamweave_ready{job="weave", instance="job evaluated once", graph_id="g"}', values: '1 1 1 stale'}
+      - {series: 'streamweave_progress_left_seconds{job="weave", instance="job evaluated once", graph_id="g"}', values: '35 20 5 stale'}
+      - {series: 'up{job="weave", instance="next job killed"}', values: '1 0x3 1 0x80'}
+      - {series: 'streamweave_ready{job="weave", instance="next job killed", graph_id="g"}', values: '1 stale _x3 1 stale'}
+      - {series: 'streamweave_progress_left_seconds{job="weave", instance="next job killed", graph_id="g"}', values: '0 stale _x3 600 stale'}
+    promql_expr_test:
+      - expr: count by (instance) (max_over_time(ALERTS{alertname="StreamweaveUnreachable", alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples: &missed [{labels: '{instance="killed at once"}', value: 1}, {labels: '{instance="next job killed"}', value: 1}]
+      - expr: count by (instance) (ALERTS{alertname="StreamweaveUnreachable", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: *missed
+
   - name: six planned restarts in half an hour fire an alert, and so do three kills of pods with other addresses
     interval: 1m
     input_series:
