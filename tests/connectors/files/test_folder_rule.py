@@ -207,6 +207,7 @@ def test_a_later_folder_that_does_not_fit_the_type_is_text_with_a_warning(tmp_pa
     after = resumed(polled, form.source("in", tmp_path, follow=True), before.node.snapshot())
     assert values_of(after.now()) == ["10", "'x'"]
     assert [event for event, _, _ in after.events] == ["source.partition_type"]
+    assert "'x'" not in str(after.events)
 
 
 def test_a_checkpoint_of_an_earlier_version_keeps_the_text_that_its_keys_have(tmp_path, polled):

@@ -103,7 +103,8 @@ def test_messages_with_qos_0_arrive_with_one_warning(broker, topic, store):
             broker.publish(topic, [number], qos=number % 3)
         assert got(run, 4) == [0, 1, 2, 3]
         until(run, lambda: events(run, "source.qos_0"))
-        assert len(events(run, "source.qos_0")) == 1
+        (warning,) = events(run, "source.qos_0")
+        assert topic not in warning
 
 
 def test_a_broker_that_knows_only_the_old_version_is_asked_in_that(broker, topic, monkeypatch):

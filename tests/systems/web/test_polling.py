@@ -5,6 +5,7 @@ import json
 import logging
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from itertools import repeat
 from random import Random
 
 import pytest
@@ -14,6 +15,7 @@ from streamweave_lab import connectors as c
 from streamweave_lab.connectors.web.polling import pages
 from streamweave_lab.connectors.web.polling.cursor import NewRows
 from streamweave_lab.errors import GraphError, RunFailedError
+from streamweave_lab.graph.items import iterators
 from tests.systems.servers.web import HANG_UP, Reply, in_turn
 from tests.systems.shared.board import until
 
@@ -148,6 +150,13 @@ def test_what_cannot_be_read_leaves_by_error_or_fails_the_run(serve, reply, opti
     assert (rows, len(bad)) == ([], 1)
     with pytest.raises(RunFailedError, match=said):
         sw.Graph("api", c.HTTP("api", address, follow=False, **options) >> sw.Count("n")).run_to_end()
+
+
+def test_a_page_for_which_items_gives_an_endless_iterator_leaves_by_error(serve, monkeypatch):
+    monkeypatch.setattr(iterators, "MOST_COLLECTED", 100)
+    rows, (bad,) = once(serve(in_turn([1])).address, items=lambda page: repeat(1))
+    assert rows == []
+    assert "more than 100 items at once" in str(bad.error)
 
 
 def test_other_formats_envelopes_and_empty_answers(serve):

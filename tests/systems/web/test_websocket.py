@@ -323,6 +323,21 @@ def test_the_sink_waits_for_a_server_that_is_away_and_reports_the_break(sockets,
     assert numbers == sorted(set(numbers))
 
 
+def test_the_warning_of_a_break_has_the_code_but_not_the_reason_which_may_quote_an_item(sockets):
+    scripts = [lambda connection: connection.close(1011, f"cannot store {connection.recv()}"), sending()]
+    server = sockets(lambda connection: scripts.pop(0)(connection))
+
+    async def main():
+        path = sw.Replay("in", range(10**6), every=0.005) >> c.WebSocketOut("out", server.address)
+        async with running(sw.Graph("g", path)) as run:
+            await until(run, lambda: len(server.connections) == 2 and said(run, "sink.gap"))
+        return run
+
+    (warning,) = said(asyncio.run(main()), "sink.gap")
+    assert "code 1011" in warning
+    assert "cannot store" not in warning
+
+
 @pytest.mark.long
 def test_source_and_sink_run_on_workers(sockets, tmp_path):
     feed, target = sockets(sending(*map(str, range(500)))), sockets()

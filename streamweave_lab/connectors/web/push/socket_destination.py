@@ -101,7 +101,9 @@ class SocketDestination:
         sink = self._sink
         error = error_for_close(sink, closed, connected_at=self._connected_at)
         if self._has_sent:
-            problem, _, _ = str(error).partition(" (")  # the server's reason follows, which may quote an item
+            # The server's reason is left out, because it may quote an item.
+            how = f"was closed with the code {closed.rcvd.code}" if closed.rcvd else "was lost"
+            problem = f"the connection to {sink.server} {how}"
             sink.tell("sink.gap", f"{sink.name}: {problem}, so the last messages may not have arrived", "warning")
         self.close()
         return error
