@@ -23,6 +23,7 @@ from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.queue_inbox import Inbox, Lane
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Barrier
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.source import END, Poll, Source, Wait, lag_and_idle_after
@@ -79,6 +80,9 @@ class Queue(Source[T]):
         """Makes that run poll again, from any thread. None under a simulated clock, where no put can come."""
         self._saved: list[T] = []
         """The items that belong to the checkpoint that is being taken, or was just restored."""
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(sends_held=True)
 
     async def put(self, item: T) -> None:
         """Add `item`, and wait first while the queue is full. A put that is cancelled has added nothing.

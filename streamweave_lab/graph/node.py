@@ -26,6 +26,7 @@ from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.checks.plain_attributes import plain_attributes
 from streamweave_lab.graph.checks.user_functions import ignored_result_error
 from streamweave_lab.graph.declared_ports import DeclaredPorts, attribute_of
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.settings import give_settings
 from streamweave_lab.graph.items.copying import (
     CONTAINER_TYPES,
@@ -442,6 +443,10 @@ class Node(DeclaredPorts):
             node = super().__new__(cls)
             node._arguments = args, kwargs
             return node
+
+    def __streamweave_facts__(self) -> Facts:
+        """Return what this class of nodes declares about itself. Ask `facts_of`, which allows for subclasses."""
+        return Facts()
 
     def _tunable_arguments(self) -> dict[str, float | None]:
         """Return the arguments that `run.tune` can change, with their values on this node. Durations are seconds."""

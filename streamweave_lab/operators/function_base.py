@@ -19,8 +19,10 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from streamweave_lab.errors import ConfigError, GraphError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import kind_of, not_awaited_error, wrong_kind_error
+from streamweave_lab.graph.facts import ANY_FIELD, Read
 from streamweave_lab.graph.fields.picking import is_named, live_picker
 from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound_function
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Node
 
 if TYPE_CHECKING:
@@ -54,6 +56,10 @@ class FunctionNode(Node, TakesSettings):
         if self.config_type is not None:
             self._check_config(config)
             self._set_logic(self._bind(config))
+
+    def _function_reads(self, use: Use = Use.VALUE) -> tuple[Read, ...]:
+        """Return what the function reads, for the node's facts. A configuration may tell it to read any field."""
+        return (Read(self._logic, use),) if self.config_type is None else (Read(self._f, use), ANY_FIELD)
 
     def _live_expressions(self) -> Iterable[object]:
         return (vars(self).get("_logic"),)  # a user's subclass need not have set a function

@@ -29,7 +29,9 @@ from streamweave_lab.errors import GraphError, MissingExtraError, user_failure
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import not_awaited_error
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names, expression_of, predicate_of
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.iterators import MOST_COLLECTED, too_many
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
@@ -124,6 +126,16 @@ class Map(Step[I_contra, O_co], FunctionNode):
         _check_workers(self, self._f, workers, on)
         self.workers = workers
         self.on = on
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=self._function_reads(),
+            sends="values",
+            multiplies=False,
+            depends_on_order=False,
+            lineage="item",
+            counters={"workers_lost": lambda: self.workers_lost} if self.workers else {},
+        )
 
     @property
     def logic(self) -> Callable[[Any], Any]:
@@ -230,6 +242,17 @@ class Filter(Step[T, T], FunctionNode, TakesColumns):
         super().__init__(name)
         self._set_picker(f, config, read=predicate_of)  # a name or an expression is read as a condition
 
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=self._function_reads(Use.TRUTH),
+            sends="items",
+            multiplies=False,
+            depends_on_order=False,
+            drops="filtered it out",
+            lineage="item",
+            traits=("filters",),
+        )
+
     def _fields_needed(self) -> frozenset[str] | str:
         """Return the fields that the condition reads, or the reason why this node cannot work on whole columns."""
         expression = expression_of(self._logic)
@@ -310,6 +333,9 @@ class FlatMap(Step[I_contra, O_co], FunctionNode):
         super().__init__(name)
         self._set_picker(f, config)
         self._streams = stream
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=self._function_reads(), depends_on_order=False, drops="made no item of it", lineage="item")
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Call the function for each item, and send everything that it returns."""
@@ -459,6 +485,9 @@ class MapAsync(Step[I_contra, O_co], FunctionNode):
         self._set_function(f, config)
         self.concurrency = concurrency
         self.ordered = ordered
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=self._function_reads(), multiplies=False, depends_on_order=False)
 
     def work(self, item: Any) -> CoroutineType[Any, Any, Any]:
         """Return the coroutine of one item, for the engine to await. An `async def` would cost a second coroutine."""

@@ -14,8 +14,10 @@ from typing import TYPE_CHECKING, Any, Generic, overload
 
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import is_named, predicate_of
 from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound_function
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import In, Inlet, Out, T, named_outputs
 from streamweave_lab.operators.function_base import NOT_VALUES, FunctionNode, check_value, refusing_coroutines
@@ -55,6 +57,16 @@ class Route(Node, Inlet[T], TakesSettings, Generic[T]):
         # Ports are drawn in this order, so `rest` and `error` are last.
         routes = {port: Out[Any](self, port) for port in predicates}
         self.outputs = {**routes, **self.outputs}
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=tuple(Read(predicate, Use.TRUTH) for predicate in self._predicates.values()),
+            sends="items",
+            multiplies=False,
+            depends_on_order=False,
+            drops="sent it by another port",
+            lineage="item",
+        )
 
     def __getitem__(self, port: str) -> Out[T]:
         """Return the output port of a predicate, or `rest`. Raises: GraphError if there is no such port."""
@@ -183,6 +195,11 @@ class Iterate(Step[T, T], FunctionNode):
         self._limit = limit
         self._rounds = _loop_for(until)
         """The function that makes all rounds of one item."""
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(Read(self._logic), Read(self._until)), multiplies=False, depends_on_order=False, lineage="item"
+        )
 
     def _live_expressions(self) -> Iterable[object]:
         return self._logic, self._until

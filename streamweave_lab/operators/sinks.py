@@ -19,7 +19,9 @@ from typing import TYPE_CHECKING, Any, Generic, cast, overload
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, NotRunningError, user_failure
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.port import I_contra
 from streamweave_lab.operators.contents.facts import Held, Item
@@ -67,6 +69,9 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, Generic[T]):
         if self._items is None:
             raise NotRunningError(self.name, "items")
         return self._items
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=(), keeps="all", contents=lambda: self._items)
 
     def opened(self) -> None:
         """Start without items."""
@@ -123,6 +128,9 @@ class Latest(Sink[T], ExpiringNode, Tabular, Generic[T]):
         key = picker(self, "key", key)
         self._set_key_expiry(expire_after)
         self._key = key
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=(Read(self._key, Use.KEY),), keeps="latest", contents=lambda: self._items)
 
     @property
     def items(self) -> dict[Any, T]:
@@ -204,6 +212,9 @@ class Count(Sink[object], Tabular, Divisible):
             raise NotRunningError(self.name, "count")
         return self._count
 
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=(), keeps="count", contents=lambda: self._count)
+
     def opened(self) -> None:
         """Start at 0."""
         self._count = 0
@@ -280,6 +291,9 @@ class ForEach(Sink[I_contra], FunctionNode):
         if concurrency > 1 and not self.awaits:
             raise GraphError(f"{self!r}: concurrency={concurrency} needs a coroutine function, not {f!r}")
         self.concurrency = concurrency
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=self._function_reads(), depends_on_order=False)
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Call the function for each item."""

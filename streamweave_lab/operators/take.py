@@ -20,7 +20,9 @@ from typing import Any
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, HoldFullError, user_failure
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
 from streamweave_lab.operators.combining.holding import HoldingNode, check_at_least_one
@@ -47,6 +49,9 @@ class Take(Step[T, T]):
         super().__init__(name)
         check_at_least_one(self, "n", n)
         self._n = n
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=(), sends="items", multiplies=False, drops="had its items already", lineage="item")
 
     def opened(self) -> None:
         """Start counting."""
@@ -105,6 +110,15 @@ class Sample(Step[T, T]):
         self._share = share
         self._seed = seed
         self._key = key
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(Read(self._key, Use.KEY),),
+            sends="items",
+            multiplies=False,
+            drops="did not choose it",
+            lineage="item",
+        )
 
     def opened(self) -> None:
         """Start with the seed."""
@@ -189,6 +203,15 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
         self._key = key
         self._within = within
         self._set_key_expiry(expire_after)
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(Read(self._key, Use.KEY),),
+            sends="items",
+            multiplies=False,
+            drops="dropped it as a duplicate",
+            lineage="item",
+        )
 
     def opened(self) -> None:
         """Start without keys."""

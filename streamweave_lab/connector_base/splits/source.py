@@ -35,6 +35,7 @@ from streamweave_lab.connector_base.splits.split import Split, Steps
 from streamweave_lab.connector_base.splits.splits import MAX_LEAD_SECONDS, Splits
 from streamweave_lab.durations import Duration, Seconds, seconds_if_duration
 from streamweave_lab.errors import GapError
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.source import lag_and_idle_after
@@ -114,6 +115,9 @@ class SplitSource(InSplits[T], Committing, Divisible):
         in_seconds = lag_and_idle_after(self, self.lag, self.idle_after)
         if in_seconds != (self.lag, self.idle_after):
             self.lag, self.idle_after = in_seconds
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(is_live=True)
 
     def splits(self) -> Iterable[str]:
         """Return the names of all splits there are now. A name must always mean the same split, in every process.

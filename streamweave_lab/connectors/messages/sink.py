@@ -21,6 +21,7 @@ from streamweave_lab.connector_base.json_values import to_json_line
 from streamweave_lab.connector_base.server import S, Served, ServerArgument
 from streamweave_lab.connectors.messages.formats import Format, as_server_error, check_format, takes_context
 from streamweave_lab.connectors.messages.message import Message, is_tombstone
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES
 from streamweave_lab.graph.values.node_warnings import warn_once
 
@@ -53,6 +54,9 @@ class MessageSink(Served[S], DestinationSink):
         check_format(self, format)
         self.format = format
         self._takes_context = callable(format) and takes_context(format)
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=(Read(self.format),) if callable(self.format) else ())
 
     @property
     def _is_away(self) -> bool:

@@ -17,6 +17,7 @@ from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.mqtt.server import MQTTServer, check_client_id, check_topic
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import picker
 from streamweave_lab.showing import show
 
@@ -58,6 +59,9 @@ class MQTTTopic(MessageSink[MQTTServer]):
         check_client_id(self, client_id)
         self.retain = retain
         self.client_id = client_id
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=(*super().__streamweave_facts__().reads, Read(self.topic if callable(self.topic) else None)))
 
     def destination(self) -> Destination:
         """Return a publisher that is not connected yet."""

@@ -19,7 +19,9 @@ from typing import Any
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.port import T
 from streamweave_lab.operators.clocked.delay import WaitingStep, with_times
 from streamweave_lab.operators.combining.holding import check_at_least_one, do_in_turns
@@ -77,6 +79,16 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
         self._key = key
         self._list_size = items if key is None else None
         """After how many input items a list is complete; None if that varies. The engine plans with it."""
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(Read(self._key, Use.KEY),),
+            sends="groups",
+            lineage="kept items",
+            waits_for="clock",
+            postpones=True,
+            owed=lambda input_ends: len(self._open) if input_ends and self.holds else 0,
+        )
 
     def opened(self) -> None:
         """Start without items."""

@@ -19,6 +19,7 @@ from typing import Any
 
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co, T
 from streamweave_lab.operators.clocked.earliest_time import EarliestTime
@@ -167,6 +168,19 @@ class Delay(PostponingStep[T, T]):
         super().__init__(name, hold)
         seconds = seconds_above_zero(self, "seconds", seconds)
         self._longest = seconds  # every item waits this long
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(),
+            sends="items",
+            multiplies=False,
+            depends_on_order=False,
+            lineage="kept items",
+            waits_for="clock",
+            postpones=True,
+            sends_held=True,
+            seconds_left=self._seconds_left,
+        )
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Keep the items until they are due."""

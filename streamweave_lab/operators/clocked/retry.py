@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, NotAwaitedError, user_failure
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.operators.clocked.delay import PostponingStep, with_times
 from streamweave_lab.operators.combining.holding import check_at_least_one
@@ -95,6 +96,17 @@ class Retry(PostponingStep[I_contra, O_co], FunctionNode):
         self._delay = delay
         self._backoff = float(backoff)
         self._errors = error_types
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=self._function_reads(),
+            multiplies=False,
+            depends_on_order=False,
+            lineage="kept items",
+            waits_for="clock",
+            postpones=True,
+            sends_held=True,
+        )
 
     def opened(self) -> None:
         """Start without items."""

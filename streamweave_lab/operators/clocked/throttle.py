@@ -21,7 +21,9 @@ from typing import Any
 from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import HoldFullError, user_failure
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import Out, T
 from streamweave_lab.operators.clocked.earliest_time import EarliestTime
@@ -89,6 +91,15 @@ class Throttle(_ClockStep[T]):
         check_at_least_one(self, "items", items)
         self._set_rate(seconds, key)
         self._items = items
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(Read(self.key_for("in"), Use.KEY),),
+            sends="items",
+            multiplies=False,
+            lineage="item",
+            limits_rate=True,
+        )
 
     def _tunable_arguments(self) -> dict[str, float | None]:
         return {name[1:]: value for name, value in self._plain_arguments("_items", "_seconds").items()}
@@ -190,6 +201,16 @@ class Debounce(_ClockStep[T], WaitsForItems):
         self._set_rate(seconds, key)
         check_at_least_one(self, "hold", hold)
         self._hold = hold
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(Read(self.key_for("in"), Use.KEY),),
+            sends="items",
+            multiplies=False,
+            drops="replaced it by a later item",
+            lineage="kept items",
+            waits_for="clock",
+        )
 
     def opened(self) -> None:
         """Start without items."""

@@ -23,7 +23,9 @@ from typing_extensions import TypeVar
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, HoldFullError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.clocked.delay import with_times
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns, warn_of_no_effect
@@ -124,6 +126,16 @@ class CombineLatest(JoiningNode, ExpiringNode, HoldingNode, Outlet[P]):
         arguments = {port: KeyArgument("key", pick or no_key) for port, pick in self._keys.items()}
         self._set_inputs(arguments, suffixes={port: f"_{port}" for port in inputs}, flat=flat)
         self.inputs = {port: In(self, port) for port in inputs}
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=tuple(Read(key, Use.KEY, port) for port, key in self._keys.items()),
+            sends="rows" if self._flat else "unknown",
+            matches_keys=True,
+            lineage="kept items",
+            waits_for="frontier",
+            sends_held=True,
+        )
 
     def __getitem__(self, port: str) -> In[Any]:
         """Return an input port. Raises: GraphError if there is no such port."""

@@ -25,7 +25,9 @@ from streamweave_lab.durations import Duration, seconds_above_zero
 from streamweave_lab.errors import GraphError, HoldFullError, NoEventTimeError, UnmatchedError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import check_function
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, In, O_co, Out
 from streamweave_lab.operators.clocked.delay import with_times
@@ -132,6 +134,21 @@ class Enrich(Step[I_contra, O_co], JoiningNode, ExpiringNode, HoldingNode, Gener
         self._as_of = as_of
         self._set_key_expiry(expire_after)
         self._within = math.inf if within is None else within
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(
+                Read(self._key, Use.KEY, "in"),
+                Read(self._table_key, Use.KEY, "table"),
+                Read(self._how),
+                Read(self._otherwise, port="in"),
+            ),
+            sends="rows" if self._flat else "unknown",
+            matches_keys=True,
+            lineage="kept items",
+            waits_for="frontier",
+            sends_held=True,
+        )
 
     def opened(self) -> None:
         """Start without rows."""

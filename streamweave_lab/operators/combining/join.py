@@ -30,7 +30,9 @@ from typing_extensions import TypeVar
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Failure
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.port import In, Out, Outlet
 from streamweave_lab.operators.combining.holding import HoldingNode, do_in_turns
 from streamweave_lab.operators.combining.matching.flat_rows import Row, fields_of_all, saved_fields
@@ -74,6 +76,15 @@ class _Join(JoiningNode, HoldingNode, Outlet[P], HasTables, Divisible, WithState
         self._keys: dict[str, Callable[[Any], Any]] = {"left": left_key, "right": right_key}
         arguments = {side: KeyArgument(f"{side}_key", key) for side, key in self._keys.items()}
         self._set_inputs(arguments, suffixes={"left": "", "right": "_right"}, flat=flat)
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=tuple(Read(key, Use.KEY, port) for port, key in self._keys.items()),
+            sends="rows" if self._flat else "unknown",
+            matches_keys=True,
+            lineage="kept items",
+            waits_for="frontier",
+        )
 
     def _send_pairs(self, pairs: list[tuple[Any, Any]], times: list[float]) -> None:
         self.send("out", pairs if self._flat_rows is None else self._flat_rows.rows(pairs), times)
@@ -366,6 +377,9 @@ class WindowJoin(_Join[L, R, P]):
         if not isinstance(size, Tumbling):
             raise GraphError(f"{self!r} needs a size such as Tumbling(seconds=60), not {size!r}")
         self._advance_by_windows(size, hold)
+
+    def __streamweave_facts__(self) -> Facts:
+        return super().__streamweave_facts__()._replace(lineage="joined windows")
 
     def opened(self) -> None:
         """Start without windows."""

@@ -18,6 +18,7 @@ from typing_extensions import TypeVar
 from streamweave_lab.durations import Duration
 from streamweave_lab.errors import HoldFullError
 from streamweave_lab.graph.batch import Batch, Failure
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.node import Node, Step
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, In, Out, Outlet, T
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, check_at_least_one, do_in_turns
@@ -54,6 +55,18 @@ class Merge(Step[T, T], HoldingNode):
     def __init__(self, name: str, *, every: Duration = 1.0, hold: int = 1_000_000) -> None:
         super().__init__(name)
         self._advance_every(every, hold)  # checks both, and keeps `hold` as `_hold`
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(),
+            sends="items",
+            multiplies=False,
+            depends_on_order=False,
+            lineage="kept items",
+            waits_for="frontier",
+            postpones=True,
+            sends_held=True,
+        )
 
     def opened(self) -> None:
         """Start without items."""
@@ -152,6 +165,15 @@ class Zip(Node, Outlet[P], Generic[L, R, P]):
         check_at_least_one(self, "hold", hold)
         self._hold = hold
         self._flat = flat
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(),
+            sends="rows" if self._flat else "unknown",
+            lineage="kept items",
+            waits_for="partner",
+            postpones=True,
+        )
 
     def _tail(self) -> Out[P]:
         """Return the port from which `node >> b` connects."""

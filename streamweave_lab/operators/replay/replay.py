@@ -32,6 +32,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError, UsedUpError, user_failure
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.items.event_time import to_seconds
@@ -132,6 +133,9 @@ class Replay(Source[O_co], GivesColumns):
         self._set_pace(speed, seconds_if_duration(self, "every", every))
         if self._paced_by is not None:
             self.pauses = True  # its clock stands still while the run is paused
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(sends="items", contents=lambda: self._items, traits=("replays",))
 
     def _seconds_between_turns(self) -> float:
         """Return the usual seconds between two items with `every=`, and otherwise 0.

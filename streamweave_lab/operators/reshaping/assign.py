@@ -13,6 +13,7 @@ from typing import Any
 
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.checks.user_functions import check_function
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.fields.settings import TakesSettings, Values, bound, bound_function
@@ -48,6 +49,17 @@ class Assign(RowStep, TakesSettings):
         for column, expression in self._expressions.items():
             calculate = _guarded(self, column, columns[column]) if expression is None else expression.function
             self._steps.append((column, calculate))
+
+    def __streamweave_facts__(self) -> Facts:
+        readers = (self._columns[column] if each is None else each for column, each in self._expressions.items())
+        return Facts(
+            reads=tuple(map(Read, readers)),
+            sends="rows",
+            adds=self._columns.keys(),
+            multiplies=False,
+            depends_on_order=False,
+            lineage="item",
+        )
 
     def _expression(self, column: str, value: Any) -> Expression | None:
         """Return the expression for a column's value; None for a user's function. Raises: GraphError."""

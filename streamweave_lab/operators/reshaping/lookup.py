@@ -12,12 +12,15 @@ their counts up for the user, and `_dealt` moves them when the number of shards 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from copy import copy
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.errors import GraphError, NotRunningError
+from streamweave_lab.graph.facts import Facts, Read
+from streamweave_lab.graph.fields.expressions import col
 from streamweave_lab.graph.fields.picking import Names, expression_of, is_named, names_of, picker
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.values.equality import join_key
 from streamweave_lab.graph.values.kinds import never_equal
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
@@ -66,6 +69,24 @@ class Lookup(RowStep, Divisible):
         # A node keeps its constructor's arguments, and is pickled for workers. With the indexed table in the place of
         # the original one, they get the data only once.
         self._arguments = (name, self._table), {"on": on, "table_on": table_on}
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=tuple(self._key_reads()),
+            sends="rows",
+            adds=self._table.added.keys(),
+            multiplies=False,
+            depends_on_order=False,
+            lineage="item",
+            counters={"unmatched": lambda: self._unmatched},
+        )
+
+    def _key_reads(self) -> Iterator[Read]:
+        """Yield each field by which rows are found. The field stays text if the table's keys are texts."""
+        examples = [key if isinstance(key, tuple) else (key,) for key in self._table.key_examples]
+        for index, name in enumerate(self._on):
+            is_text = bool(examples) and all(isinstance(key[index], str) for key in examples)
+            yield Read(col(name), Use.TEXT if is_text else Use.CALCULATED)
 
     def _key_names(self, argument: str, value: Any) -> tuple[str, ...]:
         """Return the column names that `on=` or `table_on=` gives. Raises: GraphError for anything else."""

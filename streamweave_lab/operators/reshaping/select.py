@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.expressions import col
 from streamweave_lab.graph.fields.fields import field_reader
 from streamweave_lab.graph.fields.picking import names_of
@@ -46,6 +47,11 @@ class Select(RowStep):
         # `_arguments` holds the positional and keyword arguments of a node, by which an edited graph is recognised.
         # That comparison ignores texts but not expressions, so the field names are stored as expressions.
         self._arguments = (name, *map(col, self._sources.values())), {}
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(), sends="rows", picks=self._sources, multiplies=False, depends_on_order=False, lineage="item"
+        )
 
     def _field(self, value: Any) -> str:
         """Return the field name that a text or a plain `sw.col` gives. Raises: GraphError for anything else."""

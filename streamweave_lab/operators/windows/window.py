@@ -19,7 +19,7 @@ import math
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, overload
+from typing import Any, Literal, overload
 
 from typing_extensions import TypeVar
 
@@ -27,8 +27,10 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, StateError
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.structure import WarnsAboutGraph
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.fields.settings import TakesSettings, Values, settings_of
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.on_columns import TakesColumns
 from streamweave_lab.graph.port import Edge, I_contra, O_co, Out
@@ -41,6 +43,7 @@ from streamweave_lab.operators.windows.arrival_order import ArrivalOrder, folds_
 from streamweave_lab.operators.windows.calendar import Calendar
 from streamweave_lab.operators.windows.counting import CountingState
 from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
+from streamweave_lab.operators.windows.folds.reads import may_keep_items, reads_of
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, learned_by_all
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold, readers_of
 from streamweave_lab.operators.windows.late_rule import LateRule
@@ -79,6 +82,8 @@ _STATE_CLASSES: dict[type, type[WindowState]] = {
     Counting: CountingState,
     ProcessingTime: ProcessingTimeState,
 }
+_WAITS_FOR: dict[type, Literal["clock"] | None] = {ProcessingTime: "clock", Counting: None}
+"""What closes the windows of the sizes that do not go by event time."""
 
 
 class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph, HasTables, Divisible, WithStateViews):
@@ -290,6 +295,21 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
                 f"cannot follow the setting {settings[0].name!r}; calculate a column with it in an Assign before them"
             )
 
+    def __streamweave_facts__(self) -> Facts:
+        how = self._options.how
+        reads = reads_of(how) if isinstance(how, Fold) else [Read(how)]
+        return Facts(
+            reads=(Read(self._key, Use.KEY), *reads),
+            sends="values" if isinstance(how, Fold) and not may_keep_items(how) else "unknown",
+            columns=self._row_layout.names if self._row_layout else None,
+            resends=self._options.resends,
+            lineage="windows",
+            waits_for=_WAITS_FOR.get(type(self._size), "frontier"),
+            owed=self._results_owed,
+            counters={"partly_late": lambda: self.partly_late},
+            traits=("makes windows",),
+        )
+
     def _live_expressions(self) -> Iterable[object]:
         return readers_of(self._options.how)
 
@@ -337,7 +357,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         state: WindowState | None = getattr(self, "_state", None)  # missing until a run has called `opened`
         return self._partly_late_elsewhere + (0 if state is None else state.partly_late)
 
-    def _results_owed(self, *, ends: bool) -> int:
+    def _results_owed(self, ends: bool) -> int:
         """Return about how many results are due and not sent yet; if the input `ends`, with those of open windows."""
         state: WindowState | None = getattr(self, "_state", None)
         if state is None:

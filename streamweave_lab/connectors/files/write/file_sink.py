@@ -31,6 +31,7 @@ from streamweave_lab.connectors.files.write.file_names import (
     shards_with_notes,
 )
 from streamweave_lab.durations import Duration, seconds_if_duration
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement
 from streamweave_lab.state.file_errors import explain_errors
@@ -59,6 +60,9 @@ class FileSink(DestinationSink):
         """The folder to which `path` is relative: the working directory when the sink was made."""
         self._shard: int | None = None
         """The shard in the name of this copy's files; None if the sink runs in one place."""
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=(), file=self.path)
 
     def among_shards(self, shards: frozenset[int]) -> Self:
         """Return a sink that knows on which shards it runs, so that `mode` also applies to old files of others."""

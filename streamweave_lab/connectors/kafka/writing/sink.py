@@ -21,7 +21,9 @@ from streamweave_lab.connectors.messages.formats import Format
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.errors import GraphError
 from streamweave_lab.extras import needing
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, picker
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.showing import show
 
 _KAFKA_NAME = re.compile(r"[A-Za-z0-9._-]{1,249}")
@@ -92,6 +94,9 @@ class KafkaTopic(MessageSink[KafkaServer]):
             partial(_always, dict(headers)) if isinstance(headers, Mapping) else picker(self, "headers", headers)
         )
         self._check_arguments()
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=(*super().__streamweave_facts__().reads, Read(self._key, Use.KEY), Read(self._headers)))
 
     def _check_arguments(self) -> None:
         for argument, given in (("topic", self.topic), ("prefix", self.prefix)):

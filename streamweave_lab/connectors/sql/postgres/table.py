@@ -18,6 +18,7 @@ from streamweave_lab.connector_base.json_values import with_types
 from streamweave_lab.connector_base.lineage import may_go_back, new_writer
 from streamweave_lab.connectors.sql.statements import key_columns
 from streamweave_lab.extras import needing
+from streamweave_lab.graph.facts import Facts
 
 if TYPE_CHECKING:
     from streamweave_lab.connector_base.undoable import Undoable
@@ -85,6 +86,9 @@ class PostgresTable(DestinationSink):
         self.key = key_columns(key)
         self.mode = mode or ("append" if self.key else "new")
         check_table(self, self.columns, self.key, self.mode)
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=(), replaces_by=self.key)
 
     def destination(self) -> Destination:
         """Return the object that writes to the table. It does not connect yet."""

@@ -26,6 +26,7 @@ from streamweave_lab.connectors.sql.sqlite.transactions import has_uncommitted_r
 from streamweave_lab.connectors.sql.sqlite.undoable import SQLiteUndoable
 from streamweave_lab.connectors.sql.statements import key_columns
 from streamweave_lab.errors import GraphError, StateError
+from streamweave_lab.graph.facts import Facts
 
 
 class SQLiteTable(DestinationSink):
@@ -86,6 +87,9 @@ class SQLiteTable(DestinationSink):
         self._drawn_in = folder_for(self.path)
         """The folder to which `path` is relative: the working directory when the sink was made."""
         self._check_arguments()
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(reads=(), file=self.path, replaces_by=self.key)
 
     def _check_arguments(self) -> None:
         if self.commit not in ("checkpoint", "batch"):

@@ -1,0 +1,192 @@
+"""What a node declares about itself, so that no other code has to know its class.
+
+A class of nodes returns its `Facts` from the private method `__streamweave_facts__`. Other code asks `facts_of(node)`.
+The method has such a name so that it cannot collide with an attribute of a user's subclass.
+
+A subclass inherits the facts of its base. But if it overrides a hook that processes items, what happens to items and
+their fields is unknown again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from functools import partialmethod, singledispatchmethod
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple
+
+from streamweave_lab.graph.code.origins import is_package_module
+from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.graph.later_names import LOOKED_FOR
+from streamweave_lab.graph.own_names import as_defined, declares
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from streamweave_lab.graph.node import Node
+
+
+class Read(NamedTuple):
+    """One way in which a node looks at the items that it takes."""
+
+    reader: object
+    """An expression or the function made of one, or else a user's function. None reads nothing."""
+    use: Use = Use.VALUE
+    """What the node does with the reader's value."""
+    port: str | None = None
+    """The input whose items are read; None for all inputs."""
+
+    @property
+    def fields(self) -> frozenset[str] | None:
+        """The fields that are read; None if the user's code sees the whole item."""
+        if (expression := expression_of(self.reader)) is not None:
+            return frozenset(expression.fields)
+        return frozenset() if self.reader is None else None
+
+
+ANY_FIELD = Read(...)
+"""Stands for code of the user's of which nothing is known."""
+
+
+class Facts(NamedTuple):
+    """What is known of a node. Each default promises nothing. The functions read a running node, from any thread."""
+
+    # --- Items and their fields. A subclass that overrides a hook for items loses these. ---
+
+    reads: tuple[Read, ...] = (ANY_FIELD,)
+    sends: Literal["items", "rows", "groups", "values", "unknown"] = "unknown"
+    """What leaves by the ports other than `error` and `late`.
+
+    "items": the very items that it takes, or for a source its `contents`. "rows": new dicts with the fields of its
+    items. "groups": collections of its items. "values": nothing but what it calculates from its `reads`.
+    """
+    adds: Collection[str] = ()
+    """The fields of its rows that it makes itself."""
+    picks: Mapping[str, str] | None = None
+    """If its rows have only some fields of an item: for each, its name in the item."""
+    columns: Collection[str] | None = None
+    """The names of the columns, if it sends aggregates as rows."""
+    multiplies: bool = True
+    """Whether it may send more items than it takes."""
+    depends_on_order: bool = True
+    """Whether what it does with an item may depend on the items before it."""
+
+    # --- Results. ---
+
+    drops: str = ""
+    """If it may leave an item out: the words that follow its name to say why, such as "filtered it out"."""
+    resends: bool = False
+    """Whether a result may replace an earlier one of its key."""
+    matches_keys: bool = False
+    """Whether keys of equal value are one key whatever their types, as in a join."""
+    lineage: Literal["item", "kept items", "joined windows", "windows", "running", "key", "unknown"] = "unknown"
+    """Of which items a result is made. `engine/tracing/lineage.py` has the rule for each kind."""
+
+    # --- Items that it holds. ---
+
+    waits_for: Literal["frontier", "clock", "partner"] | None = None
+    """What releases the items that it `holds`."""
+    postpones: bool = False
+    """Whether the work on those items is still to come. The items in a window or a join have been processed."""
+    sends_held: bool = False
+    """Whether it sends one item for each of them when its input ends."""
+    owed: Callable[[bool], int] | None = None
+    """Otherwise: returns how many results it will send without taking an item, given whether its input ends."""
+    seconds_left: Callable[[], float] | None = None
+    """If all items wait equally long: returns the seconds until the last one leaves."""
+    limits_rate: bool = False
+    """Whether it lets only so many items pass in a given time."""
+
+    # --- Where items come from, and where they stay. ---
+
+    keeps: Literal["all", "latest", "best", "count"] | None = None
+    """What it keeps in memory as its result.
+
+    Its `contents` then are a list; a dict of items by key; a dict of (scores, items) by key, worst first; or a number.
+    """
+    contents: Callable[[], Any] = lambda: None
+    """Returns what it `keeps`, or the items that a source was given; None if there is no such thing yet."""
+    is_live: bool = False
+    """Whether it reads from a server or a broker."""
+    file: Path | None = None
+    """The file that it writes. Such a sink has the method `in_the_way`."""
+    replaces_by: tuple[str, ...] = ()
+    """The key columns, if a row that it writes replaces an earlier one with the same key."""
+
+    # --- For the Status. ---
+
+    counters: Mapping[str, Callable[[], int | None]] = MappingProxyType({})
+    """Its own counters, by the name of their field in `NodeStatus`."""
+    traits: tuple[str, ...] = ()
+    """The words for `NodeStatus.traits`."""
+
+    @property
+    def passes_fields(self) -> bool:
+        """Whether the fields of its items are in what it sends, as far as `name_before` says."""
+        return self.sends in ("items", "rows")
+
+    @property
+    def functions(self) -> list[object]:
+        """The user's code that sees whole items."""
+        return [read.reader for read in self.reads if read.fields is None]
+
+    def name_before(self, name: str) -> str | None:
+        """Return what a field that the node sends is called in its input; None if it does not come from there."""
+        if not self.passes_fields or name in self.adds:
+            return None
+        return name if self.picks is None else self.picks.get(name)
+
+
+_UNKNOWN_ITEMS = {
+    name: Facts._field_defaults[name]
+    for name in ("reads", "sends", "adds", "picks", "columns", "multiplies", "depends_on_order")
+}
+HOOKS_WITHOUT_ITEMS = frozenset(
+    ("opened", "configure", "closed", "check_outside", "kind", "tell", "table", "plot", "to_pandas", "to_polars")
+).union(("snapshot", "restore", "migrate", "restart_from", "make_durable", "committed", "gathered"), LOOKED_FOR)
+"""The methods that process no items. Any other may."""
+
+
+def facts_of(node: Node) -> Facts:
+    """Return what is known of a node."""
+    facts = declared_facts(node)
+    return facts if overridden_hooks(node) <= HOOKS_WITHOUT_ITEMS else facts._replace(**_UNKNOWN_ITEMS)
+
+
+def declared_facts(node: Node) -> Facts:
+    """Return what a node's class declares, whatever a subclass has overridden."""
+    try:
+        return node.__streamweave_facts__()
+    except AttributeError:
+        if not has_own_code(node):
+            raise
+        return Facts()  # a user's subclass need not call the constructor of its base
+
+
+def overridden_hooks(node: Node) -> set[str]:
+    """Return the methods that a user has replaced, below the class that declares the node's facts."""
+    subclasses = _users_subclasses(node)
+    bases = [kind for kind in type(node).__mro__ if kind not in subclasses]
+    return {
+        name
+        for kind in subclasses
+        for name, member in as_defined(kind).items()
+        if _is_code(member) and not name.startswith("__") and declares(kind, name)
+        if name in LOOKED_FOR or any(name in vars(base) for base in bases)
+    }
+
+
+def has_own_code(node: Node) -> bool:
+    """Return whether a user's class has any method, even a constructor, below the class that declares the facts."""
+    return any(_is_code(member) for kind in _users_subclasses(node) for member in as_defined(kind).values())
+
+
+def _users_subclasses(node: Node) -> list[type]:
+    classes = type(node).__mro__
+    declaring = next(kind for kind in classes if "__streamweave_facts__" in vars(kind))
+    known = (*declaring.__mro__, Generic)
+    return [kind for kind in classes if kind not in known and not is_package_module(kind.__module__)]
+
+
+def _is_code(member: object) -> bool:
+    return callable(member) or isinstance(member, property | classmethod | partialmethod | singledispatchmethod)

@@ -1,0 +1,37 @@
+"""What a fold (an aggregate) reads from items, for the facts of the node that has it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from streamweave_lab.graph.facts import Read
+from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.graph.fields.uses import Use
+from streamweave_lab.operators.windows.folds.folds import Fold
+
+_USE_BY_FOLD = {
+    "count": Use.TESTS_MISSING,
+    **dict.fromkeys(("sum", "mean", "std", "quantiles"), Use.CALCULATED),
+    **dict.fromkeys(("min", "max", "min_by", "max_by"), Use.ORDERED),
+}
+
+
+def reads_of(fold: Fold[Any, Any]) -> Iterator[Read]:
+    """Yield what a fold and its parts read."""
+    for part in (fold.parts or {}).values():
+        yield from reads_of(part)
+    # `fold.of` picks the value from an item. For these two it picks a pair, whose first part is the order.
+    if fold.name in ("first_by", "last_by") and (pair := expression_of(fold.of)) is not None:
+        yield Read(pair.operands[0], Use.SKIPS_MISSING | Use.ORDERED)
+    if fold.of is not None:
+        yield Read(fold.of, Use.SKIPS_MISSING | _USE_BY_FOLD.get(fold.name, Use.NONE))
+    elif not fold.parts and fold.name != "count":  # the user has written the fold, and its `step` gets whole items
+        yield Read(fold.step)
+
+
+def may_keep_items(fold: Fold[Any, Any]) -> bool:
+    """Return whether the result of a fold may contain whole items. A fold without a name is the user's."""
+    if fold.parts:
+        return any(map(may_keep_items, fold.parts.values()))
+    return fold.name in ("", "min_by", "max_by")
