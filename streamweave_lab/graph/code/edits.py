@@ -84,6 +84,8 @@ class Edits:
 
         The dict is replaced as a whole, so any thread may read it.
         """
+        self.with_old_code: tuple[str, ...] = ()
+        """The nodes that still run the code from before an edit."""
 
     def compare(self) -> None:
         """Compare the present code with that at the start, and update `sentences`."""
@@ -97,6 +99,7 @@ class Edits:
             if message := self._sentence(node, outdated[node], effective):
                 sentences[node] = message
         self.sentences = sentences
+        self.with_old_code = tuple(node for node in sentences if outdated[node] or node in self._nodes_elsewhere)
 
     def newly_replaced_classes(self) -> set[type]:
         """Return the old classes whose global names now stand for something else. Each is returned only once."""
