@@ -27,8 +27,10 @@ from streamweave_lab.durations import Duration
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import function_name
+from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, expression_of, may_be_mistaken_text, picker
 from streamweave_lab.graph.fields.settings import Values
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.items.copying import CONTAINER_TYPES
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
@@ -52,6 +54,7 @@ from streamweave_lab.operators.values.copies import (
 from streamweave_lab.operators.values.tabular import Tabular
 from streamweave_lab.operators.values.value_shapes import SCALARS
 from streamweave_lab.operators.windows.folds.folds import Fold
+from streamweave_lab.operators.windows.folds.reads import may_keep_items, reads_of
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.folds.several import combined, refuse_uncalled
 from streamweave_lab.operators.windows.folds.with_settings import bound_fold, readers_of
@@ -155,6 +158,16 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         if initial is _NOT_GIVEN:
             raise _NoInitialError(f"{self!r}: a function needs the value to begin with, such as initial=0")
         self._initial = initial
+
+    def __streamweave_facts__(self) -> Facts:
+        reads = reads_of(self._fold) if self._fold else self._function_reads()
+        return Facts(
+            reads=(Read(self._key, Use.KEY), *reads),
+            sends="values" if self._fold and not may_keep_items(self._fold) else "unknown",
+            columns=self._row_layout.names if self._row_layout else None,
+            multiplies=False,
+            lineage="running",
+        )
 
     def _bind(self, config: Any) -> Callable[..., Any]:
         """Return the user's function with `config` as its last argument."""
@@ -443,6 +456,16 @@ class TopK(Step[I_contra, Ranking[K, I_contra]], ExpiringNode, Tabular, Generic[
         self._k = k
         self._by = by
         self._key = key or no_key
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(
+            reads=(Read(self.key_for("in"), Use.KEY), Read(self._by, Use.ORDERED)),
+            sends="groups",
+            drops="did not rank it among the best",
+            lineage="kept items",
+            keeps="best",
+            contents=lambda: getattr(self, "_best", None),  # missing until a run has called `opened`
+        )
 
     def opened(self) -> None:
         """Start without keys."""
