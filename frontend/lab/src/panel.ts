@@ -36,7 +36,8 @@ export class RunsPanel extends Widget {
     this.title.icon = icon;
     this.title.caption = "Streamweave runs";
     this.node.setAttribute("aria-label", this.title.caption);
-    const [kernels, sentence] = [element("div", "kernels"), element("p", "quiet")];
+    const kernels = element("div", "kernels");
+    const sentence = element("p", "quiet");
     const quickstart = button("Open the quickstart", () => app.commands.execute(QUICKSTART));
     const empty = element("div", "empty", sentence, quickstart);
     this.node.append(element("h2", "title", this.title.caption), kernels, empty);
@@ -70,7 +71,8 @@ export class RunsPanel extends Widget {
     const session = () => [...sessions.running()].find((each) => each.kernel?.id === id);
     if (!session()) void sessions.refreshRunning(); // another page has started it
     const name = button("", () => this.app.commands.execute("docmanager:open", { path: session()?.path }), "notebook");
-    const [problem, rows] = [element("p", "silent"), element("ul", "runs")];
+    const problem = element("p", "silent");
+    const rows = element("ul", "runs");
     const show = list<Run>(
       rows,
       ({ key }) => key,
@@ -80,8 +82,10 @@ export class RunsPanel extends Widget {
       node: element("div", "kernel", element("h3", "place", name), problem, rows),
       update: (kernel) => {
         const found = session();
-        name.title = (found?.type === "notebook" ? found.path : found?.name) || `Kernel ${id.slice(0, 8)}`;
-        name.toggleAttribute("disabled", found?.type !== "notebook");
+        const isNotebook = found?.type === "notebook";
+        const title = isNotebook ? found.path : found?.name;
+        name.title = title || `Kernel ${id.slice(0, 8)}`;
+        name.toggleAttribute("disabled", !isNotebook);
         setText(name, name.title);
         setText(problem, kernel.refused ? `${kernel.refused} Its runs are shown as they were before.` : "");
         if (kernel.runs) show(kernel.runs);
@@ -91,8 +95,11 @@ export class RunsPanel extends Widget {
 
   private runView(kernel: string, { key, name, series }: Run): View<Run> {
     let late: Run["late"];
-    const [title, state] = [element("strong", "name", name), element("span", "state")];
-    const [facts, why, note] = [element("p", "quiet"), element("p", "why"), element("p", "note")];
+    const title = element("strong", "name", name);
+    const state = element("span", "state");
+    const facts = element("p", "quiet");
+    const why = element("p", "why");
+    const note = element("p", "note");
     title.title = name;
     note.setAttribute("role", "status");
     const verbs = element("span", "verbs");

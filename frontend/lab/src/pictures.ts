@@ -21,9 +21,14 @@ export function showPicture({ renderer, output, area }: WidgetOutput): void {
   const isWidget = rendermime.preferredMimeType(output.data, output.trusted ? "any" : "ensure") === WIDGET;
   let picture: HTMLElement | undefined;
   let waited = false;
+  const isMissing = () => {
+    if (!isWidget) return true;
+    if (node.childElementCount > 0) return false;
+    if (node.textContent?.startsWith("Error")) return true;
+    return waited && !isNew;
+  };
   const look = () => {
-    const failed = node.textContent?.startsWith("Error") ?? false;
-    const missing = !isWidget || (node.childElementCount === 0 && (failed || (waited && !isNew)));
+    const missing = isMissing();
     node.toggleAttribute("data-sw-replaced", missing);
     if (!missing) return picture?.remove();
     picture ??= pictureOf(output, rendermime);

@@ -36,7 +36,8 @@ async function openCopy(app: JupyterFrontEnd, folder: string): Promise<NotebookP
   const { contents } = app.serviceManager;
   const { name, tag, notebook } = await request<{ name: string; tag: string; notebook: object }>("quickstart");
   const files: Contents.IModel[] = (await contents.get(folder)).content;
-  const [path, isNew] = [PathExt.join(folder, name), !files.some((file) => file.name.toLowerCase() === name)];
+  const path = PathExt.join(folder, name);
+  const isNew = !files.some((file) => file.name.toLowerCase() === name);
   if (isNew) await request("quickstart", { folder });
   if (isNew) await contents.save(path, { type: "notebook", format: "json", content: notebook });
   const panel: NotebookPanel | undefined = await app.commands.execute("docmanager:open", { path, factory: "Notebook" });

@@ -29,7 +29,8 @@ export interface KernelRuns {
   refused?: string;
 }
 
-const [FOR_PANEL, FOR_LIGHT] = [1000, 5000];
+const FOR_PANEL = 1000;
+const FOR_LIGHT = 5000;
 
 export class Runs {
   kernels: KernelRuns[] = [];
@@ -53,9 +54,11 @@ export class Runs {
   private async read(): Promise<void> {
     try {
       const { kernels } = await request<{ kernels: KernelRuns[] }>("runs");
-      [this.kernels, this.problem] = [kernels.filter((kernel) => kernel.refused || kernel.runs?.length), ""];
+      this.kernels = kernels.filter((kernel) => kernel.refused || kernel.runs?.length);
+      this.problem = "";
     } catch (error) {
-      [this.kernels, this.problem] = [[], messageOf(error)];
+      this.kernels = [];
+      this.problem = messageOf(error);
       throw error; // the poll then waits longer
     } finally {
       this.changed.emit();

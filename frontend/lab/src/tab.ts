@@ -42,7 +42,9 @@ class RunTab extends Widget {
   showRun(target: Target): void {
     if (this.turn > 0 && target.run === this.target.run && !this.failed) return;
     this.closeConsole();
-    [this.target, this.failed, this.title.label] = [target, false, target.name];
+    this.target = target;
+    this.failed = false;
+    this.title.label = target.name;
     this.node.replaceChildren("The console is being opened.");
     const { turn } = this;
     this.open(turn).catch((error) => {

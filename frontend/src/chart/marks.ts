@@ -53,6 +53,7 @@ export class Marks {
   columns(series: number, kind: string | null, labels: string[]): Columns {
     const own = [...this.marks.values()].filter((mark) => mark.series === series).sort((a, b) => a.x - b.x);
     const has = (place: number) => place >= 0 && place < own.length && !Number.isNaN(own[place].y);
+    const isAlone = (place: number) => has(place) && !has(place - 1) && !has(place + 1);
     const label = ({ x, width }: Mark) =>
       kind === "hist"
         ? `${written(x - width / 2)} to ${written(x + width / 2)}`
@@ -61,7 +62,7 @@ export class Marks {
       x: own.map((mark) => mark.x),
       y: own.map((mark) => mark.y),
       width: own.map((mark) => mark.width),
-      size: own.map((_, place) => (!has(place) || has(place - 1) || has(place + 1) ? 0 : DOT)),
+      size: own.map((_, place) => (isAlone(place) ? DOT : 0)),
       label: own.map(label),
       text: own.map((mark) => written(mark.y)),
     };

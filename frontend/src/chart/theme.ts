@@ -8,7 +8,11 @@ export interface Look {
 
 export function lookOf(element: HTMLElement): Look {
   const { color, backgroundColor, fontFamily } = getComputedStyle(element);
-  return { ink: color || "black", ground: backgroundColor || "white", font: fontFamily || "sans-serif" };
+  return {
+    ink: color || "black",
+    ground: backgroundColor || "white",
+    font: fontFamily || "sans-serif",
+  };
 }
 
 /** Call `listener` whenever the look of an element may have changed. The result ends that. */

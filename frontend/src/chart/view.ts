@@ -157,11 +157,16 @@ export class View {
     return !this.figure || (this.element.isConnected && !this.figure.is(described, lookOf(this.element)));
   }
 
-  private describe({ rows = 0, of, note = "", problem = "", ended, rest, detail }: Answer): void {
-    const [read, all] = [rows, of ?? 0].map((count) => count.toLocaleString("en-US"));
-    const none = ended ? "no rows" : "no rows yet";
-    setText(this.extent, of ? `${read} of ${all} rows` : rows ? `${read} row${rows === 1 ? "" : "s"}` : none);
-    setText(this.state, ended ? this.trouble.end : of ? "reading…" : rest ? `updated about every ${rest} s` : "live");
+  private stateText({ ended, of, rest }: Answer): string {
+    if (ended) return this.trouble.end;
+    if (of) return "reading…";
+    return rest ? `updated about every ${rest} s` : "live";
+  }
+
+  private describe(answer: Answer): void {
+    const { note = "", problem = "", detail } = answer;
+    setText(this.extent, extentText(answer));
+    setText(this.state, this.stateText(answer));
     setText(this.note, detail && !this.query.zoom ? `${note} Zoom in to see more.` : note);
     setVisible(this.note, Boolean(note));
     this.area.style.minHeight = "";
@@ -170,7 +175,10 @@ export class View {
 
   /** Ask for the points of the range that is seen, once it has come to rest. */
   private zoomed(): void {
-    const wanted = () => (this.answer.detail ? (this.figure?.zoom ?? null) : null);
+    const wanted = () => {
+      if (!this.answer.detail) return null;
+      return this.figure?.zoom ?? null;
+    };
     if (String(wanted()) === String(this.query.zoom)) return;
     this.settling ??= setTimeout(() => {
       this.settling = undefined;
@@ -178,4 +186,12 @@ export class View {
       this.onQuery();
     }, SETTLE);
   }
+}
+
+function extentText({ rows = 0, of, ended }: Answer): string {
+  const read = rows.toLocaleString("en-US");
+  if (of) return `${read} of ${of.toLocaleString("en-US")} rows`;
+  if (rows === 1) return "1 row";
+  if (rows) return `${read} rows`;
+  return ended ? "no rows" : "no rows yet";
 }

@@ -37,7 +37,9 @@ export function buttons(link: Link, store: Store, openSettings: () => void): But
   };
   const update = () => {
     const { state } = store.live;
-    const [lives, paused, ending] = [!store.ended, state === "paused", ENDING.includes(state)];
+    const lives = !store.ended;
+    const paused = state === "paused";
+    const ending = ENDING.includes(state);
     if (store.ended || store.gone) more.close();
     setVisible(element, !store.gone);
     setText(pause, paused ? "Resume" : "Pause");

@@ -48,8 +48,9 @@ export function chartsPanel(store: Store, selection: Selection): Part {
 /** A line for each node that matches the filter. Without a filter: all sources, all sinks and the chosen node. */
 function throughputChart(store: Store, selection: Selection): Part {
   const nodes = store.topology.nodes.map(({ name, role }, index) => {
+    const way = role === "sink" ? "in" : "out";
     const counts = (port: number) =>
-      store.ports[port].way === (role === "sink" ? "in" : "out") && !["error", "late"].includes(store.ports[port].name);
+      store.ports[port].way === way && !["error", "late"].includes(store.ports[port].name);
     return { name, role, ports: store.portsOfNode[index].filter(counts) };
   });
   const ends = ["source", "sink"].map((role) => ({
@@ -63,7 +64,8 @@ function throughputChart(store: Store, selection: Selection): Part {
     "aria-label": "Filter Charts",
     oninput: () => update(),
   });
-  const [note, place] = [h("p", { class: "sw-sentence" }), h("div")];
+  const note = h("p", { class: "sw-sentence" });
+  const place = h("div");
   const span = button("", "span", () => {
     store.span = store.span === SECONDS_KEPT ? Infinity : SECONDS_KEPT;
     store.goTo(store.moment);
@@ -80,14 +82,7 @@ function throughputChart(store: Store, selection: Selection): Part {
         .filter(Boolean);
       const found = nodes.filter(({ name }) => words.some((word) => name.toLowerCase().includes(word)));
       const lines = found.length ? found : [...ends, ...nodes.filter(({ name }) => name === selection.node)];
-      setLongText(
-        note,
-        found.length > MOST_LINES
-          ? `The first ${MOST_LINES} of ${found.length} nodes are drawn.`
-          : words.length && !found.length
-            ? "No node has such a name."
-            : "Drag over a chart to zoom in.",
-      );
+      setLongText(note, filterNote(found.length, words.length > 0));
       chart?.close();
       chart = rateChart(store, lines.slice(0, MOST_LINES), 150);
       place.replaceChildren(chart.element);
@@ -107,4 +102,10 @@ function throughputChart(store: Store, selection: Selection): Part {
     update,
     close: () => chart?.close(),
   };
+}
+
+function filterNote(found: number, isFiltered: boolean): string {
+  if (found > MOST_LINES) return `The first ${MOST_LINES} of ${found} nodes are drawn.`;
+  if (isFiltered && !found) return "No node has such a name.";
+  return "Drag over a chart to zoom in.";
 }

@@ -149,7 +149,8 @@ export class Dialogs {
     const now = button(
       "Drain",
       "drain-now",
-      () => this.request("drain", { timeout: limit.seconds() }, ({ report }) => this.account("Drained", report)),
+      () =>
+        this.request("drain", { timeout: limit.seconds() }, ({ report }) => this.account(drainTitle(report), report)),
       "sw-danger",
     );
     const cancel = button("Cancel", "cancel", close);
@@ -218,7 +219,8 @@ export class Dialogs {
       );
     };
     input.addEventListener("keydown", (event) => event.key === "Enter" && save());
-    const [now, cancel] = [button("Save", "savepoint-now", save, "sw-primary"), button("Cancel", "cancel", close)];
+    const now = button("Save", "savepoint-now", save, "sw-primary");
+    const cancel = button("Cancel", "cancel", close);
     dialog.append(h("p", { class: "sw-row" }, h("label", {}, "Name ", input), now, cancel));
     input.focus();
   }
@@ -277,10 +279,6 @@ export class Dialogs {
 
   private account(title: string, report: Account) {
     const { sentence, left } = accountOf(report);
-    const causes = new Set(report.losses?.map(({ cause }) => cause));
-    const lostOnlyPipes = causes.has("pipe") && !causes.has("end") && !report.held_by?.length;
-    if (title === "Drained" && report.complete === false && !lostOnlyPipes)
-      title = report.held_by?.length ? "The drain ran out of time" : "The drain was cut short by Stop";
     this.tell(title, sentence, left);
   }
 
@@ -323,16 +321,7 @@ export class Dialogs {
         changesOf(changes),
         refusalsOf(refused),
       );
-    if (!changes.length)
-      return this.tell(
-        "Reload configuration",
-        again
-          ? "The file has changed since its changes were shown: it now matches the active configuration."
-          : hidden.length
-            ? "Nothing would change."
-            : "Nothing has changed in the configuration's file.",
-        ...hidden,
-      );
+    if (!changes.length) return this.tell("Reload configuration", unchangedText(again, notes.length > 0), ...hidden);
     const { dialog, close } = this.ask(
       "Reload configuration",
       news,
@@ -350,7 +339,8 @@ export class Dialogs {
       () => this.request("reload-apply", {}, ({ report }) => this.reloaded(report)),
       "sw-primary",
     );
-    const [cancel, why] = [button("Cancel", "cancel", close), h("span", { role: "status", "aria-live": "polite" })];
+    const cancel = button("Cancel", "cancel", close);
+    const why = h("span", { role: "status", "aria-live": "polite" });
     dialog.append(h("p", { class: "sw-row" }, apply, cancel, why));
     this.live = () => {
       const paused = this.store.live.state === "paused"; // a new configuration travels through the graph with the items
@@ -404,8 +394,22 @@ const TITLES = {
 
 function inFlight(store: Store): string {
   const now = store.timeline.recent.at(-1);
-  const [queued, held] = [sum(now?.queued), sum(now?.held)];
+  const queued = sum(now?.queued);
+  const held = sum(now?.held);
   return queued + held
     ? `In flight now: ${counted(queued + held, "item")} (${count(queued)} on edges, ${count(held)} kept in nodes).`
     : "Nothing is in flight now.";
+}
+
+function drainTitle({ complete, losses, held_by: holders }: Account): string {
+  if (complete !== false) return "Drained";
+  if (holders?.length) return "The drain ran out of time";
+  const causes = new Set(losses?.map(({ cause }) => cause));
+  const lostOnlyPipes = causes.has("pipe") && !causes.has("end");
+  return lostOnlyPipes ? "Drained" : "The drain was cut short by Stop";
+}
+
+function unchangedText(again: boolean, hasNotes: boolean): string {
+  if (again) return "The file has changed since its changes were shown: it now matches the active configuration.";
+  return hasNotes ? "Nothing would change." : "Nothing has changed in the configuration's file.";
 }

@@ -1,6 +1,7 @@
 // Make and change elements. Text is always set as text, so that a user's names cannot become markup.
 
 const SVG = "http://www.w3.org/2000/svg";
+const KEY_CODE_OF_S = 83;
 
 /** A piece of the page. `update` is called for each frame while it can be seen. */
 export interface Part {
@@ -62,7 +63,9 @@ export function keepKeys(root: Element): void {
 function passSaveOn(event: KeyboardEvent, root: Element): void {
   const { key, code, keyCode, ctrlKey, metaKey } = event;
   // JupyterLab goes by keyCode, which is also that of S on keyboards without Latin letters.
-  if (keyCode !== 83 || !(ctrlKey || metaKey) || event.altKey || event.shiftKey) return;
+  if (keyCode !== KEY_CODE_OF_S) return;
+  if (!ctrlKey && !metaKey) return;
+  if (event.altKey || event.shiftKey) return;
   const again = new KeyboardEvent("keydown", { key, code, keyCode, ctrlKey, metaKey, bubbles: true, cancelable: true });
   if (root.parentElement?.dispatchEvent(again) === false) event.preventDefault();
 }

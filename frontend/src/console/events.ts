@@ -14,8 +14,11 @@ export function isTrouble(store: Store, { level, event, node }: RunEvent): boole
 export function eventsPanel(store: Store): Part {
   const indexes = new Map<string | null, number>(store.topology.nodes.map(({ name }, i) => [name, i]));
   // Only the newest events about refused items are kept, but all refused items are counted.
-  const timesOf = ({ event, node, times, earlier }: RunEvent) =>
-    Math.max(times, (event === REFUSED && !earlier && store.last?.errors[indexes.get(node) ?? -1]) || 0);
+  const timesOf = ({ event, node, times, earlier }: RunEvent) => {
+    if (event !== REFUSED || earlier) return times;
+    const index = indexes.get(node) ?? -1;
+    return Math.max(times, store.last?.errors[index] || 0);
+  };
   const whole = h("p", { class: "sw-message", role: "status", hidden: true });
   let chosen: RunEvent | null = null;
   const table = new Table<RunEvent>({
@@ -53,5 +56,6 @@ export function eventsPanel(store: Store): Part {
 }
 
 function messageOf({ event, message, error, asked }: RunEvent): string {
-  return `${(event === REFUSED && error) || message}${asked ? ` · ${asked}` : ""}`;
+  const text = event === REFUSED && error ? error : message;
+  return asked ? `${text} · ${asked}` : text;
 }

@@ -17,6 +17,13 @@ function short(n: number): string {
   return n.toExponential(3).replace("e+", "e");
 }
 
+// The limits are where rounding would add a fourth digit.
+function threeDigits(n: number): string {
+  if (n < 9.995) return n.toFixed(2);
+  if (n < 99.95) return n.toFixed(1);
+  return n.toFixed(0);
+}
+
 export function rate(n: number): string {
   if (!(n >= 0.05)) return "0";
   for (const [unit, size] of [
@@ -26,10 +33,17 @@ export function rate(n: number): string {
   ] as const) {
     if (n >= size * 0.9995) {
       const scaled = n / (unit === "k" ? 1e3 : size);
-      return scaled.toFixed(scaled < 9.995 ? 2 : scaled < 99.95 ? 1 : 0) + NARROW + unit;
+      return threeDigits(scaled) + NARROW + unit;
     }
   }
   return n < 9.95 ? n.toFixed(1) : whole.format(n);
+}
+
+const LONG_COUNT = 10_000;
+
+// A count for a narrow place, such as 9,999 or 12.3 k.
+export function shortCount(n: number): string {
+  return n < LONG_COUNT ? count(n) : rate(n);
 }
 
 export function percent(share: number): string {
@@ -86,8 +100,11 @@ export function dated(seconds: number): string {
 // The time zone of `clock` and `dated`, such as "UTC+1".
 export function zone(seconds: number): string {
   const ahead = -new Date(seconds * 1000).getTimezoneOffset();
-  const [hours, minutes] = [Math.floor(Math.abs(ahead) / 60), Math.abs(ahead) % 60];
-  return ahead ? `UTC${ahead > 0 ? "+" : "−"}${hours}${minutes ? `:${minutes}` : ""}` : "UTC";
+  if (!ahead) return "UTC";
+  const sign = ahead > 0 ? "+" : "−";
+  const hours = Math.floor(Math.abs(ahead) / 60);
+  const minutes = Math.abs(ahead) % 60;
+  return minutes ? `UTC${sign}${hours}:${minutes}` : `UTC${sign}${hours}`;
 }
 
 // In ISO 8601; null if the time is out of range for a Date.
@@ -96,7 +113,9 @@ export function iso(seconds: number): string | null {
   return Number.isNaN(date.getTime()) ? null : date.toISOString();
 }
 
-const [DATES_BEGIN, DATES_END] = [1e8, 253_402_300_800]; // 1973 and the year 10000, as in showing.py
+// As in showing.py.
+const DATES_BEGIN = 1e8; // 1973
+const DATES_END = 253_402_300_800; // the year 10000
 
 // Event times in this range are shown as dates. Others count seconds from some start, or have another unit.
 export function isDate(seconds: number): boolean {
@@ -109,7 +128,8 @@ export function eventTime(seconds: number): string {
 }
 
 export function bareTime(seconds: number): string {
-  if (!Number.isFinite(seconds)) return Number.isNaN(seconds) ? "–" : seconds > 0 ? "the end" : "the beginning";
+  if (Number.isNaN(seconds)) return "–";
+  if (!Number.isFinite(seconds)) return seconds > 0 ? "the end" : "the beginning";
   if (isDate(seconds)) return (iso(seconds) ?? "").slice(0, 19).replace("T", " ");
   if (Math.abs(seconds) >= DATES_END) return `${short(seconds) + NARROW}s`;
   return `${tenths.format(seconds) + NARROW}s`;

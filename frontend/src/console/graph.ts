@@ -95,7 +95,8 @@ class GraphPanel {
     const size = `${counted(topology.nodes.length, "node")}, ${counted(topology.edges.length, "edge")}`;
     setAttribute(this.drawing, "aria-label", `graph ${topology.graph}: ${size}`);
     this.drawing.addEventListener("keydown", (event) => {
-      if (!event.ctrlKey && !event.metaKey && !event.altKey && this.press(event)) event.preventDefault();
+      if (event.ctrlKey || event.metaKey || event.altKey) return;
+      if (this.press(event)) event.preventDefault();
     });
     followPointer(this.drawing, this.camera);
     this.resizes.observe(this.paper);
@@ -154,14 +155,17 @@ class GraphPanel {
   }
 
   private collapse(groups: Group[]): void {
-    [this.collapsed, this.shape, this.layouts] = [groups, shapeOf(this.store.topology, groups), {}];
+    this.collapsed = groups;
+    this.shape = shapeOf(this.store.topology, groups);
+    this.layouts = {};
     this.layOut();
   }
 
   private foldOrUnfoldAll(): void {
     // Unconnected parts of a graph are parallel too, but one card for everything says little.
     const inner = this.groups.filter(({ nodes }) => nodes.length < this.shape.cardOf.length);
-    this.collapse(this.collapsed.length ? [] : inner.length ? inner : this.groups);
+    if (this.collapsed.length) this.collapse([]);
+    else this.collapse(inner.length ? inner : this.groups);
   }
 
   private fold(group: Group): void {

@@ -17,7 +17,8 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
   const stateIcon = icon();
   const ready = h("span", {});
   const pill = h("span", { class: "sw-pill", role: "status", "aria-live": "polite" }, stateIcon, ready);
-  const [doing, rest] = [h("span", { role: "status", "aria-live": "polite" }), h("span", {})];
+  const doing = h("span", { role: "status", "aria-live": "polite" });
+  const rest = h("span", {});
   const facts = h("p", { class: "sw-facts" }, doing, rest);
   const reasons = h("p", { class: "sw-reasons", tabindex: 0, role: "status", "aria-live": "polite" });
   const waits = h("p", { class: "sw-waiting", hidden: true }); // not announced, because it changes with every frame
@@ -47,24 +48,28 @@ export function header(store: Store, buttons: Element, outcome: Element): Part {
     setText(rest, factsOf(store));
     setVisible(past, store.moment !== null);
     if (store.moment !== null && store.last) setText(past, `as at ${store.timeText(store.last.clock)}`);
-    const { ending, kept, losses, waiting } = store.summary;
-    const shown = store.over
-      ? (ending?.sentence ?? "")
-      : store.end
-        ? `the run ${store.end.outcome}`
-        : reasonsOf(store).join(" · ");
+    const { waiting } = store.summary;
+    const shown = reasonsText(store);
     setText(reasons, sentence(shown, store.topology.nodes));
-    setAttribute(
-      reasons,
-      "data-tone",
-      !store.over && !store.end && (kept?.problem || losses?.length) ? "warning" : tone,
-    );
+    setAttribute(reasons, "data-tone", needsWarning(store) ? "warning" : tone);
     setVisible(reasons, shown !== "" && !isUnknown(store)); // the notice says why there is no news
     setText(waits, waiting ? `${capital(waiting.text)}.` : "");
     setAttribute(waits, "data-tone", waiting?.drops ? "short" : "warning");
     setVisible(waits, Boolean(waiting) && !isUnknown(store));
   };
   return { element, update };
+}
+
+function reasonsText(store: Store): string {
+  if (store.over) return store.summary.ending?.sentence ?? "";
+  if (store.end) return `the run ${store.end.outcome}`;
+  return reasonsOf(store).join(" · ");
+}
+
+function needsWarning(store: Store): boolean {
+  if (store.over || store.end) return false;
+  const { kept, losses } = store.summary;
+  return Boolean(kept?.problem || losses?.length);
 }
 
 // Causes whose reason only repeats the state and its phase, which the header shows already.
@@ -95,7 +100,8 @@ function healthOf(store: Store) {
   if (over) return ending ?? { tone: "ended", word: state };
   if (ready) return { tone: "ok", word: "Ready" };
   // Other states were asked for; only a run that should work and is not ready is in trouble.
-  return { tone: state === "running" ? "warning" : state === "paused" ? "paused" : "busy-low", word: "Not ready" };
+  if (state === "running") return { tone: "warning", word: "Not ready" };
+  return { tone: state === "paused" ? "paused" : "busy-low", word: "Not ready" };
 }
 
 function stateText(store: Store) {
@@ -108,13 +114,18 @@ function stateText(store: Store) {
   return state === "draining" && drain ? `draining: ${drain.phase}` : state;
 }
 
+function uptimeWord(store: Store): string {
+  if (store.over) return "ran";
+  if (store.gone || store.end) return "was up";
+  return "up";
+}
+
 function factsOf(store: Store) {
   const before = stateText(store) ? " · " : "";
   const { url, host } = store.topology;
-  const parts = [
-    `${before}${store.over ? "ran" : store.gone || store.end ? "was up" : "up"} ${duration(store.uptime())}`,
-  ];
-  if (!store.recorded) parts.push(url ? `at ${url}` : (HOSTS[host] ?? host));
+  const parts = [`${before}${uptimeWord(store)} ${duration(store.uptime())}`];
+  const hostText = HOSTS[host] ?? host;
+  if (!store.recorded) parts.push(url ? `at ${url}` : hostText);
   if (store.config && store.moment === null) parts.push(`configuration version ${store.config.version}`);
   const { kept } = store.summary;
   if (kept?.problem) parts.push("last checkpoint failed");
@@ -134,16 +145,16 @@ export function notice(store: Store): Part {
 }
 
 function whyNoNews(store: Store): string {
-  const [silence, stale] = [store.silence(), store.stale()];
+  const silence = store.silence();
+  const stale = store.stale();
   const { url, host } = store.topology;
   const last = "These are the last known numbers.";
   if (store.recorded) return "";
   if (store.gone) return "The kernel is gone. These are the last known numbers of the run.";
   if (silence > SILENT) {
-    const meanwhile =
-      url || host === "thread"
-        ? `The run continues in its ${url ? "process" : "thread"}; these are its last known numbers.`
-        : last;
+    const continues = url || host === "thread";
+    const place = url ? "process" : "thread";
+    const meanwhile = continues ? `The run continues in its ${place}; these are its last known numbers.` : last;
     return `No news for ${duration(Math.floor(silence))}: the kernel is busy, a cell blocks it. ${meanwhile}`;
   }
   if (stale !== null) {
@@ -155,5 +166,7 @@ function whyNoNews(store: Store): string {
 
 // Whether the present is shown and nobody knows it. Earlier moments are known even if the kernel is gone.
 function isUnknown(store: Store): boolean {
-  return store.moment === null && !store.recorded && (store.unheard() || (store.gone && !store.over));
+  if (store.moment !== null || store.recorded) return false;
+  if (store.unheard()) return true;
+  return store.gone && !store.over;
 }

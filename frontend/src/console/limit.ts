@@ -10,7 +10,8 @@ const USUAL = 30; // seconds
 export function timeLimit(store: Store, loss: string): Part & { seconds(): number } {
   const input = h("input", { type: "number", class: "sw-input", min: 1, value: USUAL, "aria-label": "seconds" });
   const seconds = () => Math.max(1, Number(input.value) || USUAL);
-  const [needs, lost] = [h("span", {}), h("strong", { role: "alert" })];
+  const needs = h("span", {});
+  const lost = h("strong", { role: "alert" });
   const allow = button("", "allow-time", () => {
     input.value = String(store.live.to_drain?.enough ?? seconds());
     input.focus(); // the button is about to go

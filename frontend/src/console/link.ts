@@ -80,7 +80,8 @@ export class Link {
   // Note whether a view is visible. The kernel needs to know when the first one appears or the last one disappears, and
   // which nodes are chosen in those that are visible.
   setVisible(view: View, visible: boolean) {
-    const [before, nodes] = [this.views.size > 0, String(this.nodes())];
+    const before = this.views.size > 0;
+    const nodes = String(this.nodes());
     if (visible) this.views.add(view);
     else this.views.delete(view);
     const after = this.views.size > 0;

@@ -26,13 +26,12 @@ import { tiles } from "./tiles.js";
 
 function page(link: Link, selection: Selection, redraw: () => void) {
   const { store } = link;
-  const [controls, slider] = [buttons(link, store, () => below.show("Settings")), timeSlider(store)];
-  const [head, news, runs, figures] = [
-    header(store, controls.element, controls.outcome),
-    notice(store),
-    runsNotice(store),
-    tiles(store, selection),
-  ];
+  const controls = buttons(link, store, () => below.show("Settings"));
+  const slider = timeSlider(store);
+  const head = header(store, controls.element, controls.outcome);
+  const news = notice(store);
+  const runs = runsNotice(store);
+  const figures = tiles(store, selection);
   const advice = adviceList(link);
   const stage: Part[] = [graphPanel(store, selection), drawerPanel(link, store, selection)];
   const below = tabs(
@@ -87,7 +86,9 @@ function page(link: Link, selection: Selection, redraw: () => void) {
 function render(link: Link, el: HTMLElement): () => void {
   const { store } = link;
   const view = {};
-  let [onScreen, seen, asked] = [false, false, false];
+  let onScreen = false;
+  let seen = false;
+  let asked = false;
   let drawnAt = 0;
   const draw = () => {
     asked = false;

@@ -27,7 +27,8 @@ export function menu(label: string, items: MenuItem[]) {
   const isOpen = () => list.matches(":popover-open");
 
   const place = () => {
-    const [from, own] = [opener.getBoundingClientRect(), list.getBoundingClientRect()];
+    const from = opener.getBoundingClientRect();
+    const own = list.getBoundingClientRect();
     const fitsBelow = from.bottom + own.height + 2 * GAP <= innerHeight;
     list.style.top = `${Math.max(GAP, fitsBelow ? from.bottom + GAP : from.top - GAP - own.height)}px`;
     list.style.left = `${Math.max(GAP, Math.min(from.right, innerWidth - GAP) - own.width)}px`;

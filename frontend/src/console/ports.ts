@@ -13,8 +13,11 @@ export function portsPanel(store: Store, selection: Selection): Part {
   const items = (port: number) => store.last?.items[port] ?? 0;
   // The numbers of a node stand in the row of its first port.
   const refused = (column: "errors" | "late", outlet: string): Omit<Column<number>, "title"> => {
-    const value = (port: number) =>
-      (store.portsOfNode[ports[port].node][0] === port && store.last?.[column][ports[port].node]) || null;
+    const value = (port: number) => {
+      const { node } = ports[port];
+      if (store.portsOfNode[node][0] !== port) return null;
+      return store.last?.[column][node] || null;
+    };
     return {
       numeric: true,
       width: 80,

@@ -6,7 +6,7 @@ import { percent } from "./format.js";
 import { nodeOf } from "./layout.js";
 import type { Selection } from "./selection.js";
 import type { Store } from "./store.js";
-import { band } from "./tones.js";
+import { band, OK_UP_TO } from "./tones.js";
 
 export function pressurePanel(store: Store, selection: Selection): Part {
   const { edges } = store.topology;
@@ -61,7 +61,8 @@ function bottleneckIn(store: Store): string {
   if (!bottleneck) return state === "paused" ? "The run is paused." : "All nodes keep up with their input.";
   const edge = store.topology.edges.findIndex(({ source, target }) => `${source} -> ${target}` === slow);
   // Without this, an edge that is blocked and almost empty looks like a mistake.
-  const isPaced = edge >= 0 && store.share("waited", edge) > 0.1 && !bottleneck.includes("waits for room");
+  const isBlocked = edge >= 0 && store.share("waited", edge) > OK_UP_TO;
+  const isPaced = isBlocked && !bottleneck.includes("waits for room");
   const paced = isPaced ? " Sources wait for it, and bring in only what it can soon finish." : "";
   return `${bottleneck.replaceAll(" -> ", " → ")}.${paced}`;
 }

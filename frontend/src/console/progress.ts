@@ -8,7 +8,8 @@ import type { Store } from "./store.js";
 
 export function progressPanel(store: Store, selection: Selection): Part {
   const { nodes } = store.topology;
-  const [rows, note] = [[...nodes.keys()], h("p", { class: "sw-sentence" })];
+  const rows = [...nodes.keys()];
+  const note = h("p", { class: "sw-sentence" });
   const frontier = (node: number) => store.last?.frontiers[node] ?? NaN;
   const lag = (node: number) => Math.max(0, (store.last?.newest ?? NaN) - frontier(node));
   const holds = (node: number) => isBehind(store) && store.summary.holder === nodes[node].name;

@@ -33,14 +33,17 @@ export interface Reload extends Plan {
   epoch: number;
 }
 
-export function accountOf({ complete, seconds, losses = [], lost, held_by: holders = [], problem }: Account) {
+function sentenceOf({ complete, seconds, lost, held_by: holders = [], problem }: Account): string {
   const unsaved = problem ? ` Its end is not in a checkpoint: ${problem}` : "";
   const by = holders.length ? `, held by ${holders.join(", ")}` : "";
-  const sentence = lost
-    ? `After ${duration(seconds)}: ${lost}${by}.${unsaved}`
-    : complete === false
-      ? `After ${duration(seconds)}, not complete${by}.`
-      : `In ${duration(seconds)}, nothing dropped.${unsaved}`;
+  if (lost) return `After ${duration(seconds)}: ${lost}${by}.${unsaved}`;
+  if (complete === false) return `After ${duration(seconds)}, not complete${by}.`;
+  return `In ${duration(seconds)}, nothing dropped.${unsaved}`;
+}
+
+export function accountOf(account: Account) {
+  const { losses = [] } = account;
+  const sentence = sentenceOf(account);
   const rows = losses
     .filter(({ items }) => items)
     .map(({ place, items }) => [place.replace(" -> ", " → "), counted(items, "item")]);

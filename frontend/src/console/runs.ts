@@ -17,7 +17,8 @@ function whenText({ at, has_ending }: ShownEnd): string {
 
 /** Which run is shown and when it ended, its traceback, and the way to the last earlier run that ended badly. */
 export function runsNotice(store: Store): Part {
-  const [shown, trace] = [h("p", { "data-note": "run" }), h("pre", { tabindex: 0 })];
+  const shown = h("p", { "data-note": "run" });
+  const trace = h("pre", { tabindex: 0 });
   const traceback = h("details", {}, h("summary", {}, "Traceback"), trace);
   const before = h("span");
   let offered = -1;
@@ -48,14 +49,14 @@ export function runsNotice(store: Store): Part {
 
 function runText(store: Store, end: ShownEnd): string {
   const { added = [], removed = [] } = store.earlierRun ?? {};
-  const name = store.earlierRun ? "An earlier run" : "A record. This run";
+  const name = store.earlierRun ? "An earlier run, which" : "A record. This run";
   const started = end.started_at === null ? "" : ` started ${dated(end.started_at)} and`;
   const whole = end.number === null ? "" : `; sw.open_record(store, run=${end.number}) shows that graph`;
-  const differences = [removed.length && `with ${removed.join(", ")}`, added.length && `without ${added.join(", ")}`];
-  const other = differences.some(Boolean)
-    ? ` Its graph was one ${differences.filter(Boolean).join(" and ")}${whole}.`
-    : "";
-  return `${name}${store.earlierRun ? ", which" : ""}${started} ${whenText(end)}.${other}`;
+  const differences = [];
+  if (removed.length) differences.push(`with ${removed.join(", ")}`);
+  if (added.length) differences.push(`without ${added.join(", ")}`);
+  const other = differences.length ? ` Its graph was one ${differences.join(" and ")}${whole}.` : "";
+  return `${name}${started} ${whenText(end)}.${other}`;
 }
 
 function beforeText(ends: ShownEnd[], index: number, shown: number): string {

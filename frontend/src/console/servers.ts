@@ -14,7 +14,8 @@ export function awayCount({ summary }: Store): number {
 function reachText(store: Store, node: string): string | null {
   const end = endOf(store.summary, node);
   if (!end?.server || store.over) return null;
-  return end.reachable === null ? "not yet known" : end.reachable ? "reachable" : "away";
+  if (end.reachable === null) return "not yet known";
+  return end.reachable ? "reachable" : "away";
 }
 
 /** Return for how many seconds the oldest item of a source has waited outside; NaN if that is not known. */
@@ -27,7 +28,8 @@ export function endText(store: Store, index: number): string {
   const { name } = store.topology.nodes[index];
   const end = endOf(store.summary, name);
   if (!end) return "";
-  const [items, seconds] = [store.last?.backlog[index] ?? NaN, secondsBehind(store, name)];
+  const items = store.last?.backlog[index] ?? NaN;
+  const seconds = secondsBehind(store, name);
   return [
     end.server && [end.server, reachText(store, name)].filter(Boolean).join(": "),
     items > 0 && `${counted(items, "item")} outside`,

@@ -20,7 +20,8 @@ function rowsOf(store: Store): Row[] {
 }
 
 export function shardsPanel(store: Store): Part {
-  const [note, troubles] = [h("p", { class: "sw-sentence" }), troublesOf(store)];
+  const note = h("p", { class: "sw-sentence" });
+  const troubles = troublesOf(store);
   const age = (wall: number | null) => (wall === null || store.ended ? NaN : Math.round(store.age(wall)));
   const seconds = (value: (row: Row) => number) => ({
     numeric: true,
@@ -72,10 +73,8 @@ export function shardsPanel(store: Store): Part {
     ],
   });
   const update = () => {
-    setText(
-      note,
-      `${store.moment === null ? "" : "Shards are shown as they are now. "}${store.live.shards?.text ?? ""}.`,
-    );
+    const when = store.moment === null ? "" : "Shards are shown as they are now. ";
+    setText(note, `${when}${store.live.shards?.text ?? ""}.`);
     troubles.update();
     table.update(rowsOf(store));
   };

@@ -9,20 +9,21 @@ export function timeSlider(store: Store): Part {
   input.addEventListener("input", () =>
     store.goTo(input.value === input.max ? null : store.timeline.seconds[input.valueAsNumber - 1].at),
   );
-  const [time, marks] = [h("span", { class: "sw-time" }), h("span", { class: "sw-marks", "aria-hidden": "true" })];
+  const time = h("span", { class: "sw-time" });
+  const marks = h("span", { class: "sw-marks", "aria-hidden": "true" });
   const now = button("Live", "live", () => {
     store.goTo(null);
     input.focus(); // the button is about to be disabled
   });
   const update = () => {
-    const { moment, last, timeline, ended } = store;
+    const { moment, timeline, ended } = store;
     const newest = timeline.seconds.length + 1;
     const shown = moment === null ? newest : store.seconds.length;
     setAttribute(input, "max", newest);
     setAttribute(input, "disabled", timeline.seconds.length < 3 && !store.earlier.length);
     setAttribute(input, "title", store.recorded ? "go back over the record" : "go back over the last ten minutes");
     if (input.valueAsNumber !== shown) input.value = String(shown);
-    const said = moment !== null && last ? store.timeText(last.clock) : ended ? "the end" : "now";
+    const said = momentText(store);
     setText(time, said);
     setAttribute(time, "data-dated", store.hasDates);
     setAttribute(input, "aria-valuetext", said);
@@ -32,6 +33,11 @@ export function timeSlider(store: Store): Part {
   };
   const track = h("span", { class: "sw-track" }, input, marks);
   return { element: h("div", { class: "sw-when" }, h("span", { class: "sw-soft" }, "Time"), track, time, now), update };
+}
+
+function momentText(store: Store): string {
+  if (store.moment !== null && store.last) return store.timeText(store.last.clock);
+  return store.ended ? "the end" : "now";
 }
 
 const marked = new WeakMap<Element, string>();

@@ -4,12 +4,16 @@ import { setAttribute, svg } from "./dom.js";
 import type { Store } from "./store.js";
 import { lastOf } from "./timeline.js";
 
-const [LEAST, MOST] = [20, 120]; // seconds shown: the time since the start, up to two minutes
+// Seconds shown: the time since the start, up to two minutes.
+const LEAST = 20;
+const MOST = 120;
 const GAP = 2.5;
-const [WIDTH, HEIGHT] = [120, 22];
+const WIDTH = 120;
+const HEIGHT = 22;
 
 export function sparkline(store: Store) {
-  const [line, area] = [svg("path", { class: "sw-stroke" }), svg("path", { class: "sw-area" })];
+  const line = svg("path", { class: "sw-stroke" });
+  const area = svg("path", { class: "sw-area" });
   const marks = svg("path", { class: "sw-spark-marks" });
   const element = svg(
     "svg",

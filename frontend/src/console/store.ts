@@ -163,19 +163,27 @@ export class Store {
   replace(present: Present, history: DataView): void {
     const isNew = (present.edition ?? 0) !== this.edition;
     if (isNew) this.begin(present);
-    [this.shards, this.liveEvents] = [new Map(), []];
+    this.shards = new Map();
+    this.liveEvents = [];
     const known = this.timeline.recent.at(-1)?.uptime ?? -1; // up to there the page may have more frames than the kernel
     this.apply(present);
-    let [summary, events, run] = [this.live, [] as RunEvent[], 0];
+    let summary = this.live;
+    let events: RunEvent[] = [];
+    let run = 0;
     const frames = this.decoder.all(history);
     for (const [i, frame] of frames.entries()) {
       const then = present.past?.[i];
       if (then?.run) events = [];
       if (then?.run && isNew) this.timeline.restart();
       run = then?.run ?? run;
-      if (then) [summary, events] = [{ ...summary, ...then.summary }, withEvents(events, then.events)];
-      if (i === frames.length - 1) [summary, events] = [this.live, this.liveEvents];
-      else if (present.past?.[i + 1]?.run) events = this.earlier[run].events;
+      if (then) {
+        summary = { ...summary, ...then.summary };
+        events = withEvents(events, then.events);
+      }
+      if (i === frames.length - 1) {
+        summary = this.live;
+        events = this.liveEvents;
+      } else if (present.past?.[i + 1]?.run) events = this.earlier[run].events;
       if (run === this.timeline.ends.length && frame.uptime >= known) this.timeline.add(frame, summary, events);
     }
     if (this.recorded) this.timeline.keepLast();
@@ -185,7 +193,8 @@ export class Store {
 
   frame(content: News, view: DataView): void {
     this.apply(content);
-    const [frame, before] = [this.decoder.one(view), this.timeline.recent.at(-1)?.uptime ?? -1];
+    const frame = this.decoder.one(view);
+    const before = this.timeline.recent.at(-1)?.uptime ?? -1;
     if (frame.uptime >= before || this.ended) this.timeline.add(frame, this.live, this.liveEvents);
     if (frame.uptime > before) this.frameAt = performance.now();
     this.changed();
@@ -227,7 +236,8 @@ export class Store {
   goTo(moment: number | null): void {
     this.moment = moment;
     this.seconds = moment === null ? this.timeline.seconds : this.timeline.until(moment);
-    this.recent = lastOf(moment === null ? this.timeline.recent : this.seconds, this.smooth ? SMOOTH : SHARE_WINDOW);
+    const moments = moment === null ? this.timeline.recent : this.seconds;
+    this.recent = lastOf(moments, this.smooth ? SMOOTH : SHARE_WINDOW);
     this.rated = this.smooth ? this.recent : lastOf(this.recent, RATE_WINDOW);
     this.paced = lastOf(this.seconds, PACE_WINDOW).filter(({ uptime }) => uptime >= (this.summary.resumed ?? 0));
     this.version += 1;
@@ -237,7 +247,8 @@ export class Store {
   private apply({ summary, events, config, shards, advice }: News): void {
     if (summary) {
       if (summary.state !== "paused" || summary.resumed !== this.live.resumed) this.step = null;
-      [this.live, this.summaryAt] = [summary, performance.now()];
+      this.live = summary;
+      this.summaryAt = performance.now();
     }
     if (advice) this.advice = advice;
     if (config !== undefined) this.config = config;
@@ -249,9 +260,14 @@ export class Store {
   }
 
   private begin({ edition = 0, earlier = [], left_out = 0, recorded = null }: Present): void {
-    [this.edition, this.earlier, this.leftOut, this.recorded] = [edition, earlier, left_out, recorded];
+    this.edition = edition;
+    this.earlier = earlier;
+    this.leftOut = left_out;
+    this.recorded = recorded;
     this.span = recorded ? Infinity : SECONDS_KEPT;
-    [this.moment, this.before, this.timeline] = [null, null, new Timeline(this.span)];
+    this.moment = null;
+    this.before = null;
+    this.timeline = new Timeline(this.span);
   }
 
   // --- Numbers for the parts ---
@@ -265,11 +281,11 @@ export class Store {
     const names = ports.map((port) => this.topology.nodes[this.ports[port].node].name);
     const lacks = this.earlier.map(({ added }) => names.every((name) => added.includes(name)));
     const moments = all.slice(1);
-    const rates = moments.map(({ run }, i) =>
-      run !== all[i].run || lacks[run]
-        ? NaN
-        : growth(lastOf(all, this.smooth ? SMOOTH : 0, i + 1), itemsAt(ports), this.smooth),
-    );
+    const seconds = this.smooth ? SMOOTH : 0;
+    const rates = moments.map(({ run }, i) => {
+      if (run !== all[i].run || lacks[run]) return NaN;
+      return growth(lastOf(all, seconds, i + 1), itemsAt(ports), this.smooth);
+    });
     return { moments, rates };
   }
 
@@ -287,12 +303,12 @@ export class Store {
     return this.last?.capacity[edge] ?? this.topology.edges[edge].capacity;
   }
 
-  /** Whether a port, such as "parse.error", has an edge. */
   /** How many items came too late for some or all results of a node. */
   tooLate(node: number): number {
     return (this.last?.late[node] ?? 0) + (this.summary.partly_late?.[node] ?? 0);
   }
 
+  /** Whether a port, such as "parse.error", has an edge. */
   isConnected(label: string): boolean {
     return this.wired.has(label);
   }
@@ -312,7 +328,8 @@ export class Store {
       queued.some((items) => items > 0),
     );
     if (this.summary.state !== "running" || !waited) return null;
-    const [moments, items] = [this.paced, itemsAt(ports)];
+    const moments = this.paced;
+    const items = itemsAt(ports);
     const came = moments.slice(1).map((moment, i) => items(moment) > items(moments[i]));
     if (!came.slice(-BURST).includes(false) && ports.some((port) => this.rate(port) > 0)) return null;
     return growth(
@@ -326,7 +343,9 @@ export class Store {
   share(column: Column, index: number): number {
     const { last, recent } = this;
     if (!last) return 0;
-    if (this.over || recent.length < 2) return last.uptime > 0 ? Math.min(1, last[column][index] / last.uptime) : 0;
+    if (this.over || recent.length < 2) {
+      return last.uptime > 0 ? Math.min(1, last[column][index] / last.uptime) : 0;
+    }
     return Math.min(
       1,
       growth(this.smooth ? recent : [recent[0], last], (moment) => moment[column][index], this.smooth),
@@ -355,7 +374,8 @@ export class Store {
   }
 
   uptime(): number {
-    return (this.last?.uptime ?? 0) + (this.moment === null ? this.sinceFrame() : 0);
+    const atFrame = this.last?.uptime ?? 0;
+    return this.moment === null ? atFrame + this.sinceFrame() : atFrame;
   }
 
   /** Seconds from a wall time of the kernel's clock until now. */
@@ -364,8 +384,9 @@ export class Store {
   }
 
   private sinceFrame(): number {
-    const runs = !this.ended && !this.gone && this.live.started !== null && this.stale() === null;
-    return runs ? (performance.now() - this.frameAt) / 1000 : 0;
+    if (this.ended || this.gone) return 0;
+    if (this.live.started === null || this.stale() !== null) return 0;
+    return (performance.now() - this.frameAt) / 1000;
   }
 
   /** Seconds since a run in another process last answered the kernel; null while it answers. */
@@ -390,8 +411,8 @@ function eventsBefore({ earlier, run, live }: Store): RunEvent[] {
     .slice(0, run)
     .map(({ at, word, events }, i) => {
       const message = `a new run began; the one before: ${word}, ${dated(at)}`;
-      const began = (earlier[i + 1] ? earlier[i + 1].started_at : live.started) ?? at;
-      const restart = { at: began, event: "run.restarted", level: "info", message };
+      const began = earlier[i + 1] ? earlier[i + 1].started_at : live.started;
+      const restart = { at: began ?? at, event: "run.restarted", level: "info", message };
       const all = [{ ...restart, error: null, node: null, asked: null, times: 1 }, ...events];
       return all.map((event) => ({ ...event, earlier: true }));
     })

@@ -20,7 +20,8 @@ export function tabs(given: Tab[], beside: Element, redraw: () => void): Part & 
     redraw();
   };
   const all = given.map((tab, i) => {
-    const [id, badge] = [`${prefix}-${i}`, h("span", { class: "sw-badge" })];
+    const id = `${prefix}-${i}`;
+    const badge = h("span", { class: "sw-badge" });
     const handle = h(
       "button",
       { type: "button", role: "tab", "data-tab": tab.name, "aria-controls": id, onclick: () => choose(i) },

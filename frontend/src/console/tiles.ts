@@ -2,7 +2,7 @@
 
 import { button, h, type Part, setAttribute, setLongText, setStyle, setText, setVisible } from "./dom.js";
 import { causeOf, endOf, findingsAt } from "./findings.js";
-import { about, count, counted, duration, eventTime, isDate, percent, rate } from "./format.js";
+import { about, bareTime, count, counted, duration, eventTime, isDate, percent, rate, shortCount } from "./format.js";
 import { sum } from "./frames.js";
 import type { Selection } from "./selection.js";
 import { sparkline } from "./sparkline.js";
@@ -25,11 +25,9 @@ export function tiles(store: Store, selection: Selection): Part {
 
 function tile(name: string, picture?: Element) {
   const value = h("span", { class: "sw-big sw-short" });
-  const [label, unit, note] = [
-    h("span", {}, name),
-    h("span", { class: "sw-unit sw-short" }),
-    h("div", { class: "sw-note sw-short" }),
-  ];
+  const label = h("span", {}, name);
+  const unit = h("span", { class: "sw-unit sw-short" });
+  const note = h("div", { class: "sw-note sw-short" });
   const element = h(
     "div",
     { class: "sw-tile" },
@@ -60,7 +58,8 @@ function throughputTile(store: Store): Part {
   const update = () => {
     const total = itemsIn(store);
     const mean = store.last?.uptime ? total / store.last.uptime : 0; // no time passes in some virtual runs
-    const [bursts, note] = [store.paceOfBursts(store.inflow), `${counted(total, "item")} in`];
+    const bursts = store.paceOfBursts(store.inflow);
+    const note = `${counted(total, "item")} in`;
     if (store.over && !mean && total) set("–", "", note);
     else if (store.over) set(rate(mean), "items/s on average", note);
     else if (bursts !== null) set(rate(bursts || mean), "items/s on average", `${note} bursts`);
@@ -93,8 +92,8 @@ function frontierTile(store: Store, selection: Selection): Part {
   const { element, label, set } = tile("Frontier", why);
   const update = () => {
     const { frontier = NaN, newest = NaN } = store.last ?? {};
-    const { standstill, holder } = store.summary;
-    const time = eventTime(frontier).replace(/:\d\d UTC$/, "");
+    const { standstill } = store.summary;
+    const time = isDate(frontier) ? bareTime(frontier).slice(0, "YYYY-MM-DD hh:mm".length) : bareTime(frontier);
     setText(label, isDate(newest) ? "Frontier, UTC" : "Frontier");
     setVisible(why, Boolean(standstill));
     setAttribute(why, "title", standstill?.sentence);
@@ -105,16 +104,27 @@ function frontierTile(store: Store, selection: Selection): Part {
     }
     if (Number.isNaN(frontier))
       return set("–", "", Number.isFinite(newest) ? "not yet at the sinks" : "items have no event time");
-    const held = !store.over && holder ? `, held by ${holder}` : "";
-    const note =
-      newest > frontier
-        ? `lag ${duration(newest - frontier)}${held}`
-        : store.over
-          ? "complete"
-          : "up to the newest item";
-    set(time, "", note, `complete up to ${eventTime(frontier)}`);
+    set(time, "", lagText(store, newest - frontier), `complete up to ${eventTime(frontier)}`);
   };
   return { element, update };
+}
+
+function lagText({ over, summary: { holder } }: Store, lag: number): string {
+  const held = !over && holder ? `, held by ${holder}` : "";
+  if (lag > 0) return `lag ${duration(lag)}${held}`;
+  return over ? "complete" : "up to the newest item";
+}
+
+/** What is known about the rest of an input that has no total. */
+function restText(store: Store, backlogs: number[]): string {
+  const seconds = Math.max(0, ...Object.values(store.summary.behind ?? {}));
+  if (seconds) {
+    const items = backlogs.length ? ` · ${shortCount(sum(backlogs))} wait` : "";
+    return `${about(seconds)} behind${items}`;
+  }
+  if (backlogs.length) return `${waiting(sum(backlogs))} outside`;
+  if (store.summary.state === "failed") return "until it broke off";
+  return store.over ? "done" : "total unknown";
 }
 
 function inputTile(store: Store): Part {
@@ -127,12 +137,7 @@ function inputTile(store: Store): Part {
     setVisible(bar, Number.isFinite(total));
     if (!Number.isFinite(total)) {
       const backlogs = sources.map((index) => store.last?.backlog[index] ?? NaN).filter(Number.isFinite);
-      const seconds = Math.max(0, ...Object.values(store.summary.behind ?? {}));
-      const whole = store.summary.state === "failed" ? "until it broke off" : store.over ? "done" : "total unknown";
-      const known = backlogs.length ? `${waiting(sum(backlogs))} outside` : whole;
-      const items = sum(backlogs) < 1e4 ? count(sum(backlogs)) : rate(sum(backlogs));
-      const behind = `${about(seconds)} behind${backlogs.length ? ` · ${items} wait` : ""}`;
-      return set(count(done), done === 1 ? "item" : "items", seconds ? behind : known);
+      return set(count(done), done === 1 ? "item" : "items", restText(store, backlogs));
     }
     const share = total ? done / total : 1;
     setStyle(fill, "width", `${(share * 100).toFixed(1)}%`);
@@ -157,12 +162,14 @@ function refusedTile(store: Store, selection: Selection): Part {
   };
   const errorsOf = (node: number) => store.last?.errors[node] ?? 0;
   const lateOf = (node: number) => store.tooLate(node);
-  const [why, lag] = [button("Why?", "why-refused", openMost(errorsOf)), button("Late?", "why-late", openMost(lateOf))];
+  const why = button("Why?", "why-refused", openMost(errorsOf));
+  const lag = button("Late?", "why-late", openMost(lateOf));
   const { element, set } = tile("Refused items", why);
   why.after(lag);
   const update = () => {
     const partly = sum(Object.values(store.summary.partly_late ?? {}));
-    const [errors, late] = [sum(store.last?.errors), sum(store.last?.late) + partly];
+    const errors = sum(store.last?.errors);
+    const late = sum(store.last?.late) + partly;
     const dropped = sum(store.last?.dropped) + sum(store.last?.lost); // on edges, and by nodes
     setVisible(why, errors > 0);
     setVisible(lag, late > 0);

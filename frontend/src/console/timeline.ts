@@ -7,6 +7,7 @@ import type { RunEvent, Summary } from "./messages.js";
 export const SECONDS_KEPT = 600;
 /** Seconds over which the numbers of a cluster are smoothed, because its workers report in bursts. */
 export const SMOOTH = 5;
+const ABOUT_A_SECOND = 0.9;
 
 export interface Moment extends Frame {
   /** Its run, counted from the oldest that is kept. Counters begin at 0 in each. */
@@ -36,29 +37,34 @@ export class Timeline {
   restart(): void {
     this.keepLast();
     this.ends.push(this.seconds.length - 1);
-    [this.recent, this.before] = [[], (this.seconds.at(-1)?.at ?? 0) + 1];
+    this.recent = [];
+    this.before = (this.seconds.at(-1)?.at ?? 0) + 1;
   }
 
   /** Have the newest moment among the seconds, but not just after another, where one batch would look like a high rate. */
   keepLast(): void {
-    const [last, kept] = [this.recent.at(-1), this.seconds.at(-1)];
+    const last = this.recent.at(-1);
+    const kept = this.seconds.at(-1);
     if (!last || last === kept) return;
-    if (kept?.run === last.run && last.uptime - kept.uptime < 0.9) this.seconds.pop();
+    if (kept?.run === last.run && last.uptime - kept.uptime < ABOUT_A_SECOND) this.seconds.pop();
     this.seconds.push(last);
   }
 
   add(frame: Frame, summary: Summary, events: RunEvent[]): void {
     const { recent, seconds } = this;
     const last = recent.at(-1);
-    if (last && frame.uptime === last.uptime && frame.wall === last.wall && summary === last.summary) return; // a remote run has not answered again
+    const isSameTime = frame.uptime === last?.uptime && frame.wall === last.wall;
+    if (isSameTime && summary === last.summary) return; // a remote run has not answered again
     this.ahead = Math.max(this.ahead, frame.wall - frame.uptime);
-    const [run, at] = [this.ends.length, this.before + frame.uptime];
+    const run = this.ends.length;
+    const at = this.before + frame.uptime;
     if (!last) this.ahead = Math.max(frame.wall, (seconds.at(-1)?.clock ?? -Infinity) + 0.01) - frame.uptime;
     const moment = Object.assign(frame, { run, at, clock: this.ahead + frame.uptime, summary, events });
     if (last && frame.uptime <= last.uptime) recent.pop();
     recent.push(moment);
     while (recent.length > 2 && recent[0].uptime < frame.uptime - SMOOTH) recent.shift();
-    if (last && at - (seconds.at(-1)?.at ?? -Infinity) < 0.9) return;
+    const keptAt = seconds.at(-1)?.at ?? -Infinity;
+    if (last && at - keptAt < ABOUT_A_SECOND) return;
     seconds.push(moment);
     const first = (this.ends.at(-1) ?? -1) + 1;
     while (seconds.length > first + 2 && seconds[first + 1].at <= at - this.span) seconds.splice(first, 1);
@@ -91,7 +97,8 @@ export function acrossRuns(moments: Moment[], seconds: number): Moment[] {
  * With `smooth` the ends count least, so that it hardly matters whether a burst is just inside or just outside.
  */
 export function growth(moments: Moment[], read: (moment: Moment) => number, smooth: boolean): number {
-  let [grown, seconds] = [0, 0];
+  let grown = 0;
+  let seconds = 0;
   for (let i = 1; i < moments.length; i += 1) {
     const weight = smooth ? i * (moments.length - i) : 1;
     grown += weight * Math.max(0, read(moments[i]) - read(moments[i - 1]));
@@ -110,13 +117,14 @@ export interface Mark {
 /** The restarts and the changes of the configuration between the first of these moments and the last, oldest first. */
 export function marksIn(moments: Moment[], events: RunEvent[]): Mark[] {
   if (!moments.length) return [];
-  const [from, to] = [moments[0].clock, moments[moments.length - 1].clock];
+  const from = moments[0].clock;
+  const to = moments[moments.length - 1].clock;
   const restarts = moments
     .filter(({ run }, i) => i > 0 && run !== moments[i - 1].run)
     .map(({ clock }) => ({ clock, text: "restart", isRestart: true }));
-  const changes = events.flatMap(({ at, change }) =>
-    change !== undefined && at >= from && at <= to ? [{ clock: at, text: change, isRestart: false }] : [],
-  );
+  const changes = events
+    .filter(({ at }) => at >= from && at <= to)
+    .flatMap(({ at, change }) => (change === undefined ? [] : [{ clock: at, text: change, isRestart: false }]));
   return [...restarts, ...changes].sort((a, b) => a.clock - b.clock);
 }
 

@@ -5,15 +5,24 @@ import { setAttribute, svg } from "./dom.js";
 import { count, counted, percent } from "./format.js";
 import type { NodeState } from "./store.js";
 
+export const OK_UP_TO = 0.1;
+const LOW_UP_TO = 0.5;
+const LEAST_WORK = 0.005; // of the time of one slot
+
 export function band(share: number): string {
-  return share <= 0.1 ? "OK" : share <= 0.5 ? "LOW" : "HIGH";
+  if (share <= OK_UP_TO) return "OK";
+  if (share <= LOW_UP_TO) return "LOW";
+  return "HIGH";
 }
 
 /** Return how much a node works, such as "37 % busy" or "4 of 100 slots". */
 export function workOf({ busy, slots, flows }: NodeState): string {
   if (slots === null) return `${percent(flows ? Math.max(busy, 1e-9) : busy)} busy`;
   const used = busy * slots;
-  return `${used < 0.5 && (flows || used > 0) ? "<1" : count(used)} of ${counted(slots, "slot")}`;
+  const works = flows || used > 0;
+  const roundsToZero = used < 0.5;
+  if (works && roundsToZero) return `<1 of ${counted(slots, "slot")}`;
+  return `${count(used)} of ${counted(slots, "slot")}`;
 }
 
 export function toneOf(node: NodeState): { tone: string; word: string } {
@@ -22,11 +31,14 @@ export function toneOf(node: NodeState): { tone: string; word: string } {
   if (over && cut) return { tone: "ended", word: "cut off" }; // the run ended before this node had finished
   if (state === "ended") return { tone: "ended", word: "ended" };
   if (paused) return { tone: "paused", word: "paused" };
-  if (blocked > 0.1 && !mark)
-    return { tone: blocked > 0.5 ? "blocked-high" : "blocked-low", word: `${percent(blocked)} blocked` };
-  if (busy > 0.1) return { tone: busy > 0.5 ? "busy-high" : "busy-low", word: workOf(node) };
+  if (blocked > OK_UP_TO && !mark) {
+    return { tone: blocked > LOW_UP_TO ? "blocked-high" : "blocked-low", word: `${percent(blocked)} blocked` };
+  }
+  if (busy > LOW_UP_TO) return { tone: "busy-high", word: workOf(node) };
+  if (busy > OK_UP_TO) return { tone: "busy-low", word: workOf(node) };
   if (state === "blocked") return { tone: "ok", word: "blocked" };
-  if (flows || busy * (slots ?? 1) >= 0.005) return { tone: "ok", word: workOf(node) };
+  const used = busy * (slots ?? 1);
+  if (flows || used >= LEAST_WORK) return { tone: "ok", word: workOf(node) };
   return { tone: "ok", word: state === "busy" ? "waits its turn" : "idle" };
 }
 

@@ -153,11 +153,13 @@ export class Chart implements Part {
   /** Draw an upright line for each mark. Its text is above the chart, on the side that has room for it. */
   private drawMarks(plot: uPlot): void {
     const { ctx, bbox } = plot;
-    const [scale, end] = [devicePixelRatio, bbox.left + bbox.width];
+    const scale = devicePixelRatio;
+    const end = bbox.left + bbox.width;
     const placed = this.marks
       .map(({ clock, text }) => ({ x: Math.round(plot.valToPos(clock, "x", true)), text }))
       .filter(({ x }) => x >= bbox.left && x <= end);
-    const [gap, top] = [4 * scale, bbox.top - (ABOVE - 2) * scale];
+    const gap = 4 * scale;
+    const top = bbox.top - (ABOVE - 2) * scale;
     ctx.save();
     Object.assign(ctx, {
       fillStyle: this.ink,
@@ -168,7 +170,8 @@ export class Chart implements Part {
     let taken = bbox.left; // up to here there is text already
     for (const [i, { x, text }] of placed.entries()) {
       ctx.fillRect(x, top, scale, bbox.top + bbox.height - top);
-      const [before, after] = [x - taken - 2 * gap, (placed[i + 1]?.x ?? ctx.canvas.width) - x - 2 * gap];
+      const before = x - taken - 2 * gap;
+      const after = (placed[i + 1]?.x ?? ctx.canvas.width) - x - 2 * gap;
       const isAfter = after >= Math.min(before, ctx.measureText(text).width);
       const shown = fitted(ctx, text, isAfter ? after : before);
       const { width } = ctx.measureText(shown);

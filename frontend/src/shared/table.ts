@@ -123,7 +123,8 @@ export class Table<Row> {
 
   constructor(private readonly options: TableOptions<Row>) {
     const { label, columns, note, filter = true, visibleRows = 12, order } = options;
-    [this.order, this.visibleRows] = [order, visibleRows];
+    this.order = order;
+    this.visibleRows = visibleRows;
     this.filter = h("input", {
       type: "search",
       class: "sw-input",
@@ -212,11 +213,9 @@ export class Table<Row> {
     const { columns, onSelect, selected, trouble } = this.options;
     const cells = columns.map((column, i) => {
       const inner = column.cell?.();
-      return {
-        column,
-        inner,
-        box: h(i ? "td" : "th", { scope: !i && "row", class: column.numeric && "sw-number" }, inner?.element),
-      };
+      const tag = i === 0 ? "th" : "td";
+      const scope = i === 0 && "row";
+      return { column, inner, box: h(tag, { scope, class: column.numeric && "sw-number" }, inner?.element) };
     });
     const element = h(
       "tr",

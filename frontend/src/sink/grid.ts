@@ -54,7 +54,8 @@ export class Grid {
       move(line, index, order === this.order && line.place.textContent !== placeOf(row));
       fill(line, row);
     });
-    [this.shape, this.order] = [shape, order];
+    this.shape = shape;
+    this.order = order;
   }
 
   private reshape(columns: Column[], bars: string | null): void {
@@ -84,7 +85,8 @@ function placeOf(row: Row): string {
 }
 
 function newLine(columns: Column[], bars: string | null, index: number): Line {
-  const [place, bar] = [h("span"), h("span", { class: "sw-sink-bar" })];
+  const place = h("span");
+  const bar = h("span", { class: "sw-sink-bar" });
   const arrow = h("span", { class: "sw-sink-arrow", "aria-hidden": "true" });
   const cells = columns.map(() => h("span", { class: "sw-sink-value" }));
   const track = h("span", { class: "sw-sink-track" }, bar);
@@ -119,6 +121,7 @@ function move(line: Line, index: number, ranked: boolean): void {
   line.index = index;
   if (!risen) return;
   slide(line.element, { transform: [`translateY(${100 * risen}%)`, "none"] });
-  setAttribute(line.arrow, "data-moved", ranked ? (risen > 0 ? "up" : "down") : null);
+  const way = risen > 0 ? "up" : "down";
+  setAttribute(line.arrow, "data-moved", ranked ? way : null);
   if (ranked) line.arrow.animate({ opacity: [1, 0] }, FADE);
 }

@@ -60,7 +60,6 @@ export function extent(page: Page, query: Query): string {
     number.toLocaleString("en-US"),
   );
   if (!page.total) return "no rows";
-  return page.rows.length < page.total
-    ? `${first}–${last} of ${total} rows`
-    : `${total} row${page.total === 1 ? "" : "s"}`;
+  if (page.rows.length < page.total) return `${first}–${last} of ${total} rows`;
+  return page.total === 1 ? "1 row" : `${total} rows`;
 }

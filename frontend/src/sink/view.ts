@@ -46,7 +46,8 @@ export class View {
     this.ended = ended ?? this.ended;
     if (released && query) this.query = query;
     const live = rest ? `updated about every ${rest} s` : "live";
-    setText(this.state, this.ended ? this.trouble.end : problem ? "not live" : live);
+    if (this.ended) setText(this.state, this.trouble.end);
+    else setText(this.state, problem ? "not live" : live);
     setText(this.note, problem ?? page?.note ?? "");
     setVisible(this.note, Boolean(problem ?? page?.note));
     if (!page || !query) return;

@@ -18,6 +18,7 @@ export interface Answer {
 type Line = [own: string, data?: string];
 const SHOWN = 10;
 const SHOWN_AT_PORT = 3;
+const LINES_OF_A_KIND = 4; // in the story of one arrival
 
 export const count = (number: number) => number.toLocaleString("en-US");
 const items = (number: number) => `${count(number)} item${number === 1 ? "" : "s"}`;
@@ -117,20 +118,29 @@ export function story(scene: Scene, tick: number): string {
   const results = scene.marks.filter((mark) => mark.isResult && mark.tick === tick);
   const sent = results.map((mark): Line => [`Result ${mark.n} at ${mark.node}: `, mark.step.shown]);
   for (const some of [left, sent]) {
-    lines.push(...some.slice(0, some.length > 4 ? 3 : 4));
-    if (some.length > 4) lines.push([`  and ${count(some.length - 3)} more`]);
+    const shown = some.length > LINES_OF_A_KIND ? LINES_OF_A_KIND - 1 : some.length;
+    lines.push(...some.slice(0, shown));
+    if (some.length > shown) lines.push([`  and ${count(some.length - shown)} more`]);
   }
   return textOf(lines);
 }
 
+function continuesOneItem(step: Step): boolean {
+  return step.isExact && !step.held?.isWindow && step.parents.length === 1;
+}
+
 function subject(step: Step): string {
-  while (!step.n && step.isExact && !step.held?.isWindow && step.parents.length === 1) step = step.parents[0];
+  while (!step.n && continuesOneItem(step)) step = step.parents[0];
   return step.n ? `Item ${step.n}` : step.shown;
 }
 
 function grouped<T>(all: T[], keyOf: (each: T) => string): T[][] {
   const groups = new Map<string, T[]>();
-  for (const each of all) groups.get(keyOf(each))?.push(each) ?? groups.set(keyOf(each), [each]);
+  for (const each of all) {
+    const group = groups.get(keyOf(each));
+    if (group) group.push(each);
+    else groups.set(keyOf(each), [each]);
+  }
   return [...groups.values()];
 }
 

@@ -13,6 +13,11 @@ export const LAYERS = {
 export const LABEL_SIZE = 12;
 export const heightOf = (whole: Whole) => (whole.scale ? 380 : 110 + 50 * Object.keys(whole.lanes).length);
 
+const TICK_CODE = `
+if (tick === last) return ending;
+if (tick < 1 || tick > last) return "";
+return tick.toLocaleString("en-US");`;
+
 export interface Viewport {
   x: Range;
   y: Range;
@@ -54,7 +59,7 @@ export function describe(whole: Whole, scene: Scene, font: string, version: stri
     ticker: model("BasicTicker", { min_interval: 1, desired_num_ticks: Math.min(scene.last + 1, 10) }),
     formatter: model("CustomJSTickFormatter", {
       args: map({ last: scene.last, ending: scene.ending }),
-      code: 'return tick === last ? ending : tick < 1 || tick > last ? "" : tick.toLocaleString("en-US")',
+      code: TICK_CODE,
     }),
   });
   const isDates = whole.scale === "dates";

@@ -30,6 +30,16 @@ export const DASHES = [[], [7, 3], [2, 3]];
 const MOST_LABELS = 45;
 const MOST_LINKS = 60;
 const FADED = 0.25;
+/** Among more marks than this, ordinary items are drawn smaller. */
+const CROWD = 300;
+/** So many items that came too late have labels also among many marks. */
+const FEW_TOO_LATE = 3;
+const SIZE = { large: 10, small: 6, inCrowd: 3 };
+const EMPHASIS = 1.45;
+/** What lifts a mark above others. Each outweighs all later ones together. */
+const RANK = { chosen: 16, closer: 8, lit: 4, trouble: 2, unusual: 1 };
+const LATE = new Set(["late", "partly late"]);
+const TROUBLE = new Set([...LATE, "refused"]);
 
 export function pixelOf({ x, y, width, height }: Canvas, across: number, up: number): Point {
   return [((across - x[0]) / (x[1] - x[0])) * width, ((y[1] - up) / (y[1] - y[0])) * height];
@@ -62,7 +72,8 @@ export class Layers {
     }
     const { node, key } = state.windows;
     for (const band of scene.bands) {
-      if (band.node === node && (key === undefined || band.steps.some((each) => each[1] === key))) this.band(band);
+      if (band.node !== node) continue;
+      if (key === undefined || band.steps.some((each) => each[1] === key)) this.band(band);
     }
     this.stairs();
     this.links();
@@ -72,11 +83,9 @@ export class Layers {
   private band(band: Band): void {
     const { tick, answer } = this.state;
     const { after } = this.whole;
-    const [left, due, closed] = [
-      band.opened - after,
-      Math.min(band.due, tick) + after,
-      Math.min(band.closed, tick) + after,
-    ];
+    const left = band.opened - after;
+    const due = Math.min(band.due, tick) + after;
+    const closed = Math.min(band.closed, tick) + after;
     if (band.opened > tick || !this.isInView(left, Infinity, band.start, band.end)) return;
     const isLit = band.steps.some(([step]) => answer?.steps.has(this.scene.steps[step]));
     const [bottom, top] = this.boundsNow(band);
@@ -94,23 +103,33 @@ export class Layers {
         fill_alpha,
         line_alpha,
       });
-    if (band.opened <= band.due)
-      box(left, due, band.opacity * (isLit ? 2 : strength), isLit ? 1 : (0.15 + 3 * band.opacity) * strength);
+    if (band.opened <= band.due) {
+      const fillAlpha = band.opacity * (isLit ? 2 : strength);
+      const lineAlpha = isLit ? 1 : (0.15 + 3 * band.opacity) * strength;
+      box(left, due, fillAlpha, lineAlpha);
+    }
     if (closed > due) {
       const from = band.opened <= band.due ? due : left;
       box(from, closed, band.opacity / 3, 0);
       for (const y of [bottom, top]) this.line(colour, strength, 1, [4, 3], [from, y], [closed, y]);
     }
     if (band.closed <= tick) {
-      this.line(colour, strength, this.isFew ? 3 : 1.5, band.is_cut ? [3, 3] : [], [closed, bottom], [closed, top]);
+      const width = this.isFew ? 3 : 1.5;
+      const dash = band.is_cut ? [3, 3] : [];
+      this.line(colour, strength, width, dash, [closed, bottom], [closed, top]);
     }
     if (!this.isFew && !isLit) return;
     const ends = band.steps.flatMap(([step]) => this.scene.steps[step].ends);
-    const missed = ends.filter((end) => end.node === band.node && end.kind.endsWith("late") && end.tick <= tick);
-    const isMeant = ({ step }: End) => !answer || (isLit && (this.state.chosen?.isResult || answer.steps.has(step)));
+    const missed = ends.filter((end) => end.node === band.node && LATE.has(end.kind) && end.tick <= tick);
+    const isMeant = ({ step }: End) => {
+      if (!answer) return true;
+      if (!isLit) return false;
+      return this.state.chosen?.isResult || answer.steps.has(step);
+    };
     for (const end of missed.filter(isMeant).slice(0, MOST_LINKS)) {
       const mark = end.step.n ? this.scene.marks[end.step.n - 1] : this.scene.marks[end.tick - 1];
-      if (mark && !mark.isResult && band.start <= mark.y && mark.y < band.end) {
+      if (!mark || mark.isResult) continue;
+      if (band.start <= mark.y && mark.y < band.end) {
         this.line(this.scene.looks[mark.look].colour, strength, 1.5, [2, 3], [closed, mark.y], [mark.x, mark.y]);
       }
     }
@@ -140,7 +159,8 @@ export class Layers {
         const to = Math.min(now, (stairs[index + 1] ?? stairs[index])[0] + after);
         if (to < x[0]) continue;
         const height = time ?? Math.max(y[1], this.whole.y[1]);
-        if (time === null || to === now || this.isNew(-1 - place, from, height, 2) || !points.length) {
+        const isLast = time === null || to === now;
+        if (isLast || this.isNew(-1 - place, from, height, 2) || !points.length) {
           if (points.length) points.push([from, points[points.length - 1][1]]);
           points.push([from, height]);
         }
@@ -175,31 +195,47 @@ export class Layers {
     }
   }
 
+  /** Return what a mark has done to the chosen one; "" if nothing. */
+  private roleOf(mark: Mark, isCloser: boolean): string {
+    if (isCloser) {
+      return this.scene.bands.length ? "closed the window" : "moved the watermark";
+    }
+    return this.state.answer?.tooLate.has(mark.step) ? "too late" : "";
+  }
+
+  private sizeOf(isMain: boolean, isOrdinary: boolean): number {
+    if (this.isFew || isMain) return SIZE.large;
+    if (isOrdinary && this.shown.length > CROWD) return SIZE.inCrowd;
+    return SIZE.small;
+  }
+
   private addMarks(): void {
     const { tick, chosen, answer, windows } = this.state;
     const { ink, ground } = this.canvas;
-    const closing = this.scene.bands.length ? "closed the window" : "moved the watermark";
+    const litSteps = (answer ?? windows).steps;
     const rated = [];
     for (const mark of this.shown) {
       const number = lookAt(this.scene, mark, tick);
       const isCloser = !mark.isResult && mark.n === answer?.closer;
-      const role = isCloser ? closing : answer?.tooLate.has(mark.step) ? "too late" : "";
-      const isLit = !!role || ((answer ?? windows).steps?.has(mark.step) ?? true);
+      const role = this.roleOf(mark, isCloser);
+      const isLit = role !== "" || !litSteps || litSteps.has(mark.step);
       const isMain = mark === chosen || isCloser;
       if (!isMain && !this.isNew(1 + 2 * number + +isLit, mark.x, mark.y)) continue;
       const look = this.scene.looks[number];
-      const isTrouble = /^(late|partly late|refused)$/.test(look.name);
-      const rank =
-        (mark === chosen ? 16 : isCloser ? 8 : 0) +
-        (isLit ? 4 : 0) +
-        (isTrouble ? 2 : +(number >= this.scene.sources.length));
-      rated.push({ mark, number, look, role, isLit, isMain, isTrouble, rank });
+      const isTrouble = TROUBLE.has(look.name);
+      const isOrdinary = number < this.scene.sources.length;
+      let rank = isLit ? RANK.lit : 0;
+      if (mark === chosen) rank += RANK.chosen;
+      else if (isCloser) rank += RANK.closer;
+      if (isTrouble) rank += RANK.trouble;
+      else if (!isOrdinary) rank += RANK.unusual;
+      rated.push({ mark, look, role, isLit, isMain, isTrouble, isOrdinary, rank });
     }
     rated.sort((one, other) => other.rank - one.rank);
-    for (const { mark, number, look, isLit, isMain, isTrouble } of rated) {
+    for (const { mark, look, isLit, isMain, isTrouble, isOrdinary } of rated) {
       const { x, y } = mark;
-      const small = number < this.scene.sources.length && this.shown.length > 300 ? 3 : 6;
-      const size = (look.marker === "diamond" || isTrouble ? 1.45 : 1) * (this.isFew || isMain ? 10 : small);
+      const standsOut = look.marker === "diamond" || isTrouble;
+      const size = (standsOut ? EMPHASIS : 1) * this.sizeOf(isMain, isOrdinary);
       const alpha = isLit ? 1 : FADED;
       const fill_color = look.isFilled ? look.colour : ground;
       const line = { line_color: look.colour, line_alpha: alpha, line_width: look.isFilled ? 0.5 : 1.5 };
@@ -218,14 +254,16 @@ export class Layers {
       if (this.isFew) this.taken.push([across - 6, down - 6, across + 6, down + 6]);
     }
     this.marks.reverse(); // what matters most lies on top
-    for (const { mark, look, role, isLit, isTrouble, rank } of rated.slice(0, 2 * MOST_LABELS)) {
+    const areFewTooLate = (answer?.tooLate.size ?? 0) <= FEW_TOO_LATE;
+    for (const { mark, look, role, isLit, isMain, isTrouble } of rated.slice(0, 2 * MOST_LABELS)) {
       if (!isLit && rated.length > 20) break;
-      if (!this.isFew && rank < 8 && !(role && (answer?.tooLate.size ?? 0) <= 3)) continue;
+      const hasRareRole = role !== "" && areFewTooLate;
+      if (!this.isFew && !isMain && !hasRareRole) continue;
       const text = role ? `${mark.label} (${role})` : mark.label;
       const width = this.canvas.measure(text);
       const beside: Point[] = [0, 14, -14, 28, -28].map((down) => [mark === chosen ? 15 : 10, down]);
       const around: Point[] = [
-        [-width / 2, rank < 8 ? -14 : -20],
+        [-width / 2, isMain ? -20 : -14],
         [-width / 2, 17],
         [-width - 11, 0],
         [-width - 8, -14],
@@ -247,10 +285,18 @@ export class Layers {
     const [across, down] = pixelOf(this.canvas, x, y);
     const width = this.canvas.measure(text);
     for (const [x_offset, y_offset] of offsets) {
-      const [left, top] = [across + x_offset, down + y_offset - LABEL_SIZE / 2];
-      const [right, bottom] = [left + width, top + LABEL_SIZE];
-      if (left < 0 || top < 0 || right > this.canvas.width || bottom > this.canvas.height) continue;
-      if (this.taken.some((box) => left < box[2] && box[0] < right && top < box[3] && box[1] < bottom)) continue;
+      const left = across + x_offset;
+      const top = down + y_offset - LABEL_SIZE / 2;
+      const right = left + width;
+      const bottom = top + LABEL_SIZE;
+      if (left < 0 || right > this.canvas.width) continue;
+      if (top < 0 || bottom > this.canvas.height) continue;
+      const covers = ([itsLeft, itsTop, itsRight, itsBottom]: number[]) => {
+        const sharesColumns = left < itsRight && itsLeft < right;
+        const sharesRows = top < itsBottom && itsTop < bottom;
+        return sharesColumns && sharesRows;
+      };
+      if (this.taken.some(covers)) continue;
       this.taken.push([left - 2, top, right + 2, bottom]);
       this.labels.push({
         x,
@@ -273,13 +319,16 @@ export class Layers {
     line_dash: number[],
     ...points: Point[]
   ): void {
-    const [xs, ys] = [points.map(([x]) => x), points.map(([, y]) => y)];
+    const xs = points.map(([x]) => x);
+    const ys = points.map(([, y]) => y);
     if (points.length) this.lines.push({ xs, ys, line_color, line_alpha, line_width, line_dash });
   }
 
   private isInView(left: number, right: number, bottom: number, top: number): boolean {
     const { x, y } = this.canvas;
-    return left <= x[1] && right >= x[0] && bottom <= y[1] && top >= y[0];
+    const across = left <= x[1] && right >= x[0];
+    const up = bottom <= y[1] && top >= y[0];
+    return across && up;
   }
 
   /** Return whether nothing of this kind lies within about `pixels` of a point, and note that now something does. */

@@ -22,6 +22,8 @@ export interface Stage {
 const MANY = 30;
 const REACH = 12;
 const MOST_KEYS = 50;
+const NEIGHBOURS = 6; // arrivals on each side that a zoom shows too
+const SHAKE = 4; // pixels that the pointer may move during a click
 
 export class Panel {
   readonly head: HTMLElement;
@@ -74,7 +76,9 @@ export class Panel {
   /** Make the figure, unless there is one with the page's look. A panel that is out of the page has no look. */
   async embed(bokeh: Library, element: HTMLElement): Promise<void> {
     const look = lookOf(element);
-    if (this.figure && this.described && (!element.isConnected || this.figure.is(this.described, look))) return;
+    if (this.figure && this.described) {
+      if (!element.isConnected || this.figure.is(this.described, look)) return;
+    }
     this.described = describe(this.whole, this.scene, look.font, bokeh.version);
     const figure = await Figure.embed(bokeh, this.described, look, this.area);
     figure.replace(this.figure);
@@ -157,7 +161,8 @@ export class Panel {
   /** Choose the item that has the number and the text of an item of another trace. */
   chooseLike(other: Mark): void {
     const mark = this.scene.marks[other.n - 1];
-    if (mark && !mark.isResult && !other.isResult && mark.step.shown === other.step.shown) this.choose([mark]);
+    if (!mark || mark.isResult || other.isResult) return;
+    if (mark.step.shown === other.step.shown) this.choose([mark]);
   }
 
   private turn(by: number): void {
@@ -172,17 +177,17 @@ export class Panel {
   private zoom(): void {
     const { chosen, answer } = this.state;
     const isLit = (mark: Mark) => answer?.steps.has(mark.step) || answer?.tooLate.has(mark.step);
-    const lit = this.scene.marks.filter((mark) => isLit(mark) || (!mark.isResult && mark.n === answer?.closer));
+    const isCloser = (mark: Mark) => !mark.isResult && mark.n === answer?.closer;
+    const lit = this.scene.marks.filter((mark) => isLit(mark) || isCloser(mark));
     const x = spanOf(
       lit.map((mark) => mark.x),
-      6,
+      NEIGHBOURS,
     );
     const bands = this.scene.bands.filter((band) =>
       band.steps.some(([step]) => answer?.steps.has(this.scene.steps[step])),
     );
-    const near = this.scene.marks.filter(
-      (mark) => x[0] <= mark.x && mark.x <= x[1] && Math.abs(mark.x - (chosen?.x ?? 0)) < 6,
-    );
+    const isNeighbour = (mark: Mark) => Math.abs(mark.x - (chosen?.x ?? 0)) < NEIGHBOURS;
+    const near = this.scene.marks.filter((mark) => x[0] <= mark.x && mark.x <= x[1] && isNeighbour(mark));
     const times = [...[...lit, ...near].map((mark) => mark.y), ...bands.flatMap((band) => [band.start, band.end])];
     this.stage.show({ x, y: this.whole.scale ? spanOf(times, 1) : this.whole.y });
   }
@@ -194,7 +199,8 @@ export class Panel {
     });
     this.area.addEventListener("pointerup", (event) => {
       const near = this.marksAt(event);
-      if (!near || event.button || Math.hypot(event.clientX - pressed[0], event.clientY - pressed[1]) > 4) return;
+      const isDrag = Math.hypot(event.clientX - pressed[0], event.clientY - pressed[1]) > SHAKE;
+      if (!near || event.button || isDrag) return;
       const isAgain = near.length === this.choices.length && near.every((mark) => this.choices.includes(mark));
       if (isAgain && near.length > 1) this.turn(1);
       else this.choose(near);
@@ -214,9 +220,12 @@ export class Panel {
   private marksAt(event: PointerEvent): Mark[] | undefined {
     if (!this.figure || !this.drawn) return undefined;
     const { canvas, shown } = this.drawn;
-    const [{ left, top }, frame] = [this.figure.view.el.getBoundingClientRect(), this.figure.view.frame.bbox];
-    const [x, y] = [event.clientX - left - frame.left, event.clientY - top - frame.top];
-    if (x < 0 || y < 0 || x > canvas.width || y > canvas.height) return undefined;
+    const { left, top } = this.figure.view.el.getBoundingClientRect();
+    const frame = this.figure.view.frame.bbox;
+    const x = event.clientX - left - frame.left;
+    const y = event.clientY - top - frame.top;
+    if (x < 0 || x > canvas.width) return undefined;
+    if (y < 0 || y > canvas.height) return undefined;
     const measured = shown.map((mark) => {
       const [across, down] = pixelOf(canvas, mark.x, mark.y);
       // In a crowd, results and marks of trouble lie on top, so they are meant rather than an ordinary item.
@@ -291,10 +300,8 @@ export class Panel {
 }
 
 function spanOf(values: number[], least: number): [number, number] {
-  const [low, high] = [
-    values.reduce((one, other) => Math.min(one, other)),
-    values.reduce((one, other) => Math.max(one, other)),
-  ];
+  const low = values.reduce((one, other) => Math.min(one, other));
+  const high = values.reduce((one, other) => Math.max(one, other));
   const margin = Math.max((high - low) * 0.15, least);
   return [low - margin, high + margin];
 }

@@ -109,7 +109,8 @@ export class View implements Stage {
 
   private pressed(event: KeyboardEvent): void {
     const target = event.target as Element;
-    if (event.ctrlKey || event.metaKey || event.altKey || target.matches("select")) return;
+    if (event.ctrlKey || event.metaKey || event.altKey) return;
+    if (target.matches("select")) return;
     const tick = { ArrowLeft: this.tick - 1, ArrowRight: this.tick + 1, Home: 0, End: this.last }[event.key];
     if (tick !== undefined) this.jump(tick);
     else if (event.key === " " && !target.matches("button")) this.toggle();
@@ -128,7 +129,8 @@ export class View implements Stage {
     this.tick = Math.max(0, Math.min(this.last, tick));
     const [scene] = this.whole.scenes;
     const item = this.tick < scene.last ? scene.marks[this.tick - 1] : undefined;
-    if (item && (item.x < this.viewport.x[0] || item.x > this.viewport.x[1])) this.show(including(this.viewport, item));
+    const isOutside = ({ x }: Mark) => x < this.viewport.x[0] || x > this.viewport.x[1];
+    if (item && isOutside(item)) this.show(including(this.viewport, item));
     this.redraw();
   }
 
@@ -141,7 +143,8 @@ export class View implements Stage {
     let position = this.tick < this.last ? this.tick + 1 : Math.max(1, Math.ceil(x[0]));
     let before = performance.now();
     const advance = () => {
-      const [now, [low, high]] = [performance.now(), this.viewport.x];
+      const now = performance.now();
+      const [low, high] = this.viewport.x;
       position += (Math.min(now - before, 250) / 1000) * Math.max(1 / SECONDS_EACH, (high - low) / SECONDS);
       before = now;
       if (Math.floor(position) !== this.tick) this.goTo(Math.floor(position));

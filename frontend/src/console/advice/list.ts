@@ -30,7 +30,9 @@ export function adviceList(link: Link, applies?: (row: AdviceRow) => boolean): R
     if (type === "pointerdown") pressed = button;
     const isInConsole = element.closest(".sw-console")?.contains(target as Node);
     const isBelow = isInConsole && clientY >= element.getBoundingClientRect().bottom;
-    aimsUntil = isBelow ? performance.now() + (button && button !== pressed ? AIMING_AT_BUTTON : AIMING) : -Infinity;
+    const isAtNewButton = button && button !== pressed;
+    const aimsFor = isAtNewButton ? AIMING_AT_BUTTON : AIMING;
+    aimsUntil = isBelow ? performance.now() + aimsFor : -Infinity;
   };
   const listening = new AbortController();
   for (const type of ["pointermove", "pointerdown"] as const)
@@ -56,7 +58,8 @@ export function adviceList(link: Link, applies?: (row: AdviceRow) => boolean): R
     setAttribute(rows, "inert", isPast); // it keeps its size, or the slider would move while it is dragged
     setVisible(past, isPast);
     const isAiming = performance.now() < aimsUntil;
-    if (isPast || (isAiming && ![...views.values()].some((view) => view.isAnswered))) return;
+    if (isPast) return;
+    if (isAiming && ![...views.values()].some((view) => view.isAnswered)) return;
     const wanted = new Map(store.advice.filter(applies ?? Boolean).map((row) => [row.row, row]));
     const all = [...views.values()];
     const touched = all.map((view) => isTouched(view.element, isFinger)).lastIndexOf(true);
@@ -64,10 +67,14 @@ export function adviceList(link: Link, applies?: (row: AdviceRow) => boolean): R
       const next = wanted.get(view.row.row);
       const isHeld = index <= touched && !view.isAnswered && !store.ended;
       view.isAnswered = false;
-      if (!next && (isHeld || view.isAsking || (view.wasRefused && index <= touched))) view.show(view.row, true);
-      else if (!next) remove(view);
-      else if (isHeld && (index < touched || next.stage === "offer")) view.show(view.row, false);
-      else view.show(next, false);
+      if (next) {
+        const mustNotChange = index < touched || next.stage === "offer";
+        view.show(isHeld && mustNotChange ? view.row : next, false);
+      } else {
+        const showsRefusal = view.wasRefused && index <= touched;
+        if (isHeld || view.isAsking || showsRefusal) view.show(view.row, true);
+        else remove(view);
+      }
     }
     for (const row of wanted.values()) if (!views.has(row.row)) add(row);
     setVisible(box, views.size > 0);

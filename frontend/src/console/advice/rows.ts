@@ -23,9 +23,11 @@ export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
   let refusal = "";
 
   const ask = (verb: string) => {
-    [isAsking, refusal] = [true, ""];
+    isAsking = true;
+    refusal = "";
     link.request(verb, { row: row.row, tuning: row.tuning }, ({ stage, reason }) => {
-      [isAsking, refusal] = [false, stage === "refused" ? `Nothing was changed: ${reason}.` : ""];
+      isAsking = false;
+      refusal = stage === "refused" ? `Nothing was changed: ${reason}.` : "";
       view.isAnswered = true;
       redraw();
     });
@@ -39,17 +41,24 @@ export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
     });
     return made;
   };
-  const [apply, undo] = [action("", "take-advice", "advice-apply"), action("Undo", "undo-advice", "advice-undo")];
+  const apply = action("", "take-advice", "advice-apply");
+  const undo = action("Undo", "undo-advice", "advice-undo");
   const dismiss = action("×", "dismiss-advice", "advice-dismiss");
   apply.classList.add("sw-primary");
   setAttribute(dismiss, "aria-label", "Dismiss");
   setAttribute(dismiss, "title", "Dismiss");
 
-  const [aim, nodes, change] = [h("span"), h("strong"), h("span")];
-  const [sign, verdict, figure] = [icon(), h("strong"), h("span")];
+  const aim = h("span");
+  const nodes = h("strong");
+  const change = h("span");
+  const sign = icon();
+  const verdict = h("strong");
+  const figure = h("span");
   const said = h("span", { class: "sw-advice-said", role: "status" }, sign, verdict, " ", figure);
-  const [price, sentence] = [h("span", { class: "sw-soft" }), h("p", { class: "sw-advice-sentence sw-soft" })];
-  const [code, file] = [copyable("the line for the code"), copyable("the lines for the configuration file")];
+  const price = h("span", { class: "sw-soft" });
+  const sentence = h("p", { class: "sw-advice-sentence sw-soft" });
+  const code = copyable("the line for the code");
+  const file = copyable("the lines for the configuration file");
   const keep = h(
     "div",
     { class: "sw-advice-keep" },
@@ -73,7 +82,8 @@ export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
     const { ended, gone } = link.store;
     const isOffer = next.stage === "offer";
     const isInForce = !["offer", "applying", "undone", "taken-back", "replaced"].includes(next.stage);
-    const [names, focused] = [Object.keys(next.tuning).join(", "), document.activeElement];
+    const names = Object.keys(next.tuning).join(", ");
+    const focused = document.activeElement;
     if (next.stage !== row.stage && next.stage !== "offer") refusal = "";
     row = next;
     setAttribute(element, "data-stage", row.stage);
@@ -87,7 +97,8 @@ export function rowView(link: Link, first: AdviceRow, redraw: () => void) {
     setText(price, isGone ? "No longer advised." : `Price: ${row.price}`);
     setText(verdict, capital(row.verdict ?? ""));
     setText(figure, row.figure?.replaceAll(" %", "\u00a0%") ?? "");
-    setText(sentence, row.warning ? `Warning: ${row.warning}` : (row.sentence?.replaceAll(" %", "\u00a0%") ?? ""));
+    const effect = row.sentence?.replaceAll(" %", "\u00a0%") ?? "";
+    setText(sentence, row.warning ? `Warning: ${row.warning}` : effect);
     setVisible(sentence, isInForce || row.stage === "taken-back" || Boolean(row.warning));
     sign.setTone(TONES[row.stage] ?? "ok");
     code.show(row.code ?? "");

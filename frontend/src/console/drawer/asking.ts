@@ -24,16 +24,27 @@ export function askOnce<A>(
  * have changed, and otherwise now and then, while `element` is in sight, until it has an answer from the ended run.
  */
 export function asking<A>(link: Link, name: string, element: Element, onReply: (reply: Reply<A>) => void) {
-  let [asked, turn, due, isFinal] = ["", 0, 0, false];
+  let asked = "";
+  let turn = 0;
+  let due = 0;
+  let isFinal = false;
   const inSight = () => {
     const { top, bottom, width } = element.getBoundingClientRect();
-    return !document.hidden && width > 0 && bottom > 0 && top < innerHeight;
+    if (document.hidden) return false;
+    return width > 0 && bottom > 0 && top < innerHeight;
   };
   const ask = (fields: Fields) => {
-    const [text, began, over] = [JSON.stringify(fields), performance.now(), link.store.ended];
-    if (text === asked && (isFinal || (began < due && !over) || !inSight())) return;
+    const text = JSON.stringify(fields);
+    const began = performance.now();
+    const over = link.store.ended;
+    if (text === asked) {
+      const isTooSoon = began < due && !over;
+      if (isFinal || isTooSoon || !inSight()) return;
+    }
     const mine = ++turn;
-    [asked, due, isFinal] = [text, Infinity, over];
+    asked = text;
+    due = Infinity;
+    isFinal = over;
     askOnce<A>(link, name, fields, (reply) => {
       if (mine !== turn) return;
       const pause = Math.max(LEAST_PAUSE, PAUSES * (performance.now() - began));

@@ -50,7 +50,8 @@ test("the splits that are not listed are counted by state", () => {
 
 test("a subscription ignores news for an earlier wish, and is silent once it wants nothing", () => {
   vi.useFakeTimers();
-  const [sent, onNews] = [[] as Fields[], vi.fn()];
+  const sent: Fields[] = [];
+  const onNews = vi.fn();
   let tell = (_: Content) => {};
   const onContent = (listener: typeof tell) => {
     tell = listener;

@@ -28,7 +28,8 @@ const LEAST_SEEN = 330; // pixels: the heading, the tabs and the first answer
 
 export function drawerPanel(link: Link, store: Store, selection: Selection): Required<Part> {
   const subscription = new Subscription(link);
-  let [shown, onScreen] = ["", false];
+  let shown = "";
+  let onScreen = false;
   let sheet: Part | null = null;
   let opened: Selection["current"] = null;
   let opener: HTMLElement | null = null;
@@ -44,7 +45,8 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
     selection.select(null);
   };
   const onkeydown = ({ key, target }: KeyboardEvent) => {
-    if (key === "Escape" && !(target instanceof HTMLInputElement && target.value)) shut();
+    const clearsInput = target instanceof HTMLInputElement && target.value;
+    if (key === "Escape" && !clearsInput) shut();
   };
   const element = h("div", {
     class: "sw-drawer",
@@ -61,7 +63,9 @@ export function drawerPanel(link: Link, store: Store, selection: Selection): Req
     const chosen = current ? `${current.kind} ${current.name} ${store.live.started} ${store.earlierRun?.at}` : "";
     if (chosen !== shown) {
       sheet?.close?.();
-      [shown, sheet, opener] = [chosen, null, document.activeElement as HTMLElement | null];
+      shown = chosen;
+      sheet = null;
+      opener = document.activeElement as HTMLElement | null;
       sheet = current && sheetOf(link, subjectOf(store.topology, current), { want, redraw: update, shut });
       element.replaceChildren(sheet?.element ?? "");
       const opens = current !== null && current !== opened;
@@ -137,8 +141,9 @@ function sheetOf(link: Link, subject: Subject, { want, redraw, shut }: Controls)
   for (const panel of body.element.querySelectorAll("[role=tabpanel]")) panel.setAttribute("tabindex", "0");
   const hasRefused = subject.refusalsFirst && subject.refusers.some((name) => refusedBy(store, name));
   const isLate = subject.kind === "node" && store.tooLate(subject.node) > 0;
-  const first = hasRefused ? "Refused" : isLate ? "Late" : hasSplits() && "Splits";
-  if (first) open(first);
+  if (hasRefused) open("Refused");
+  else if (isLate) open("Late");
+  else if (hasSplits()) open("Splits");
   const title = subject.name.replace(" -> ", " → ");
   const facts = h("p", { class: "sw-drawer-note" });
   const columns = h("p", { class: "sw-drawer-note", "data-note": "columns" });
@@ -215,7 +220,8 @@ function factsOf(store: Store, { kind, node, edge }: Subject, ports: number[]): 
 }
 
 function flowTab(store: Store, { node }: Subject, ports: number[]): Part {
-  const [frontier, chart] = [h("p", { class: "sw-drawer-frontier" }), rateChart(store, ports.slice(0, MOST_LINES))];
+  const frontier = h("p", { class: "sw-drawer-frontier" });
+  const chart = rateChart(store, ports.slice(0, MOST_LINES));
   const more =
     ports.length > MOST_LINES && h("p", { class: "sw-drawer-note" }, `The chart has the first ${MOST_LINES} ports.`);
   const update = () => {

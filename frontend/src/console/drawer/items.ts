@@ -48,7 +48,9 @@ export function itemsTab(
   }
   let rows: NonNullable<DrawerNews["items"]> = [];
   let tally: Tally = { passed: 0, skipped: 0, found: 0 };
-  let [text, problem, held] = ["", "", false];
+  let text = "";
+  let problem = "";
+  let held = false;
   let turn: number | undefined;
   let typing: ReturnType<typeof setTimeout> | undefined;
 
@@ -65,7 +67,8 @@ export function itemsTab(
     redraw();
   };
   const onchange = () => {
-    [rows, held] = [[], false];
+    rows = [];
+    held = false;
     restart();
   };
   const oninput = () => {
@@ -95,7 +98,8 @@ export function itemsTab(
     if (news.items) {
       // A paused run begins each turn with the items of its steps, which may be here already.
       if (news.turn !== turn && store.live.state === "paused" && news.items.length) {
-        [rows, tally] = [[], { passed: 0, skipped: 0, found: 0 }];
+        rows = [];
+        tally = { passed: 0, skipped: 0, found: 0 };
         list.replaceChildren();
       }
       turn = news.turn;
@@ -125,7 +129,8 @@ export function itemsTab(
   const update = () => {
     const search = takeSearch();
     if (search) {
-      [port.value, filter.value] = [search.port, search.text];
+      port.value = search.port;
+      filter.value = search.text;
       onchange();
       filter.focus(); // the button that had the focus is hidden now
     }

@@ -57,12 +57,14 @@ function rowOf({ late_by, items, lag, keeps, is_advised }: Row, most: number): H
 }
 
 export function lateTab(link: Link, node: string): Part {
-  const [sentence, body] = [h("p", {}, "Asking the run…"), h("tbody")];
+  const sentence = h("p", {}, "Asking the run…");
+  const body = h("tbody");
   const heads = h("tr", {}, ...HEADS.map((head) => h("th", { scope: "col" }, head)), h("td"));
   const table = h("table", { "aria-label": "How late items came", hidden: true }, h("thead", {}, heads), body);
   const list = h("ol", { class: "sw-drawer-list" });
   const samples = h("div", { hidden: true }, h("p", { class: "sw-drawer-note" }, "Some late items"), list);
-  const isOwn = (row: AdviceRow) => row.cause === "late" && (row.node === node || Object.hasOwn(row.tuning, node));
+  const concernsNode = (row: AdviceRow) => row.node === node || Object.hasOwn(row.tuning, node);
+  const isOwn = (row: AdviceRow) => row.cause === "late" && concernsNode(row);
   const advice = adviceList(link, isOwn);
   const element = h("div", { class: "sw-late" }, sentence, advice.element, table, samples);
   const onReply = ({ found, reason }: Reply<Lateness>) => {

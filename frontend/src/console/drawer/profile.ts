@@ -33,7 +33,9 @@ function placeOf({ file, line, function: name, is_exact }: Line): string {
 function rowOf(line: Line): HTMLElement {
   const bar = h("span", { class: "sw-profile-bar" });
   setStyle(bar, "width", `${100 * line.share}%`);
-  const where = `${line.waits ? "awaits at " : ""}${placeOf(line)}${line.calls && ` → ${line.calls}`}`;
+  const awaits = line.waits ? "awaits at " : "";
+  const calls = line.calls && ` → ${line.calls}`;
+  const where = `${awaits}${placeOf(line)}${calls}`;
   return h(
     "li",
     {},
@@ -53,15 +55,18 @@ export function profileTab(link: Link, node: string): Part {
   length.append(...SECONDS.map((seconds) => h("option", { value: seconds }, `for ${seconds} s`)));
   const said = h("p", { role: "status" });
   const list = h("ol", { class: "sw-drawer-list", "aria-label": `Lines of ${node}` });
-  let [isBusy, answer] = [false, ""];
+  let isBusy = false;
+  let answer = "";
   const onReply = ({ found, reason }: Reply<Profile>) => {
-    [isBusy, answer] = [false, found ? found.summary : `${node} was not profiled: ${reason}.`];
+    isBusy = false;
+    answer = found ? found.summary : `${node} was not profiled: ${reason}.`;
     list.replaceChildren(...(found?.lines ?? []).map(rowOf));
     update();
   };
   const start = button("Profile", "profile", () => {
     if (isBusy || link.store.ended) return;
-    [isBusy, answer] = [true, `Watching ${node} for ${length.value} s…`];
+    isBusy = true;
+    answer = `Watching ${node} for ${length.value} s…`;
     list.replaceChildren();
     update();
     askOnce(link, "profile", { node, seconds: Number(length.value) }, onReply);

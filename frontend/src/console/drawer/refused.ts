@@ -15,13 +15,13 @@ function fate(store: Store, name: string, port: "error" | "late", items: number)
   const to = store.topology.edges
     .filter(({ source }) => source === `${name}.${port}`)
     .map(({ target }) => nodeOf(target));
-  return to.length
-    ? `and sent ${items === 1 ? "it" : "them"} to ${to.join(", ")}`
-    : `and its port ${port} is not connected`;
+  if (!to.length) return `and its port ${port} is not connected`;
+  return `and sent ${items === 1 ? "it" : "them"} to ${to.join(", ")}`;
 }
 
 function lateText(store: Store, node: number): string {
-  const [{ name }, items] = [store.topology.nodes[node], store.last?.late[node]];
+  const { name } = store.topology.nodes[node];
+  const items = store.last?.late[node];
   return items ? `${name} got ${counted(items, "late item")}, ${fate(store, name, "late", items)}.` : "";
 }
 
@@ -31,8 +31,10 @@ function placeText(place: string): string {
 }
 
 function cardOf({ node, kind, place }: Refusal, named: boolean) {
-  const [number, error] = [h("strong"), h("p", { class: "sw-drawer-code" })];
-  const [list, trace] = [h("ol", { class: "sw-drawer-list", "data-whole": true }), h("p", { class: "sw-drawer-code" })];
+  const number = h("strong");
+  const error = h("p", { class: "sw-drawer-code" });
+  const list = h("ol", { class: "sw-drawer-list", "data-whole": true });
+  const trace = h("p", { class: "sw-drawer-code" });
   const items = h("details", {}, h("summary", {}, "Recent items"), list);
   const traceback = h("details", {}, h("summary", {}, "Traceback of the first"), trace);
   const where = h(
@@ -85,7 +87,8 @@ function cardOf({ node, kind, place }: Refusal, named: boolean) {
 
 export function refusedTab(store: Store, { refusers, node }: Subject, want: Want): Part {
   const cards = new Map<string, ReturnType<typeof cardOf>>();
-  const [note, list] = [h("p"), h("ul", { class: "sw-drawer-kinds" })];
+  const note = h("p");
+  const list = h("ul", { class: "sw-drawer-kinds" });
   let missing = "";
   const say = () => {
     const sentences = refusers.flatMap((name) => {
@@ -93,7 +96,8 @@ export function refusedTab(store: Store, { refusers, node }: Subject, want: Want
       const items = own.reduce((sum, { known }) => sum + (known.count ?? 0), 0) || refusedBy(store, name);
       return items ? [`${name} refused ${counted(items, "item")}, ${fate(store, name, "error", items)}.`] : [];
     });
-    const errors = sentences.length ? sentences.join(" ") + (cards.size ? "" : missing) : "";
+    const unexplained = cards.size ? "" : missing;
+    const errors = sentences.length ? sentences.join(" ") + unexplained : "";
     setText(note, `${errors} ${lateText(store, node)}`.trim() || "No item was refused here.");
   };
   const onNews = (news: DrawerNews) => {

@@ -21,7 +21,8 @@ export function nodeSettings(link: Link, node: string, openTab: () => void): Req
   const { store } = link;
   const run = following(link, store, show);
   const { editor, draw } = run;
-  const [fields, side] = [fieldList(editor.draft, draw), review(editor, draw)];
+  const fields = fieldList(editor.draft, draw);
+  const side = review(editor, draw);
   const note = h("p", { class: "sw-drawer-note" }, "Asking the run…");
   const others = h("div");
   const form = h("div", { class: "sw-settings", hidden: true }, fields.element, side.element);
@@ -64,7 +65,8 @@ export function nodeSettings(link: Link, node: string, openTab: () => void): Req
   }
 
   function showLine(own: Setting[]) {
-    const told = own.filter((each) => !each.fixed && (each.value !== null || isTuned(each))).slice(0, MOST_IN_LINE);
+    const isWorthTelling = (each: Setting) => each.value !== null || isTuned(each);
+    const told = own.filter((each) => !each.fixed && isWorthTelling(each)).slice(0, MOST_IN_LINE);
     if (JSON.stringify(told) !== drawn) line.replaceChildren(...told.map((each) => valueButton(each, goTo)));
     drawn = JSON.stringify(told);
     setVisible(line, told.length > 0);
@@ -98,8 +100,13 @@ function lastChanged({ history, version }: Form): string[] {
   return history.find((each) => each.version === version && !each.restores)?.changes.map(([name]) => name) ?? [];
 }
 
+function markOf(setting: Setting): string {
+  if (isTuned(setting)) return "tuned";
+  return setting.source === "runtime" ? "changed" : "";
+}
+
 function valueButton(setting: Setting, goTo: (name: string) => void): HTMLElement {
-  const mark = isTuned(setting) ? "tuned" : setting.source === "runtime" && "changed";
+  const mark = markOf(setting);
   const name = labelOf(setting);
   return h(
     "button",

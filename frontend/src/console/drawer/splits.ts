@@ -29,10 +29,14 @@ export function restText({ counts, listed }: Splits): string {
 
 /** Two lines, because the drawer is too narrow for a path next to four figures. */
 function rowOf() {
-  const [start, end] = [h("span", { class: "sw-short" }), h("span")];
+  const start = h("span", { class: "sw-short" });
+  const end = h("span");
   const name = h("span", { class: "sw-split-name" }, start, end);
   const mark = h("span", { class: "sw-split-mark" }, "holds event time back");
-  const [state, items, watermark, backlog] = [h("td"), h("td"), h("td"), h("td")];
+  const state = h("td");
+  const items = h("td");
+  const watermark = h("td");
+  const backlog = h("td");
   const behind = h("span", { class: "sw-split-lag", title: "for how long its oldest item has waited outside" });
   const element = h(
     "tbody",
@@ -79,7 +83,8 @@ export function splitsTab(store: Store, source: string, want: Want): Part {
     { "aria-label": `Splits of ${source}`, hidden: true },
     h("thead", {}, h("tr", {}, ...heads)),
   );
-  const [note, rest] = [h("p", { class: "sw-drawer-note" }), h("p", { class: "sw-drawer-note" })];
+  const note = h("p", { class: "sw-drawer-note" });
+  const rest = h("p", { class: "sw-drawer-note" });
   const rows: ReturnType<typeof rowOf>[] = [];
   const below = h("div", {});
   let every: Table<Lag> | undefined;

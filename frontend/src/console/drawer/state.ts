@@ -70,7 +70,8 @@ function rowOf({ key, values, timers, has_more, bytes, shard }: KeyContents, wat
 }
 
 export function stateTab(link: Link, node: string, watch?: Watch): Part {
-  let [key, drawn] = ["", ""];
+  let key = "";
+  let drawn = "";
   let typing: ReturnType<typeof setTimeout> | undefined;
   const oninput = () => {
     clearTimeout(typing);
@@ -99,7 +100,8 @@ export function stateTab(link: Link, node: string, watch?: Watch): Part {
     const text = JSON.stringify([keys, attributes]);
     const selection = getSelection();
     const isCopying = document.activeElement !== input && selection?.isCollapsed === false;
-    if (text === drawn || (isCopying && list.contains(selection.anchorNode))) return;
+    if (text === drawn) return;
+    if (isCopying && list.contains(selection.anchorNode)) return;
     if (list.querySelector("button:hover, button:focus-visible")) return; // a new button would lose the click
     drawn = text;
     const named = attributes.map(([name, value]) => h("li", {}, code(`${name} = ${value}`)));

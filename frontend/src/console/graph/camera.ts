@@ -7,10 +7,13 @@ import { MANY_NODES } from "./shape.js";
 export const READABLE = 0.78;
 /** A drawing that nearly fits shrinks this far, because the map would hide more than it helps. */
 const SQUEEZED = 0.66;
-const [LARGEST_FIT, LARGEST] = [1.2, 2.5];
+const LARGEST_FIT = 1.2;
+const LARGEST = 2.5;
 const NARROW = 640;
-/** Heights of the paper: the least, the most for a drawing that is seen whole, and that for one that is not. */
-const [LOWEST, TALLEST, WINDOW] = [110, 720, 420];
+// Heights of the paper: the least, the most for a drawing that is seen whole, and that for one that is not.
+const LOWEST = 110;
+const TALLEST = 720;
+const WINDOW = 420;
 /** A drawing that is higher shrinks as long as it is readable, so that it is in the first view of a laptop. */
 const WISHED = { right: 290, down: WINDOW };
 
@@ -42,7 +45,8 @@ export class Camera {
 
   /** What is seen, in the units of the drawing. */
   get view(): Box {
-    const [width, height] = [this.paper.width / this.scale, this.paper.height / this.scale];
+    const width = this.paper.width / this.scale;
+    const height = this.paper.height / this.scale;
     return { x: this.middle.x - width / 2, y: this.middle.y - height / 2, width, height };
   }
 
@@ -64,7 +68,8 @@ export class Camera {
     const scale = this.seesAll ? 0 : this.scale;
     const middle = drawing === this.drawing && !this.seesAll ? this.middle : centre(start);
     this.isSteered = stays;
-    [this.paper, this.drawing] = [paper, drawing];
+    this.paper = paper;
+    this.drawing = drawing;
     this.scale = Math.max(this.fitting, stays ? scale : this.readable);
     this.lookAt(middle);
   }
@@ -99,8 +104,9 @@ export class Camera {
   /** Make a box visible and readable, if it is not. */
   reveal(box: Box): void {
     const { x, y, width, height } = this.view;
-    const inside = box.x >= x && box.y >= y && box.x + box.width <= x + width && box.y + box.height <= y + height;
-    if (inside && this.scale >= this.readable) return;
+    const fitsAcross = box.x >= x && box.x + box.width <= x + width;
+    const fitsDown = box.y >= y && box.y + box.height <= y + height;
+    if (fitsAcross && fitsDown && this.scale >= this.readable) return;
     this.scale = Math.max(this.scale, this.readable);
     this.lookAt(centre(box));
   }

@@ -2,17 +2,22 @@
 
 import { setAttribute, setText, svg } from "../dom.js";
 import { editOf, findingsAt } from "../findings.js";
-import { count, counted, percent, rate } from "../format.js";
+import { counted, percent, shortCount } from "../format.js";
 import { sum } from "../frames.js";
 import type { NodeState, Store } from "../store.js";
-import { toneOf, workOf } from "../tones.js";
+import { OK_UP_TO, toneOf, workOf } from "../tones.js";
 import type { Figure, Setting } from "./figure.js";
 import { type Lettering, NAME, NOTE } from "./lettering.js";
 import { type Box, CARD_HEIGHT, type Size } from "./place.js";
 import type { Group } from "./shape.js";
 
 const PADDING = 10;
-const [NARROWEST, WIDEST] = [140, 176];
+const NARROWEST = 140;
+const WIDEST = 176;
+const ROUND_CORNER = 18;
+const PLAIN_CORNER = 5;
+const TAG_PADDING = 4;
+const LETTERS_THAT_FIT = 17; // in the last line of any card
 const EDITED = "edited since the start"; // as in jupyter/findings.py
 
 export interface CardFigure extends Figure {
@@ -36,17 +41,16 @@ export function cardFigure(
     ? { name: `${heads.length} branches`, kind: `${named(heads[0])}, …`, role: "group" }
     : store.topology.nodes[nodes[0]];
   const what = group ? `${name} with ${counted(nodes.length, "node")}, from ${named(heads[0])}` : `${name}, ${kind}`;
-  const [room, top] = [box.width - 2 * PADDING, (box.height - CARD_HEIGHT) / 2];
+  const room = box.width - 2 * PADDING;
+  const top = (box.height - CARD_HEIGHT) / 2;
   const left = (type: string, y: number, text = "") => svg("text", { class: type, x: PADDING, y: top + y }, text);
   const right = (type: string, y: number) =>
     svg("text", { class: type, x: PADDING + room, y: top + y, "text-anchor": "end" });
-  const [note, speed, refusals, word] = [
-    left("sw-kind", 32),
-    left("sw-speed", 47),
-    right("sw-refusals", 32),
-    right("sw-word", 47),
-  ];
-  const tag = svg("rect", { class: "sw-tag", x: PADDING - 4, y: top + 21.5, height: 14, rx: 4 });
+  const note = left("sw-kind", 32);
+  const speed = left("sw-speed", 47);
+  const refusals = right("sw-refusals", 32);
+  const word = right("sw-word", 47);
+  const tag = svg("rect", { class: "sw-tag", x: PADDING - TAG_PADDING, y: top + 21.5, height: 14, rx: 4 });
   const label = editedLabel(box, lettering);
   const element = svg(
     "g",
@@ -70,26 +74,32 @@ export function cardFigure(
   const refusedBy = (some: number[]) => sum(some.map((node) => store.last?.errors[node] ?? 0));
   const unguarded = nodes.filter((node) => !store.isConnected(`${named(node)}.error`));
   const amount = () => sum(heads.map((head) => flow.atNode(head)));
+  const troubleOf = (tone: string, mark: string) => {
+    if (tone === "failed") return "high";
+    if (mark || refusedBy(unguarded) > 0) return "low";
+    return null;
+  };
   let fittedFor = "";
   const write = (said: string, mark: string) => {
     const refused = refusedBy(nodes);
-    const [text, moved] = [
-      refused ? `${refused < 1e4 ? count(refused) : rate(refused)} refused` : "",
-      flow.short(amount()),
-    ];
+    const text = refused ? `${shortCount(refused)} refused` : "";
+    const moved = flow.short(amount());
     if (fittedFor !== `${text.length} ${mark}`) {
       fittedFor = `${text.length} ${mark}`;
       setText(note, mark || lettering.fitted(kind, NOTE, room - 4 - lettering.width(text, NOTE)));
-      const width = lettering.width(mark, `600 ${NOTE}`);
-      setAttribute(tag, "width", (mark && width + 8) || 0);
-      setAttribute(refusals, "visibility", mark && width + 8 + lettering.width(text, NOTE) > room ? "hidden" : null);
+      const width = lettering.width(mark, `600 ${NOTE}`) + 2 * TAG_PADDING;
+      const coversRefusals = mark && width + lettering.width(text, NOTE) > room;
+      setAttribute(tag, "width", mark ? width : 0);
+      setAttribute(refusals, "visibility", coversRefusals ? "hidden" : null);
     }
     setText(refusals, text);
     setText(speed, moved);
     setText(word, said);
     // The longest words are pressed together, so that they stay clear of the number.
-    const space = moved.length + said.length > 17 ? room - 4 - lettering.width(moved, `600 ${NOTE}`) : null;
-    setAttribute(word, "textLength", space !== null && space < lettering.width(said, NOTE) ? space : null);
+    const isLong = moved.length + said.length > LETTERS_THAT_FIT;
+    const space = isLong ? room - 4 - lettering.width(moved, `600 ${NOTE}`) : null;
+    const isPressed = space !== null && space < lettering.width(said, NOTE);
+    setAttribute(word, "textLength", isPressed ? space : null);
   };
   word.setAttribute("lengthAdjust", "spacingAndGlyphs");
   const figure: CardFigure = {
@@ -108,7 +118,7 @@ export function cardFigure(
       const state = worst();
       const { tone, word: said } = toneOf(state);
       const mark = tone === "failed" ? "" : state.mark;
-      figure.trouble = tone === "failed" ? "high" : mark || refusedBy(unguarded) > 0 ? "low" : null;
+      figure.trouble = troubleOf(tone, mark);
       const edited = edits().length ? EDITED : "";
       if (!edited) label.remove();
       else if (!label.parentNode) element.append(label);
@@ -159,12 +169,14 @@ export function foldHandle(group: Group, { x, y, width }: Box, fold: Setting["fo
 function urgency({ state, cut, blocked, busy, mark }: NodeState): number {
   if (state === "failed") return Infinity;
   if (mark) return 3;
-  return state === "ended" && !cut ? -1 : blocked > 0.1 ? 1 + blocked : busy;
+  if (state === "ended" && !cut) return -1;
+  return blocked > OK_UP_TO ? 1 + blocked : busy;
 }
 
 // Sources are round on the left and sinks on the right, as in the static drawing.
 function outline(role: string, { width, height }: Size): string {
-  const [left, right] = [role === "source" ? 18 : 5, role === "sink" ? 18 : 5];
+  const left = role === "source" ? ROUND_CORNER : PLAIN_CORNER;
+  const right = role === "sink" ? ROUND_CORNER : PLAIN_CORNER;
   const corner = (radius: number, x: number, y: number) => `a${radius} ${radius} 0 0 1 ${x * radius} ${y * radius}`;
   return (
     `M${left} 0H${width - right}${corner(right, 1, 1)}V${height - right}${corner(right, -1, 1)}` +

@@ -35,14 +35,13 @@ export function finder(
     spellcheck: "false",
   });
   const result = h("span", { class: "sw-found sw-soft sw-short", "aria-live": "polite" });
-  let [found, at] = [[] as number[], 0];
+  let found: number[] = [];
+  let at = 0;
   const show = (index: number) => {
     found = matches(nodes, input.value);
     at = found.length ? (index + found.length) % found.length : 0;
-    setLongText(
-      result,
-      found.length ? `${at + 1} of ${found.length}: ${nodes[found[at]].name}` : input.value.trim() && "no such node",
-    );
+    if (found.length) setLongText(result, `${at + 1} of ${found.length}: ${nodes[found[at]].name}`);
+    else setLongText(result, input.value.trim() ? "no such node" : "");
     mark(found, found[at]);
   };
   const clear = () => {

@@ -30,25 +30,29 @@ export class Flow {
     const outputs = new Map(store.ports.flatMap(({ label, way }, i) => (way === "out" ? [[label, i] as const] : [])));
     this.names = edges.map(({ source, target }) => `${source} -> ${target}`);
     this.senders = edges.map(({ source }) => outputs.get(source) ?? -1);
-    this.mainPorts = nodes.map(({ role }, node) =>
-      store.portsOfNode[node].filter(
-        (i) => store.ports[i].way === (role === "sink" ? "in" : "out") && !isSidePort(store.ports[i].name),
-      ),
-    );
+    this.mainPorts = nodes.map(({ role }, node) => {
+      const way = role === "sink" ? "in" : "out";
+      return store.portsOfNode[node].filter((i) => store.ports[i].way === way && !isSidePort(store.ports[i].name));
+    });
   }
 
   read(): void {
     const { store } = this;
     this.totals = store.over || store.summary.state === "paused";
-    this.ports = store.ports.map((_, port) => (this.totals ? (store.last?.items[port] ?? 0) : store.rate(port)));
+    const total = (port: number) => store.last?.items[port] ?? 0;
+    this.ports = store.ports.map((_, port) => (this.totals ? total(port) : store.rate(port)));
     const amounts = this.names.map((_, edge) => this.onEdge(edge));
     this.most = Math.max(0, ...amounts);
     this.slow = this.names.indexOf(store.summary.slow_edge ?? "");
     if (this.most === 0 || store.summary.slowest) this.busiest = -1;
     else if (this.totals || this.most > CLEARLY * (amounts[this.busiest] ?? 0))
       this.busiest = amounts.indexOf(this.most);
-    const step = (store.moment === null ? (store.step?.flowed ?? null) : null) as Flow["step"];
-    if (step !== this.step) [this.step, this.way] = [step, this.wayOf(step ?? {})];
+    const lastStep: Flow["step"] = store.step?.flowed ?? null;
+    const step = store.moment === null ? lastStep : null;
+    if (step !== this.step) {
+      this.step = step;
+      this.way = this.wayOf(step ?? {});
+    }
   }
 
   onEdge(edge: number): number {

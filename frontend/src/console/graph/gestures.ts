@@ -5,16 +5,19 @@ import type { Point } from "./place.js";
 
 /** Pixels that the pointer may move during a click. */
 const SHAKE = 4;
+const MAIN_BUTTON = 0;
 
 export function followPointer(drawing: SVGElement, camera: Camera): void {
   let last: Point | null = null;
   drawing.addEventListener("pointerdown", (event) => {
-    last = event.button === 0 && event.isPrimary && !camera.seesAll ? { x: event.clientX, y: event.clientY } : null;
+    const beginsDrag = event.button === MAIN_BUTTON && event.isPrimary && !camera.seesAll;
+    last = beginsDrag ? { x: event.clientX, y: event.clientY } : null;
   });
   drawing.addEventListener("pointermove", (event) => {
     if (!event.buttons) last = null;
     if (!last) return;
-    const [x, y] = [last.x - event.clientX, last.y - event.clientY];
+    const x = last.x - event.clientX;
+    const y = last.y - event.clientY;
     if (!drawing.hasPointerCapture(event.pointerId) && Math.hypot(x, y) < SHAKE) return;
     drawing.setPointerCapture(event.pointerId); // this also keeps the click from the node on which the drag began
     last = { x: event.clientX, y: event.clientY };

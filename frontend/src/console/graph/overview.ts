@@ -5,7 +5,9 @@ import type { Camera } from "./camera.js";
 import type { Placed } from "./place.js";
 import type { Scene } from "./scene.js";
 
-const [WIDTH, HEIGHT, THINNEST] = [150, 110, 32];
+const WIDTH = 150;
+const HEIGHT = 110;
+const THINNEST = 32;
 
 export class Overview {
   private readonly cards = svg("path", { class: "sw-map-cards" });

@@ -69,11 +69,11 @@ export function place(shape: Shape, direction: Direction, cardWidth: number): Pl
   }
 
   const ends = { in: [] as Point[], out: [] as Point[] };
-  const leadsTo = ({ way, wires: [wire] }: Socket) =>
-    (way === "out"
-      ? (lanes[wire][0] ?? centres[shape.wires[wire].to])
-      : (lanes[wire].at(-1) ?? centres[shape.wires[wire].from])
-    ).y;
+  const leadsTo = ({ way, wires: [wire] }: Socket) => {
+    const { from, to } = shape.wires[wire];
+    if (way === "out") return (lanes[wire][0] ?? centres[to]).y;
+    return (lanes[wire].at(-1) ?? centres[from]).y;
+  };
   const rows = sides.flatMap((side) => [side.in, side.out]);
   for (const row of rows) {
     row.sort((a, b) => leadsTo(a) - leadsTo(b));
@@ -135,15 +135,23 @@ function route(way: Point[], end: Point, turned: (point: Point) => Point): Route
 }
 
 function around(points: Point[]): Box {
-  let [left, top, right, bottom] = [Infinity, Infinity, -Infinity, -Infinity];
+  let left = Infinity;
+  let top = Infinity;
+  let right = -Infinity;
+  let bottom = -Infinity;
   for (const { x, y } of points) {
-    [left, top, right, bottom] = [Math.min(left, x), Math.min(top, y), Math.max(right, x), Math.max(bottom, y)];
+    left = Math.min(left, x);
+    top = Math.min(top, y);
+    right = Math.max(right, x);
+    bottom = Math.max(bottom, y);
   }
   return { x: left, y: top, width: right - left, height: bottom - top };
 }
 
 export function overlap(a: Box, b: Box): boolean {
-  return a.x <= b.x + b.width && b.x <= a.x + a.width && a.y <= b.y + b.height && b.y <= a.y + a.height;
+  const across = a.x <= b.x + b.width && b.x <= a.x + a.width;
+  const down = a.y <= b.y + b.height && b.y <= a.y + a.height;
+  return across && down;
 }
 
 export function centre({ x, y, width, height }: Box): Point {

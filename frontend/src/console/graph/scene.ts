@@ -31,7 +31,8 @@ export class Scene {
     this.cards = shape.cards.map((_, i) => cardFigure(setting, i));
     this.wires = shape.wires.map((_, i) => wireFigure(setting, i));
     for (const socket of placed.sockets.toSorted((a, b) => a.wires[0] - b.wires[0])) {
-      const [card, port] = [this.cards[socket.card], portFigure(setting, socket)];
+      const card = this.cards[socket.card];
+      const port = portFigure(setting, socket);
       const link = (inner: Figure, outer: Figure) =>
         this.links.push(socket.way === "out" ? [inner, outer] : [outer, inner]);
       for (const wire of socket.wires) link(port ?? card, this.wires[wire]);
@@ -110,7 +111,8 @@ export class Scene {
   foldFocused(): void {
     const { shape, groups, fold } = this.setting;
     const card = shape.cards.find((_, i) => this.cards[i] === this.focused);
-    const group = card && (card.group ?? groups.findLast(({ nodes }) => nodes.includes(card.nodes[0])));
+    if (!card) return;
+    const group = card.group ?? groups.findLast(({ nodes }) => nodes.includes(card.nodes[0]));
     if (group) fold(group);
   }
 

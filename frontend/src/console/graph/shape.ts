@@ -114,9 +114,11 @@ export function shapeOf(outline: Outline, collapsed: Group[]): Shape {
   });
   const wires = new Map<string | number, Wire>();
   endsOf(outline).forEach(([sender, receiver], edge) => {
-    const [from, to] = [cardOf[sender], cardOf[receiver]];
+    const from = cardOf[sender];
+    const to = cardOf[receiver];
     if (from === to) return;
-    const [out, into] = [portOf(outline.edges[edge].source), portOf(outline.edges[edge].target)];
+    const out = portOf(outline.edges[edge].source);
+    const into = portOf(outline.edges[edge].target);
     const key = cards[from].group || cards[to].group ? `${from} ${to}` : edge;
     const wire = wires.get(key) ?? { from, to, out, into, edges: [] };
     if (wire.out !== out) wire.out = null;

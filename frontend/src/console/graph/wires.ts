@@ -1,18 +1,17 @@
 // Wires, which are heavier the more they carry, and the ports at their ends.
 
 import { setAttribute, setText, svg } from "../dom.js";
-import { count, counted, rate } from "../format.js";
+import { count, counted, shortCount } from "../format.js";
 import { sum } from "../frames.js";
 import { nodeOf } from "../layout.js";
 import type { Figure, Setting } from "./figure.js";
 import { NOTE } from "./lettering.js";
-import type { Point, Socket } from "./place.js";
+import type { Direction, Point, Socket } from "./place.js";
 import { isSidePort } from "./shape.js";
 
 const HOP = 220; // milliseconds in which the item of a step travels along one edge
 
 const near = ({ x, y }: Point) => ({ x: x - 12, y: y - 12, width: 24, height: 24 });
-const few = (items: number) => (items < 1e4 ? count(items) : rate(items));
 
 export function wireFigure({ store, selection, flow, shape, placed, fold }: Setting, index: number): Figure {
   const { edges, out, from, to } = shape.wires[index];
@@ -35,8 +34,10 @@ export function wireFigure({ store, selection, flow, shape, placed, fold }: Sett
     tag,
   );
   const total = (of: (edge: number) => number | undefined) => sum(edges.map((edge) => of(edge) ?? 0));
-  const [amount, waiting] = [() => total((edge) => flow.onEdge(edge)), () => total((edge) => store.last?.queued[edge])];
-  let [step, weight] = [flow.step, 0];
+  const amount = () => total((edge) => flow.onEdge(edge));
+  const waiting = () => total((edge) => store.last?.queued[edge]);
+  let step = flow.step;
+  let weight = 0;
   return {
     element,
     name,
@@ -45,10 +46,8 @@ export function wireFigure({ store, selection, flow, shape, placed, fold }: Sett
     hint: () =>
       `${what}: ${flow.long(amount())}; ${counted(waiting(), "item")} waiting, room for ${count(total((edge) => store.capacity(edge)))}`,
     update(numbers) {
-      const [stepped, busiest] = [
-        total((edge) => flow.step?.[flow.names[edge]]),
-        !flow.step && edges.includes(flow.busiest),
-      ];
+      const stepped = total((edge) => flow.step?.[flow.names[edge]]);
+      const busiest = !flow.step && edges.includes(flow.busiest);
       const wanted = 1 + 2.5 * Math.sqrt(Math.min(1, amount() / (flow.most || 1)));
       if (Math.abs(wanted - weight) > 0.4) weight = wanted; // smaller changes would make lines flicker
       setAttribute(line, "stroke-width", weight);
@@ -57,14 +56,19 @@ export function wireFigure({ store, selection, flow, shape, placed, fold }: Sett
       setAttribute(element, "data-step", stepped > 0);
       if (!bundle) setAttribute(element, "aria-pressed", String(selection.is("edge", name)));
       if (numbers) {
-        const queued = waiting();
-        setText(tag, stepped ? `+${few(stepped)}` : busiest ? "busiest" : queued ? few(queued) : "");
+        setText(tag, tagText(stepped, busiest, waiting()));
         if (stepped && step !== flow.step)
           travel(element, path, flow.way.get(nodeOf(store.topology.edges[edges[0]].source)) ?? 0);
       }
       step = flow.step;
     },
   };
+}
+
+function tagText(stepped: number, isBusiest: boolean, queued: number): string {
+  if (stepped) return `+${shortCount(stepped)}`;
+  if (isBusiest) return "busiest";
+  return queued ? shortCount(queued) : "";
 }
 
 function travel(wire: SVGGElement, path: string, hops: number): void {
@@ -83,19 +87,14 @@ export function portFigure({ store, selection, shape, placed, lettering }: Setti
   const name = `${store.topology.nodes[nodes[0]].name}.${port}`;
   const index =
     store.portsOfNode[nodes[0]].find((i) => store.ports[i].name === port && store.ports[i].way === way) ?? -1;
-  const beside =
-    placed.direction === "down"
-      ? { x: 6, y: way === "out" ? 12 : -5 }
-      : way === "out"
-        ? { x: 6, y: isSidePort(port) ? 4 : -4 }
-        : { x: -6, y: -6, "text-anchor": "end" };
+  const beside = placeOfName(socket, placed.direction);
+  const room = placed.direction === "down" ? 38 : 46;
   const element = svg(
     "g",
     { class: "sw-socket", transform: `translate(${x} ${y})` },
     svg("circle", { class: "sw-dot", r: 3.5 }),
     svg("circle", { class: "sw-halo", r: 8 }),
-    port !== way &&
-      svg("text", { class: "sw-port", ...beside }, lettering.fitted(port, NOTE, placed.direction === "down" ? 38 : 46)),
+    port !== way && svg("text", { class: "sw-port", ...beside }, lettering.fitted(port, NOTE, room)),
   );
   return {
     element,
@@ -105,4 +104,13 @@ export function portFigure({ store, selection, shape, placed, lettering }: Setti
     hint: () => `${name}: ${counted(store.last?.items[index] ?? 0, "item")}`,
     update: () => setAttribute(element, "aria-pressed", String(selection.is("port", name))),
   };
+}
+
+/** Where the name of a port stands, in pixels from its dot. */
+function placeOfName({ port, way }: Socket, direction: Direction) {
+  if (direction === "down") {
+    return { x: 6, y: way === "out" ? 12 : -5 };
+  }
+  if (way === "in") return { x: -6, y: -6, "text-anchor": "end" };
+  return { x: 6, y: isSidePort(port) ? 4 : -4 };
 }

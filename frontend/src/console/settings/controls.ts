@@ -58,11 +58,15 @@ function boxOf(setting: Setting): Input {
 }
 
 function withSlider(box: Control, setting: Setting, enter: (value: string) => void): Control {
-  let [stops, inForce] = [stopsOf(setting), setting.value];
+  let stops = stopsOf(setting);
+  let inForce = setting.value;
   const slider = h("input", { type: "range", min: 0, "aria-label": setting.name });
   slider.addEventListener("input", () => enter(String(stops[Number(slider.value)])));
   const show = (value: string, now: Setting) => {
-    if (now.value !== inForce) [stops, inForce] = [stopsOf(now), now.value];
+    if (now.value !== inForce) {
+      stops = stopsOf(now);
+      inForce = now.value;
+    }
     box.show(value, now);
     slider.max = String(stops.length - 1);
     if (!Number.isNaN(Number(value))) slider.value = String(nearest(stops, Number(value)));

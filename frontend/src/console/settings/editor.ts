@@ -52,7 +52,9 @@ export class Editor {
       if (stage === "queued") return;
       if (turn > this.answered) {
         if (form && form.version !== this.form?.version) this.outcome = null; // it is about an earlier version
-        [this.answered, this.form, this.unreadable] = [turn, form ?? this.form, reason ?? ""];
+        this.answered = turn;
+        this.form = form ?? this.form;
+        this.unreadable = reason ?? "";
         if (this.pending && form && form.version > this.pending.seen) this.pending.since ??= performance.now();
       }
       then?.();
@@ -76,7 +78,8 @@ export class Editor {
   private change(verb: string, options: Record<string, unknown>, verify: number, applied: () => void): void {
     if (!this.form) return;
     const pending = { seen: this.form.version, verify };
-    [this.pending, this.outcome] = [pending, null];
+    this.pending = pending;
+    this.outcome = null;
     this.draft.refusals.clear();
     this.ask(verb, { ...options, ...pending }, (reply) => {
       if (reply.stage === "queued") return;
@@ -84,7 +87,8 @@ export class Editor {
       this.refresh(() => {
         if (reply.outcome === "applied") applied();
         if (this.pending !== pending) return; // it was undone while it was verified
-        [this.pending, this.outcome] = [null, outcomeOf(reply, options.version)];
+        this.pending = null;
+        this.outcome = outcomeOf(reply, options.version);
         for (const [name, said] of Object.entries(reply.problems ?? {})) this.draft.refusals.set(name, said.join("\n"));
       });
     });
@@ -97,7 +101,8 @@ function outcomeOf(
   restored: unknown,
 ): Outcome {
   const fields = Object.keys(problems).filter(Boolean);
-  const reasons = [...(reason ? [reason] : []), ...(problems[""] ?? [])];
+  const general = problems[""] ?? [];
+  const reasons = reason ? [reason, ...general] : general;
   const how = restored ? `, with the values of version ${restored}` : "";
   const watched = verified && !reasons.length ? ` The run did no worse for ${Number(verified.toFixed(1))} s.` : "";
   const titles = {
@@ -105,8 +110,9 @@ function outcomeOf(
     rolled_back: "Rolled back: the earlier values are in force again.",
     failed: "The run failed after the change.",
   };
+  const see = fields.length ? ` See ${fields.join(", ")}.` : "";
   // With a `reason`, the answer of a remote run may have been lost, so the change may be in force.
-  const refused = reason ? "The request failed." : `Not applied.${fields.length ? ` See ${fields.join(", ")}.` : ""}`;
+  const refused = reason ? "The request failed." : `Not applied.${see}`;
   const trouble = outcome !== "applied" || reasons.length > 0;
   return { title: outcome ? titles[outcome] : refused, lines: [...reasons, ...notes], trouble };
 }

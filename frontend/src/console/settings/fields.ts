@@ -21,7 +21,7 @@ export function fieldList(draft: Draft, changed: () => void) {
     settings.forEach((setting, i) => {
       const label = sections || setting.node ? labelOf(setting) : setting.name;
       const row = before.get(keys[i]) ?? fieldRow(setting, label, draft, changed);
-      const name = sections ? setting.node || setting.name.split(".").slice(0, -1).join(".") : "";
+      const name = sections ? sectionOf(setting) : "";
       const about = h("span", { class: "sw-set-hint" }, sections && Object.hasOwn(sections, name) && sections[name]);
       if (!groups.has(name)) groups.set(name, h("fieldset", {}, h("legend", {}, name, " ", about)));
       groups.get(name)?.append(row.element);
@@ -54,7 +54,8 @@ function fieldRow(first: Setting, label: string, draft: Draft, changed: () => vo
   let lastSet = control?.first ?? "";
   const unset = h("input", { type: "checkbox", "aria-label": `${first.name} not set` });
   unset.addEventListener("input", () => enter(unset.checked ? null : lastSet));
-  const [text, hint] = [h("code"), h("p", { class: "sw-set-hint", id: `${id}-hint` })];
+  const text = h("code");
+  const hint = h("p", { class: "sw-set-hint", id: `${id}-hint` });
   const error = h("p", { class: "sw-set-error", id: `${id}-error`, "aria-live": "polite" });
   const inputs = control?.inputs ?? [];
   inputs.at(-1)?.setAttribute("id", id);
@@ -79,10 +80,12 @@ function fieldRow(first: Setting, label: string, draft: Draft, changed: () => vo
 
   const show = (now: Setting, locked: boolean) => {
     setting = now;
-    const [value, problem] = [draft.value(now), draft.mistake(now) || draft.refusals.get(now.name) || ""];
+    const value = draft.value(now);
+    const problem = draft.mistake(now) || draft.refusals.get(now.name) || "";
     lastSet = value ?? lastSet;
     control?.show(value ?? "", now);
-    [unset.checked, unset.disabled] = [value === null, locked];
+    unset.checked = value === null;
+    unset.disabled = locked;
     for (const input of inputs) {
       input.disabled = locked;
       setAttribute(input, "aria-invalid", problem ? "true" : null);
@@ -96,6 +99,10 @@ function fieldRow(first: Setting, label: string, draft: Draft, changed: () => vo
     setAttribute(element, "data-changed", draft.differs(now));
   };
   return { element, show, label, name: first.name, input: inputs.at(-1) };
+}
+
+function sectionOf({ node, name }: Setting): string {
+  return node || name.split(".").slice(0, -1).join(".");
 }
 
 function sourceText(source: string): string {

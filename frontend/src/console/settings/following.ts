@@ -6,7 +6,9 @@ import { Editor } from "./editor.js";
 
 /** `show` draws the form. Its `obstacle` says why the run takes no change now; "" if it does. */
 export function following(link: Link, store: Store, show: (obstacle: string) => void) {
-  let [outdated, config, obstacle] = [true, store.config, ""];
+  let outdated = true;
+  let config = store.config;
+  let obstacle = "";
   const draw = () => {
     if (store.gone) editor.pending = null; // no answer will come
     if (store.ended) editor.draft.clear(); // the fields show what the run really had
@@ -16,7 +18,9 @@ export function following(link: Link, store: Store, show: (obstacle: string) => 
   const update = () => {
     const now = obstacleOf(store);
     if (!outdated && config === store.config && obstacle === now) return;
-    [outdated, config, obstacle] = [false, store.config, now];
+    outdated = false;
+    config = store.config;
+    obstacle = now;
     if (!store.gone) editor.refresh();
     draw();
   };

@@ -98,7 +98,10 @@ export function mistakeIn({ kind, limits }: Setting, value: Value): string {
   if (kind === "integer" && !Number.isInteger(n)) return "Must be a whole number.";
   if (!Number.isFinite(n)) return "Must be a number, such as 1.5.";
   const { ge = -Infinity, gt = -Infinity, le = Infinity, lt = Infinity } = limits;
-  return n >= ge && n > gt && n <= le && n < lt ? "" : `Must be ${limitsText(limits)}.`;
+  const isHighEnough = n >= ge && n > gt;
+  const isLowEnough = n <= le && n < lt;
+  if (isHighEnough && isLowEnough) return "";
+  return `Must be ${limitsText(limits)}.`;
 }
 
 export function limitsText(limits: Limits): string {
@@ -111,5 +114,6 @@ export function limitsText(limits: Limits): string {
 export function shown({ kind }: Setting, value: Value): string {
   if (value === null) return "not set";
   if (kind === "texts" || kind === "numbers") return `[${value.split("\n").filter(Boolean).join(", ")}]`;
-  return (kind === "choice" ? value.replace(/^"(.*)"$/, "$1") : value) || '""';
+  const text = kind === "choice" ? value.replace(/^"(.*)"$/, "$1") : value;
+  return text || '""';
 }

@@ -29,7 +29,8 @@ function entry(each: Version, present: number, restore: (version: number) => voi
   const today = at.toDateString() === new Date().toDateString();
   const when = today ? at.toLocaleTimeString("sv") : at.toLocaleString("sv"); // as in ISO 8601
   const word = restores && outcome === "applied" ? `restored version ${restores}` : outcome.replace("_", " ");
-  const canRestore = version !== null && version !== present && (outcome === "started" || outcome === "applied");
+  const wasInForce = outcome === "started" || outcome === "applied";
+  const canRestore = version !== null && version !== present && wasInForce;
   const button = { type: "button", class: "sw-button", "aria-label": `Restore version ${version}` };
   return h(
     "li",

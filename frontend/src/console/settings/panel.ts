@@ -15,7 +15,8 @@ const NOTHING =
 export function settingsPanel(link: Link, store: Store): Part {
   const run = following(link, store, show);
   const { editor, draw } = run;
-  const [fields, tuning] = [fieldList(editor.draft, draw), tuningList(store.topology.nodes, editor.draft, draw)];
+  const fields = fieldList(editor.draft, draw);
+  const tuning = tuningList(store.topology.nodes, editor.draft, draw);
   const side = review(editor, draw);
   const note = h("p", { class: "sw-soft" });
   const known = h("div");
@@ -29,8 +30,10 @@ export function settingsPanel(link: Link, store: Store): Part {
   function show(obstacle: string) {
     const { form, unreadable } = editor;
     const isEmpty = form?.settings.length === 0;
-    const said = unreadable ? `The settings cannot be read: ${unreadable}` : (form?.note ?? obstacle);
-    setText(note, said || (isEmpty ? NOTHING : ""));
+    const usual = form?.note ?? obstacle;
+    if (unreadable) setText(note, `The settings cannot be read: ${unreadable}`);
+    else if (usual) setText(note, usual);
+    else setText(note, isEmpty ? NOTHING : "");
     // Without a kernel no form comes, but the values are known.
     const rows = form ? [] : (store.config?.rows ?? []);
     known.replaceChildren(...rows.map(([name, value]) => h("p", {}, `${name} = `, h("code", {}, value))));

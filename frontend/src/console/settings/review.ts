@@ -25,13 +25,17 @@ export function review(editor: Editor, changed: () => void) {
   apply.classList.add("sw-primary");
   const discard = button("Discard", () => {
     draft.clear();
-    [editor.outcome, why.value] = [null, ""];
+    editor.outcome = null;
+    why.value = "";
     changed();
   });
   const undo = button("Undo", () => editor.form?.before && restore(editor.form.before, "undo"));
   why.addEventListener("keydown", (event) => event.key === "Enter" && !event.isComposing && apply.click());
 
-  const [differences, hint, title, lines] = [h("div"), h("p", { class: "sw-set-hint" }), h("strong"), h("p")];
+  const differences = h("div");
+  const hint = h("p", { class: "sw-set-hint" });
+  const title = h("strong");
+  const lines = h("p");
   const outcome = h("div", { class: "sw-set-outcome", role: "status" }, title, lines);
   const progress = h("progress", { "aria-label": "Verification", hidden: true });
   const waits = h("p", { class: "sw-set-hint", hidden: true });
@@ -75,16 +79,20 @@ export function review(editor: Editor, changed: () => void) {
     );
     const idle = edited.length || pending ? "" : "Change a value to see the difference here.";
     setAttribute(hint, "data-idle", !obstacle && !wrong.length);
-    setText(hint, obstacle || (wrong.length ? `Correct ${wrong.join(", ")} first.` : idle));
-    canRestore = !obstacle && (!pending || verifying);
-    enable(apply, !obstacle && !pending && edited.length > 0 && !wrong.length);
-    enable(discard, edited.length > 0 && !pending);
+    const request = wrong.length ? `Correct ${wrong.join(", ")} first.` : idle;
+    setText(hint, obstacle || request);
+    const isApplying = pending && !verifying;
+    canRestore = !obstacle && !isApplying;
+    const hasUnsentEdits = edited.length > 0 && !pending;
+    enable(apply, hasUnsentEdits && !obstacle && !wrong.length);
+    enable(discard, hasUnsentEdits);
     enable(undo, canRestore && form.before !== null);
     undo.title = form.before === null ? "There is no earlier version." : `Restore the values of version ${form.before}`;
     const going = verifying ? `Verifying version ${pending.seen + 1}…` : "Applying on a barrier…";
-    setText(title, pending ? going : (editor.outcome?.title ?? ""));
-    setText(lines, verifying ? "It is rolled back if the run does worse." : (editor.outcome?.lines.join("\n") ?? ""));
-    setAttribute(outcome, "data-trouble", editor.outcome?.trouble ?? false);
+    const last = editor.outcome ?? { title: "", lines: [], trouble: false };
+    setText(title, pending ? going : last.title);
+    setText(lines, verifying ? "It is rolled back if the run does worse." : last.lines.join("\n"));
+    setAttribute(outcome, "data-trouble", last.trouble);
     history.show(form, !canRestore);
     tick();
   };

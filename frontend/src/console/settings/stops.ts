@@ -7,14 +7,23 @@ const ROUND = [1, 1.2, 1.5, 2, 2.5, 3, 4, 5, 6, 7, 8, 9];
 
 // Return the stops in rising order; none unless there are limits on both sides. The value in force is one of them.
 export function stopsOf({ kind, limits, value }: Setting): number[] {
-  const [low, high] = [limits.ge ?? limits.gt, limits.le ?? limits.lt];
+  const low = limits.ge ?? limits.gt;
+  const high = limits.le ?? limits.lt;
   if (low === undefined || high === undefined || low >= high) return [];
   const whole = kind === "integer";
+  const unitOfKind = whole ? 1 : 0;
+  const unit = limits.step ?? unitOfKind;
+  const firstFactor = low || 1;
   // On an even scale from 1 to a million, all values below 5,000 would share the first pixel.
-  const wide = !limits.step && low >= 0 && high / (low || 1) > MOST;
-  const round = wide ? byFactors(low || 1, high) : even(low, high, limits.step ?? (whole ? 1 : 0));
-  const all = [...round, ...(limits.step ? [] : [low, high]), ...(value === null ? [] : [Number(value)])];
-  const fits = (n: number) => n >= low && n <= high && n !== limits.gt && n !== limits.lt && (!whole || n % 1 === 0);
+  const wide = !limits.step && low >= 0 && high / firstFactor > MOST;
+  const all = wide ? byFactors(firstFactor, high) : even(low, high, unit);
+  if (!limits.step) all.push(low, high);
+  if (value !== null) all.push(Number(value));
+  const fits = (n: number) => {
+    if (n === limits.gt || n === limits.lt) return false;
+    if (whole && !Number.isInteger(n)) return false;
+    return n >= low && n <= high;
+  };
   return [...new Set(all)].filter(fits).sort((a, b) => a - b);
 }
 

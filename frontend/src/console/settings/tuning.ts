@@ -36,10 +36,8 @@ export function tuningList(nodes: GraphNode[], draft: Draft, changed: () => void
       kinds,
     );
     const left = nodesOf(found).length - drawn.size;
-    setText(
-      more,
-      left ? `${counted(left, "more node")}: search to find them.` : found.length ? "" : "Nothing matches.",
-    );
+    if (left) setText(more, `${counted(left, "more node")}: search to find them.`);
+    else setText(more, found.length ? "" : "Nothing matches.");
     setVisible(search, nodesOf(all).length > FEW);
     setVisible(element, all.length > 0);
   };
