@@ -2,12 +2,14 @@
 
 A `Watermark` says how far event time (when things happened) has come. A `Barrier` carries a change, such as a
 checkpoint, through the whole graph; the stretch between two barriers is an epoch. `Failure` is an item that a node
-refused, and `BehindTime` flags the event time of an item that may be late.
+refused, and `BehindTime` is an event time that carries the watermark before its item.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
+from math import inf
 from typing import Any, Generic, TypeVar
 
 from streamweave_lab.showing import LONGEST_ERROR, show
@@ -76,16 +78,35 @@ class Watermark:
 
 
 class BehindTime(float):
-    """The event time of an item that was already behind the watermark when it left its source.
+    """An event time that carries the watermark behind which its item would travel if each item came alone.
 
-    It is a float, so it can stand in `Batch.times` among ordinary times. `watermark` is the source's watermark just
-    before this item, in seconds. The item is late for a window that had ended by then, even if the Watermark that
-    closes the window is only sent after this batch.
+    It is a float, so it can stand in `Batch.times` among ordinary times. `watermark` is the watermark just before this
+    item, in seconds. The item is late for a window that had ended by then, and comes after the timers that were due by
+    then, even if the Watermark is only sent after this batch. `plain` is the time as it was, which may be an int.
     """
 
-    __slots__ = ("watermark",)
+    __slots__ = ("plain", "watermark")
 
+    plain: float
     watermark: float
+
+
+def behind(time: float, watermark: float) -> float:
+    """Return an event time that carries `watermark`."""
+    marked = BehindTime(time)
+    marked.plain = getattr(time, "plain", time)
+    marked.watermark = watermark
+    return marked
+
+
+def watermarks_of(times: Iterable[float | None]) -> list[float]:
+    """Return the watermark that each time carries; minus infinity where it has none."""
+    return [getattr(time, "watermark", -inf) for time in times]
+
+
+def plain_times(times: Iterable[float]) -> list[float]:
+    """Return event times without the watermarks that they carry."""
+    return [getattr(time, "plain", time) for time in times]
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,6 +32,7 @@ from streamweave_lab.graph.checks.user_functions import ignored_result_error
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.items.copying import CONTAINER_TYPES, IMMUTABLE_TYPES, copy_containers
 from streamweave_lab.graph.node import Step
+from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.port import I_contra, O_co, Out
 from streamweave_lab.operators.clocked.timers import TICK
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns
@@ -229,6 +230,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     def forget(self) -> None:
         """Delete all values of this key, and cancel its timers."""
         self.cancel()
+        self._newest_by_key.pop(self._key, None)
         for values in (self._values or {}).values():
             values.pop(self.key, None)
 
@@ -239,11 +241,14 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
     """The key whose item or timer is being processed."""
     _last_subject: Any = None
     """The item or Timer for which a hook was called last."""
+    _out_of_order = 0
+    """How many items were processed after a later one of their key, while that key had values or timers."""
     # The attributes in which no user keeps a container.
     _internal_attributes = HoldingNode._internal_attributes | {
         "_handed_out",
         "_keys_used",
         "_last_subject",
+        "_newest_by_key",
         "_per_key_tables",
         "_values",
         "_waiting",
@@ -264,6 +269,8 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
                 self.tell("node.option_ignored", message, "warning")
         self._timer_time = -math.inf
         """The instant of the timer that is being processed; minus infinity if there is none."""
+        self._newest_by_key: dict[Any, float] = {}
+        """The newest event time of each key that has values or timers. Checkpoints do not save it."""
         self._key_of_item = self._touched_key if self._key_expiry else self._key_of
         self._ending = False
         """All inputs have ended, so timers that are set now would never go off."""
@@ -338,8 +345,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         if self._key_expiry and (key in self._timers or key in self._timeouts):
             self._key_expiry.touch(key)
             return False
-        has_values = any(key in values for values in (self._values or {}).values())
-        if not has_values:
+        if not self._has_values(key):
             return False
         self._key = key
         self._item_time = self._reached if self._reached > -math.inf else None
@@ -407,10 +413,27 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
             self._key = key = self._key_of_item(item)
             if type(key) in NOT_VALUES:  # a coroutine or generator, for which `check_value` raises
                 check_value(self, "key", key)
+            if time is not None and not self.in_order:
+                if time < self._newest_by_key.get(key, time):
+                    self._count_disorder()
+                else:
+                    self._newest_by_key[key] = time
         except user_failure() as error:
             self._reject(item, error, time)
         else:
             self._call_hook(self.on_item, item, item)
+
+    def _count_disorder(self) -> None:
+        """Count an item that comes after a later one of its key, and tell of the first."""
+        self._out_of_order += 1
+        if self._out_of_order == 1:
+            message = (
+                f"{self.name}: the items of a key arrived out of time order, and are processed as they arrive. If the "
+                f"order matters, set in_order=True in the class {self.kind}, and give the source a lag= that covers "
+                f"the disorder"
+            )
+            # Logic with timers goes by time. Other logic, such as a sum, may not care.
+            self.tell("data.out_of_order", message, "warning" if users_hook(self, ("on_timer",)) else "info")
 
     def _dispatch_timer(self, now: float) -> float:
         """Process the earliest timer. `now` is the event time reached so far; return the one reached after it."""
@@ -445,6 +468,14 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
                 raise ignored_result_error(self.kind, hook, result)
         except user_failure() as error:
             self._reject(subject, error, self._item_time)
+        if self._newest_by_key and not self._has_values(self._key) and self._key not in self._timers:
+            self._newest_by_key.pop(self._key, None)  # the key's next item starts anew, whatever its time
+
+    def _has_values(self, key: Any) -> bool:
+        for table in self._per_key_tables.values():  # noqa: SIM110 - `any` is slower, and this runs for each item
+            if key in table.values:
+                return True
+        return False
 
     def _copy_to_send(self, item: Any) -> Any:
         """Return a copy of `item`. The item that is being processed is passed on itself, unless a PerKey keeps it."""

@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, cast
 from streamweave_lab.engine.core.failures.interrupts import STALL_SECONDS
 from streamweave_lab.showing import duration
 from streamweave_lab.status.diagnosis.causes import HANGS_SECONDS
-from streamweave_lab.status.health import ITS_ITEM
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.interfaces import Timer, Turns
@@ -55,9 +54,10 @@ class Hang(NamedTuple):
     sentence: str
     item: str
     """The text of its item, as far as the graph's `redact` allows."""
+    node: str
 
     def __str__(self) -> str:
-        return f"{self.sentence}{ITS_ITEM}{self.item}"
+        return f"{self.sentence}; its item is {self.item}"
 
 
 class _SlowPeriod(NamedTuple):
@@ -222,6 +222,6 @@ class CallWatch:
         sentence = f"{name} hangs: a call has not returned for more than {duration(patience)}; {remedy}"
         others = f" or one of the {len(items) - 1:,} after it" if len(items) > 1 else ""
         self._hanging_call = call
-        self.hang = Hang(sentence, self.write(f"{name}.in", items[0], 80) + others)
+        self.hang = Hang(sentence, self.write(f"{name}.in", items[0], 80) + others, name)
         if is_first:
             self.report("node.hanging", sentence, level="warning", node=name, item=items[0])
