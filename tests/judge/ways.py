@@ -33,14 +33,14 @@ from zoneinfo import ZoneInfo
 import streamweave_lab as sw
 from streamweave_lab import col
 """
-_FEWEST_ROWS = (
+FEWEST_ROWS = (
     "connectors.formats.csv.blocks.FEWEST_ROWS",
     "connectors.files.read.columnar.blocks._FEWEST_ROWS",
     "operators.windows.on_columns.few_rows.FEWEST_ROWS",
     "operators.windows.on_columns.few_rows.FEWEST_COPIES",
     "operators.windows.on_columns.sliding._ROWS_OF_A_PANE",
 )
-_BATCH_SIZES = (
+BATCH_SIZES = (
     "engine.starting.run_to_end._FIXED_BATCH",
     "cluster.virtual._BATCH",
     "engine.core.columns.runners.LARGEST_OF_COLUMNS",
@@ -131,7 +131,7 @@ def _like_large_tables(case: Case) -> Iterator[None]:
     """Let a small table take the paths of a large one: several batches, and columns although rows would be quicker."""
     with ExitStack() as patches:
         if len(case.question.inputs[0].table) < LARGE:
-            for name, size in (dict.fromkeys(_FEWEST_ROWS, 1) | dict.fromkeys(_BATCH_SIZES, case.batch)).items():
+            for name, size in (dict.fromkeys(FEWEST_ROWS, 1) | dict.fromkeys(BATCH_SIZES, case.batch)).items():
                 patches.enter_context(patch(f"streamweave_lab.{name}", size))
         yield
 

@@ -1,0 +1,178 @@
+"""Run the program of a seed with and without changes, and judge the differences."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from copy import copy
+from dataclasses import replace
+from enum import Enum
+from pathlib import Path
+from random import Random
+from tempfile import TemporaryDirectory
+from typing import Any, NamedTuple
+
+from tests.judge.harmless.changes import CHANGES, NEW_NODES
+from tests.judge.harmless.drawing import draw_program
+from tests.judge.harmless.program import Program, node_of
+from tests.judge.harmless.watching import Seen, watch
+from tests.judge.verdicts import ABSOLUTE_ERROR, RELATIVE_ERROR
+
+CHANGES_OF_A_CASE = 2
+TYPES_SHARED = "data.types_shared"
+
+
+class Outcome(Enum):
+    """From the best to the worst."""
+
+    SAME = "the same"
+    ROUNDED = "floats differ in their last digits"
+    UNSEEN = "CSV cells are converted at another place, and no function or sink can tell"
+    MERGED = "a node uses the order of a merge"
+    WARNED = "CSV types differ, with a warning"
+    DIAGNOSIS = "the DIAGNOSIS differs"
+    ITEMS = "the ITEMS differ"
+
+    @property
+    def passes(self) -> bool:
+        return self not in (Outcome.DIAGNOSIS, Outcome.ITEMS)
+
+
+class Verdict(NamedTuple):
+    outcome: Outcome
+    reason: str
+    changed: Program
+
+
+def judge(seed: int, kinds: Sequence[str] = tuple(CHANGES), most: int = CHANGES_OF_A_CASE) -> dict[str, Verdict]:
+    """Return the verdicts on at most `most` kinds of changes. Each is made to the original program."""
+    program, verdicts = draw_program(seed), {}
+    with TemporaryDirectory() as folder:
+        inputs = program.save(Path(folder))
+        original = watch(program, inputs)
+        for kind in Random(f"kinds {seed}").sample(kinds, len(kinds)):
+            changed = replace(program, nodes=copy(program.nodes), edges=[*program.edges], before=[*program.before])
+            CHANGES[kind](changed, Random(f"{kind} {seed}"), original)
+            if changed != program:
+                verdicts[kind] = Comparison(program, original, changed, watch(changed, inputs)).verdict(kind)
+            if len(verdicts) == most:
+                break
+    return verdicts
+
+
+class Comparison(NamedTuple):
+    program: Program
+    before: Seen
+    changed: Program
+    after: Seen
+
+    def verdict(self, kind: str) -> Verdict:
+        """Return the worst difference; of several, the one that is nearest to the sources."""
+        found = [(Outcome.SAME, ""), *self._of_items(), *self._of_diagnosis(kind)]
+        outcome, reason = max(found, key=lambda each: [*Outcome].index(each[0]))
+        if not outcome.passes and kind in NEW_NODES and self._warns_of_types():
+            outcome = Outcome.WARNED
+        return Verdict(outcome, reason, self.changed)
+
+    def _warns_of_types(self) -> bool:
+        said = self.before.said | self.after.said
+        return any(each.what == TYPES_SHARED and "types=" in sentence for each, sentence in said.items())
+
+    def _left_to_chance(self) -> set[str]:
+        """Return the nodes whose items depend on the order of a merge. A Latest has only the final results."""
+        nodes = self.program.from_on(self.program.uses_order & self.changed.merged)
+        return {node for node in nodes if self.program.nodes[node].kind != "sw.Latest"}
+
+    def _of_diagnosis(self, kind: str) -> Iterator[tuple[Outcome, str]]:
+        in_one_only = self.program.nodes.keys() ^ self.changed.nodes.keys()
+        has_failed = self.before.has_failed or self.after.has_failed
+        for word, one, other in (("before", self.before, self.after), ("after", self.after, self.before)):
+            if has_failed and not one.has_failed:
+                continue
+            for said, sentence in one.said.items():
+                if said in other.said or (said.what == TYPES_SHARED and kind in NEW_NODES):
+                    continue
+                if has_failed or said.node not in in_one_only:
+                    outcome = Outcome.MERGED if said.node in self._left_to_chance() else Outcome.DIAGNOSIS
+                    yield outcome, f"only {word}: {said.where} {said.what!r} of {said.node}: {sentence}"
+
+    def _of_items(self) -> Iterator[tuple[Outcome, str]]:
+        ports = self.before.counts.keys() & self.after.counts.keys()
+        for port in sorted(ports, key=lambda port: ([*self.program.nodes].index(node_of(port)), port)):
+            outcome, reason = self._of_port(port)
+            if outcome is Outcome.ITEMS and node_of(port) in self._left_to_chance():
+                outcome = Outcome.MERGED
+            yield outcome, f"{port}: {reason}"
+
+    def _of_port(self, port: str) -> tuple[Outcome, str]:
+        if self.before.counts[port] != self.after.counts[port]:
+            return Outcome.ITEMS, f"{self.before.counts[port]} items became {self.after.counts[port]}"
+        if port not in self.before.sent or port not in self.after.sent:
+            return Outcome.SAME, ""
+        old, new = self.before.sent[port], self.after.sent[port]
+        is_ordered = node_of(port) not in self.changed.merged
+        if port in self.before.in_columns | self.after.in_columns:  # columns may lack the fields that nobody reads
+            unread = _fields_with(object, old) ^ _fields_with(object, new)
+            old, new = _without(unread, old), _without(unread, new)
+        outcome, reason = compare(old, new, is_ordered=is_ordered)
+        if outcome is Outcome.ITEMS and self.program.reads_csv and not self._is_shown(port):
+            converted = _fields_with(str, old) ^ _fields_with(str, new)
+            if compare(_without(converted, old), _without(converted, new), is_ordered=is_ordered)[0].passes:
+                return Outcome.UNSEEN, reason
+        return outcome, reason
+
+    def _is_shown(self, port: str) -> bool:
+        """Return whether a user can look at the items of a port in both programs."""
+        is_sink = port in self.program.nodes
+        both = (self.program, self.changed)
+        return is_sink or all(any(call.shows_items for call in each.receivers(port)) for each in both)
+
+
+def _fields_with(kind: type, sent: list[Any]) -> set[str]:
+    return {name for row, _ in sent if isinstance(row, dict) for name in row if isinstance(row[name], kind)}
+
+
+def _without(names: set[str], sent: list[Any]) -> list[Any]:
+    if not names:
+        return sent
+    return [({name: row[name] for name in row if name not in names}, time) for row, time in sent]
+
+
+def compare(old: list[Any], new: list[Any], *, is_ordered: bool) -> tuple[Outcome, str]:
+    """Compare two lists of the same length by their values and types."""
+    if repr(old) == repr(new):
+        return Outcome.SAME, ""
+    pairs = zip(sorted(old, key=_roughly), sorted(new, key=_roughly), strict=True)
+    unequal = [each for pair in pairs for each in _unequal_parts(*pair)]
+    for place, one, other in unequal:
+        if not _is_close(one, other):
+            return Outcome.ITEMS, f"{place} {one!r} became {other!r}".strip()
+    if is_ordered and not all(_is_close(one, other) for _, one, other in _unequal_parts((*old,), (*new,))):
+        return Outcome.ITEMS, "the order has changed"
+    return (Outcome.ROUNDED, "{} {!r} became {!r}".format(*unequal[0])) if unequal else (Outcome.SAME, "")
+
+
+def _roughly(value: Any) -> str:
+    if isinstance(value, dict):
+        return _roughly(tuple(value.values()))
+    if isinstance(value, tuple):
+        return " ".join(map(_roughly, value))
+    return f"{round(value, 7) + 0:.11g}" if isinstance(value, float) else str(value)
+
+
+def _unequal_parts(one: Any, other: Any, place: str = "") -> Iterator[tuple[str, Any, Any]]:
+    if repr(one) == repr(other):
+        return
+    if type(one) is type(other) is dict and [*one] == [*other]:
+        for name in one:
+            yield from _unequal_parts(one[name], other[name], f"{place}[{name!r}]")
+    elif type(one) is type(other) is tuple and len(one) == len(other):
+        for parts in zip(one, other, strict=True):
+            yield from _unequal_parts(*parts, place)
+    else:
+        yield place, one, other
+
+
+def _is_close(one: Any, other: Any) -> bool:
+    are_floats = type(one) is type(other) is float
+    return are_floats and math.isclose(one, other, rel_tol=RELATIVE_ERROR, abs_tol=ABSOLUTE_ERROR)
