@@ -11,9 +11,26 @@ from __future__ import annotations
 
 import sys
 from pathlib import PurePath
+from typing import Literal
 
 from streamweave_lab.installation import extra_command
 from streamweave_lab.showing import Advice, show, show_error
+
+ProblemCode = Literal[
+    "away",
+    "locked",
+    "disk_full",
+    "not_writable",
+    "damaged",
+    "store_held",
+    "store_lost",
+    "crashes",
+    "interrupted",
+    "other",
+]
+"""What is behind a failure or a wait, for programs. In this order: a server does not answer; a database is locked; a
+disk is full or failing; writing is not permitted; stored state is damaged; another run has the store; this run has lost
+it; the workers of a shard keep dying; somebody has pressed Ctrl-C; anything else. Later releases may add codes."""
 
 
 def user_failure() -> tuple[type[BaseException], ...]:
@@ -35,6 +52,16 @@ def user_failure() -> tuple[type[BaseException], ...]:
 
 class StreamweaveError(Exception):
     """The base of all errors of this package."""
+
+
+class _CodedError(StreamweaveError):
+    """An error with several causes, which programs tell apart by `problem_code`. That is None unless it was given."""
+
+    problem_code: str | None = None
+
+    def __init__(self, *args: object, code: str | None = None) -> None:
+        super().__init__(*args)
+        self.problem_code = code
 
 
 class GraphError(StreamweaveError):
@@ -189,12 +216,15 @@ class UnmatchedError(StreamweaveError, LookupError):
         )
 
 
-class StateError(StreamweaveError):
+class StateError(_CodedError):
     """State cannot be written, read or resumed from. The message says which, where, and what to do."""
 
 
 class StoreHeldError(StateError):
     """Another run already saves the state of this graph in this store; only one may do so at a time."""
+
+    holder: str | None = None
+    """The process of that run as "host:process id", if it is known."""
 
 
 class AwayError(StreamweaveError, ConnectionError, Advice):
@@ -268,8 +298,12 @@ class MissingExtraError(StreamweaveError, ImportError):
         super().__init__(f'{feature} needs the extra "{extra}": {extra_command(extra)}')
 
 
-class RemoteError(StreamweaveError):
-    """A request to a run in another process could not be sent, or was not carried out; the message says which."""
+class RemoteError(_CodedError):
+    """A request to a run in another process could not be sent, or was not carried out; the message says which.
+
+    `problem_code` names the obstacle: the server refuses the "host" name; a "proxy" intervenes; "tls" fails; the
+    "address" is not that of a run; the server is "busy"; or the port is "closed".
+    """
 
 
 class UnreachableError(RemoteError, ConnectionError):

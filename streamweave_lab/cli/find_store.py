@@ -84,7 +84,7 @@ def _has_checkpoint_table(path: Path) -> bool:
     except sqlite3.OperationalError as error:
         raise StateError(f"{path} cannot be read: {error}") from error
     except (sqlite3.DatabaseError, UnicodeDecodeError) as error:
-        raise StateError(f"{path} is damaged, or not a SQLite file: {error}") from error
+        raise StateError(f"{path} is damaged, or not a SQLite file: {error}", code="damaged") from error
 
 
 __all__ = ["KEEP", "PLACES", "existing_store", "graphs_in", "only_graph", "store_at", "whole_graphs"]

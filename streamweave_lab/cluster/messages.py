@@ -34,6 +34,7 @@ from streamweave_lab.errors import GraphError
 from streamweave_lab.installation import VERSION
 from streamweave_lab.state.stores.database import TransactionalStore
 from streamweave_lab.state.stores.sqlite import SqliteStore
+from streamweave_lab.status.condition import Condition
 from streamweave_lab.status.document import EventStatus, Status
 
 
@@ -137,7 +138,7 @@ class ShardAnswer:
     """Rises whenever a worker takes the shard over."""
     status: Status | None
     """None while the shard waits for its start."""
-    problem: str | None = None
+    problem: Condition | None = None
     """Why it waits."""
     config_version: int = 0
     """The version of the configuration that the shard runs with."""
@@ -152,7 +153,7 @@ class ShardAnswer:
     """Whether its nodes are open, and its sinks have agreed to start."""
     reaches: Mapping[str, ShardProgress] = field(default_factory=dict)
     """By source: how far in event time it has read its splits."""
-    store_problem: str | None = None
+    store_problem: Condition | None = None
     """Why it cannot read its state, or the items from other shards."""
     is_idle: bool = False
     """Whether it has nothing to commit."""

@@ -164,6 +164,7 @@ class Drain(_TimedEnd[Drained]):
         if run.checkpoints is not None and run.last_checkpoint is None and not self._held_by:
             self._checkpoint_problem = f"it was not written within {self.timeout:.4g} s; the write may still complete"
             run.checkpoints.problem = self._checkpoint_problem
+            run.checkpoints.problem_code = "away"
         run.end(State.STOPPED, lambda: None)  # `finish` adds the event
 
     def _warn_if_late(self) -> None:

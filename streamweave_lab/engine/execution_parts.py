@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, ClassVar, Protocol
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.reports import Drained
+from streamweave_lab.status.condition import Condition
 from streamweave_lab.status.document import ConfigStatus, PauseStatus
 
 if TYPE_CHECKING:
@@ -51,6 +52,8 @@ class Resume:
     """What becomes of output that workers have written after this state. For a savepoint, `way_back` has that."""
     damaged: tuple[str, ...] = ()
     """A sentence for each newer checkpoint that is damaged."""
+    reason: str = ""
+    """Why the state was saved, such as "drain" or "end"."""
 
 
 class CheckpointResults(Protocol):
@@ -68,6 +71,7 @@ class CheckpointResults(Protocol):
     """Wall time of the last one that was written."""
     problem: str | None
     """Why the latest attempt has failed; None if it has not."""
+    problem_code: str | None
     positions: Mapping[str, int]
     """By source: how many items it had read at the last checkpoint."""
 
@@ -145,8 +149,8 @@ class Checkpointer(Protocol):
     def is_idle(self) -> bool:
         """Whether no checkpoint is being written or waited for."""
 
-    def waits(self) -> Iterator[str]:
-        """Yield a sentence for each store or server that is unavailable, and for which the run waits."""
+    def waits(self) -> Iterator[Condition]:
+        """Yield a reason for each store or server that is unavailable, and for which the run waits."""
 
     def prepare(self) -> None:
         """Take the snapshots with which the run begins, and check its sinks."""

@@ -17,7 +17,7 @@ import threading
 from collections import Counter
 from collections.abc import AsyncGenerator
 from contextlib import suppress
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
 from streamweave_lab.clock import SYSTEM_CLOCK
@@ -26,6 +26,8 @@ from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.event_loop import KERNEL_ITERATIONS_BETWEEN, HostedRun, in_kernel, scheduler_of
 from streamweave_lab.engine.profiling.sources import own_line_of
 from streamweave_lab.status.document import LoopStatus
+
+T = TypeVar("T")
 
 BEAT_SECONDS = 0.25
 PROCESS_PAUSE = "a pause of the whole process"
@@ -70,6 +72,13 @@ class _Check(NamedTuple):
     processor_time: float
 
 
+class _Suspect(NamedTuple):
+    """What may have blocked the loop: in words, such as "node parse" or "a cell", and as a name if it is one node."""
+
+    text: str | None = None
+    node: str | None = None
+
+
 class LoopMonitor:
     """Measures how long an event loop takes to answer, while runs live on it. All times are in seconds."""
 
@@ -80,9 +89,9 @@ class LoopMonitor:
         """How late the last heartbeat was."""
         self.longest_stall = 0.0
         self.stalls = 0
-        self.blocked_by: str | None = None
-        """The culprit of the latest stall, such as "node parse" or "a cell"."""
-        self._seconds_by_suspect: dict[str, float] = {}
+        self._culprit = _Suspect()
+        """The culprit of the latest stall."""
+        self._seconds_by_suspect: dict[_Suspect, float] = {}
         """During a stall: what the watchdog has seen running, and for how long."""
         self._sightings_by_line: Counter[str] = Counter()
         """During a stall: at which of the user's lines the watchdog has seen the loop, and how often."""
@@ -134,7 +143,8 @@ class LoopMonitor:
             lag_seconds=max(self.lag, stalled),
             stalled_seconds=stalled,
             longest_stall_seconds=max(self.longest_stall, stalled),
-            blocked_by=self.blocked_by,
+            blocked_by=self._culprit.text,
+            blocking_node=self._culprit.node,
             blocked_in=_key_of_largest(dict(self._sightings_by_line)) if stalled else None,
         )
 
@@ -161,23 +171,23 @@ class LoopMonitor:
         if self.lag > STALL_SECONDS:
             self.longest_stall = max(self.longest_stall, self.lag)
             self.stalls += 1
-            culprit = self._find_culprit(run_seconds_before)
-            self.blocked_by = culprit
+            culprit = self._culprit = self._find_culprit(run_seconds_before)
+            message = f"{culprit.text} blocked the event loop for {self.lag:.1f} s"
             for core in cores:
-                core.report("loop.stalled", f"{culprit} blocked the event loop for {self.lag:.1f} s", level="warning")
+                core.report("loop.stalled", message, level="warning", subject=culprit.node, seconds=self.lag)
         self._seconds_by_suspect = {}
         self._sightings_by_line = Counter()
         self._timer = self.loop.call_later(BEAT_SECONDS, self._beat)
 
-    def _find_culprit(self, run_seconds_before: dict[int, float]) -> str:
+    def _find_culprit(self, run_seconds_before: dict[int, float]) -> _Suspect:
         """Return what has caused the stall that is just over."""
         if suspect := self._main_suspect():
             return suspect
         if self._was_process_paused():
-            return PROCESS_PAUSE
+            return _Suspect(PROCESS_PAUSE)
         return self._longest_running_node(run_seconds_before) or _other_code()
 
-    def _longest_running_node(self, run_seconds_before: dict[int, float]) -> str | None:
+    def _longest_running_node(self, run_seconds_before: dict[int, float]) -> _Suspect | None:
         """Return the node that ran for most of a stall in which the watchdog saw nothing.
 
         A long regular expression, for example, lets no other thread run.
@@ -191,7 +201,7 @@ class LoopMonitor:
                 seconds = sum(each.run_seconds - run_seconds_before.get(id(each), 0.0) for each in members)
                 if seconds > self.lag / 2:
                     names = ", ".join(each.node.name for each in members)
-                    return f"one of {names}" if len(members) > 1 else f"node {names}"
+                    return _Suspect(f"one of {names}") if len(members) > 1 else _Suspect(f"node {names}", names)
         return None
 
     # --- The watchdog, in its thread ---
@@ -202,14 +212,14 @@ class LoopMonitor:
             now = SYSTEM_CLOCK.now()
             if now - self.beat_at > STALL_SECONDS:
                 self._note_suspect(now)
-                self.blocked_by = self._main_suspect() or _other_code()
+                self._culprit = self._main_suspect() or _other_code()
                 self._note_line()
             self._last_check = _Check(SYSTEM_CLOCK.now(), SYSTEM_CLOCK.used())
 
     def _note_suspect(self, now: float) -> None:
         """Charge the time since the last check to whatever is running now."""
         if self._was_process_paused():
-            suspect = PROCESS_PAUSE
+            suspect = _Suspect(PROCESS_PAUSE)
         elif self._was_watchdog_held_up(now):
             return  # the code that runs now may not be the code that held it up
         else:
@@ -217,9 +227,9 @@ class LoopMonitor:
         seconds = self._seconds_by_suspect
         seconds[suspect] = seconds.get(suspect, 0.0) + now - self._last_check.at
 
-    def _running_now(self) -> str:
+    def _running_now(self) -> _Suspect:
         node = scheduler_of(self.loop).current()
-        return f"node {node}" if node else _other_code()
+        return _Suspect(f"node {node}", node) if node else _other_code()
 
     def _note_line(self) -> None:
         """Count the line of the user's code at which the loop's thread is now."""
@@ -234,7 +244,7 @@ class LoopMonitor:
 
     # --- For both ---
 
-    def _main_suspect(self) -> str | None:
+    def _main_suspect(self) -> _Suspect | None:
         """Return what was seen running for longest. What was seen last may have begun only after the culprit."""
         return _key_of_largest(self._seconds_by_suspect.copy())
 
@@ -249,7 +259,7 @@ class LoopMonitor:
         return SYSTEM_CLOCK.used() - last.processor_time < (now - last.at) / 10  # it ran for under a tenth of the time
 
 
-def _key_of_largest(amounts: dict[str, float]) -> str | None:
+def _key_of_largest(amounts: dict[T, float]) -> T | None:
     return max(amounts, key=amounts.__getitem__, default=None)
 
 
@@ -259,9 +269,9 @@ def _run_without_loop(step: Any) -> None:
         step.send(None)
 
 
-def _other_code() -> str:
+def _other_code() -> _Suspect:
     """Return what to blame for a stall that no node has caused."""
-    return "a cell" if in_kernel() else "other code on it"
+    return _Suspect("a cell" if in_kernel() else "other code on it")
 
 
 _MONITORS: WeakValueDictionary[int, LoopMonitor] = WeakValueDictionary()

@@ -13,13 +13,14 @@ from math import nan
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.readings.summary import summary_of
-from streamweave_lab.jupyter.findings import edit_findings
 from streamweave_lab.jupyter.frames import EVENTS_KEPT, events, frame, layout, summary_message
 from streamweave_lab.jupyter.history import HISTORY_BYTES, Entry, History, Moment
 from streamweave_lab.recording.past import choose_runs
 from streamweave_lab.showing import instant
+from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.ending import ENDED, KILLED, ended_text, ending, failure_of
+from streamweave_lab.status.findings import edit_findings
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -77,14 +78,12 @@ class KeptRun:
         if end is None or end.how != "killed" or last_reported.state in ENDED:
             return last_reported
         at = max(last_reported.taken_at, end.heard_at or 0.0)  # an idle run records only signs of life, not a Status
-        reason = f"it {end.sentence}"
-        event = EventStatus(at=at, event=KILLED, level="error", message=reason)
+        why = f"it {end.sentence}"
+        event = EventStatus(at=at, event=KILLED, level="error", message=why)
         return last_reported.model_copy(
             update={
                 "state": "failed",
-                "ready": False,
-                "reasons": (reason,),
-                "causes": ("failed",),
+                **readiness(reason("failed", why)),
                 "taken_at": at,
                 "ended_at": at,
                 "uptime": last_reported.uptime + at - last_reported.taken_at,

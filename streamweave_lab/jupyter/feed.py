@@ -22,7 +22,6 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.readings.summary import Summary, summary_of
 from streamweave_lab.jupyter.earlier_runs import KeptRun, ShownEnd, add_past, within_limits
-from streamweave_lab.jupyter.findings import edit_findings
 from streamweave_lab.jupyter.frames import (
     EVENTS_KEPT,
     events,
@@ -40,6 +39,7 @@ from streamweave_lab.jupyter.history import History
 from streamweave_lab.jupyter.panels.shard_rows import Row, ShardChanges, shard_rows, without_clock_fields
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.ending import ENDED
+from streamweave_lab.status.findings import edit_findings
 from streamweave_lab.status.progress import ProgressMeter
 
 if TYPE_CHECKING:

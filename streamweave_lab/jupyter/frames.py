@@ -18,12 +18,12 @@ from struct import Struct
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.readings.frame_numbers import NODE_STATES, Numbers, or_nan
-from streamweave_lab.jupyter.findings import change_of, enough_seconds
 from streamweave_lab.showing import show
 from streamweave_lab.status.diagnosis.hot_shards import hot_shard_warnings
 from streamweave_lab.status.diagnosis.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ending
+from streamweave_lab.status.findings import change_of, enough_seconds
 from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.progress import progress_of
 from streamweave_lab.status.shards.problems import shard_troubles

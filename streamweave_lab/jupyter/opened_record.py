@@ -19,6 +19,7 @@ from streamweave_lab.jupyter.report.markup import tag
 from streamweave_lab.jupyter.report.page import FEEDS, write_report
 from streamweave_lab.recording.past import past_in
 from streamweave_lab.recording.reading import Record, RecordedRun, index_of_run, read_record
+from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.diagnosis.causes import Explanation
 from streamweave_lab.status.explain import Explained, explain
 
@@ -60,10 +61,8 @@ class OpenedRecord:
         last = self._feed.take_record(past)  # fills the feed, and returns the last Status
         if last.ended_at is None:  # the run may still go on, so its Status is marked as out of date
             age = max(0.0, SYSTEM_CLOCK.wall() - last.taken_at)
-            reason = f"no news: this is a record; the run {end}"
-            last = last.model_copy(
-                update={"stale_seconds": age, "ready": False, "reasons": (reason,), "causes": ("no_news",)}
-            )
+            no_news = reason("no_news", f"no news: this is a record; the run {end}")
+            last = last.model_copy(update={"stale_seconds": age, **readiness(no_news)})
         self._status = last
         FEEDS[cast("Run", self)] = self._feed  # there the report finds the history
 

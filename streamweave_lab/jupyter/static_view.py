@@ -15,11 +15,11 @@ from streamweave_lab.config.form import Form
 from streamweave_lab.config.tuning_form import tuned_fields, with_tuning
 from streamweave_lab.graph.drawing.shape import EdgeShape, GraphShape, NodeShape
 from streamweave_lab.graph.drawing.svg import GraphLook, NodeLook, Tone, draw_html_image
-from streamweave_lab.jupyter.findings import EDITED, edit_findings, findings, guarantee_findings, marks, server_findings
 from streamweave_lab.showing import duration, how_many, instant
 from streamweave_lab.status.advice import advice_in
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ENDED, KILLED, ending
+from streamweave_lab.status.findings import EDITED, edit_findings, findings, guarantee_findings, marks, server_findings
 from streamweave_lab.status.losses import with_advice
 
 if TYPE_CHECKING:

@@ -24,6 +24,7 @@ import msgspec
 from pydantic import TypeAdapter
 
 from streamweave_lab.state.lease import file_name_for
+from streamweave_lab.status.older import completed
 from streamweave_lab.status.run_end import RunEnd
 
 T = TypeVar("T")
@@ -71,7 +72,7 @@ class Entry(NamedTuple):
             found: T = _adapter(cast(type, kind)).validate_python(json.loads(text))
         except (zlib.error, ValueError, RecursionError):
             return None
-        return found
+        return completed(found)
 
 
 def _to_json_value(value: Any) -> Any:

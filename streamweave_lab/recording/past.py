@@ -10,9 +10,13 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Annotated
+
+from pydantic import AfterValidator
 
 from streamweave_lab.recording.reading import Record, RecordedRun
 from streamweave_lab.status.document import Status
+from streamweave_lab.status.older import completed
 from streamweave_lab.status.run_end import RunEnd
 
 MAX_RUNS = 20
@@ -39,10 +43,11 @@ _MAX_DISTANCE_DIVISOR = 20
 class PastRun:
     """One run, up to its last recorded Status."""
 
-    end: RunEnd
-    last: Status
+    # An older server may have sent these.
+    end: Annotated[RunEnd, AfterValidator(completed)]
+    last: Annotated[Status, AfterValidator(completed)]
     """Its last Status, with events. That of a killed run says "running"; `end` is the truth."""
-    moments: tuple[Status, ...] = ()
+    moments: tuple[Annotated[Status, AfterValidator(completed)], ...] = ()
     """Earlier than `last`, oldest first, and without events."""
 
 

@@ -21,7 +21,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
-from streamweave_lab.errors import StateError
+from streamweave_lab.errors import StateError, StoreHeldError
 from streamweave_lab.recording.entries import (
     EVENT,
     MOMENT,
@@ -229,10 +229,10 @@ def read_record(store: Store | str | os.PathLike[str], graph: str | None = None)
 def _mark_live_processes(record: Record, store: Store) -> Record:
     """Change "killed" back to "running" for the newest start and the newest run, if their processes are alive."""
     last = record.runs[-1]
-    holder = holder_of(store, record.graph) if record.starts else None
-    if record.starts and _is_still_starting(start := record.starts[-1], holder):
+    held = holder_of(store, record.graph) if record.starts else None
+    if record.starts and _is_still_starting(start := record.starts[-1], held):
         record = replace(record, starts=(*record.starts[:-1], replace(start, how="running")))
-        if _is_holder(start, holder):
+        if held is not None and held.holder == start.process:
             return record  # the lease is that start's, so the last run is over
     if last.end.how == "killed" and _is_alive(store, record.graph, last.end):
         last.end = replace(last.end, how="running")
@@ -310,26 +310,20 @@ def _as_killed(end: RunEnd) -> RunEnd:
     return replace(end, how="killed") if end.how == "running" else end
 
 
-def holder_of(store: Store, graph: str) -> str | None:
-    """Return the sentence that names who has the lease; None if nobody has it, or the store cannot say."""
+def holder_of(store: Store, graph: str) -> StoreHeldError | None:
+    """Return the error that names who has the lease; None if nobody has it, or the store cannot say."""
     with suppress(AttributeError, OSError, StateError):
-        held = store.held(graph)  # type: ignore[attr-defined]  # only our stores have it
-        return None if held is None else str(held)
+        held: StoreHeldError | None = store.held(graph)  # type: ignore[attr-defined]  # only our stores have it
+        return held
     return None
 
 
-def _is_holder(end: RunEnd, holder: str | None) -> bool:
-    """Return whether the process of `end` is the one that the sentence from `holder_of` names."""
-    host, _, pid = end.process.rpartition(":")
-    return f"process {pid} on {host}," in (holder or "")
-
-
-def _is_still_starting(start: RunEnd, holder: str | None) -> bool:
+def _is_still_starting(start: RunEnd, held: StoreHeldError | None) -> bool:
     """Return whether a process that has not said how its start ended is alive. At first it has no lease."""
     host, _, pid = start.process.rpartition(":")
     if start.how != "killed":  # it has said how it ended
         return False
-    if holder is not None:
+    if held is not None:
         return True
     if host == socket.gethostname() and process_identity(os.getpid()):  # this system can look up processes
         return bool(process_identity(int(pid)))

@@ -26,7 +26,7 @@ from streamweave_lab.recording.entries import EVENT, HEARTBEAT, MOMENT, ROUTINE,
 from streamweave_lab.recording.segments import thin_by_half
 from streamweave_lab.recording.writer import Writer
 from streamweave_lab.status.document import EventStatus, Status
-from streamweave_lab.status.ending import ended_text, failure_of, how_ended
+from streamweave_lab.status.ending import run_end_of
 from streamweave_lab.status.run_end import RunEnd
 
 SAMPLE_SECONDS = 1.0
@@ -239,26 +239,18 @@ class Recorder:
         self._recent = thin_by_half(recent, _RECENT_BYTES) if is_full else recent
 
     def _make_heartbeat(self, status: Status) -> RunEnd:
-        how = how_ended(status)  # None while the run goes on
         stalled = status.loop.stalled_seconds
         heartbeat = replace(
             self._heartbeat,
-            how=how or "running",
-            graph=status.graph,
-            started_at=status.started_at,
-            state=status.state,
-            heard_at=status.ended_at or SYSTEM_CLOCK.wall(),
+            heard_at=SYSTEM_CLOCK.wall(),
             signal=self.signal,
             memory_bytes=vitals.memory_bytes(),
-            summary=ended_text(status) if how else "",
             blocked_seconds=stalled,
             blocked_by=status.loop.blocked_by if stalled else None,
             blocked_in=status.loop.blocked_in,
             saved_at=status.checkpoint.last_at if status.checkpoint else None,
         )
-        if how == "failed" and (failed := failure_of(status)) is not None:
-            return replace(heartbeat, node=failed.node, error=failed.error or failed.message, item=failed.item)
-        return heartbeat
+        return run_end_of(status, heartbeat)
 
 
 def _moment_entries(*statuses: Status | None) -> list[Entry]:

@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
-from streamweave_lab.errors import StateError
+from streamweave_lab.errors import ProblemCode, StateError
 from streamweave_lab.state.system_files import may_be_open
 
 E = TypeVar("E", bound=BaseException)
@@ -47,6 +47,18 @@ _POSTGRES_WRONG_URL = re.compile(
     r"|no such (database|user)|unsupported startup parameter|not allowed in statement pooling mode"
 )
 """The texts with which PostgreSQL and PgBouncer refuse a wrong URL. A failed connection has no SQLSTATE."""
+
+_PROBLEMS: dict[ProblemCode, tuple[tuple[int, ...], tuple[int, ...], tuple[str, ...]]] = {
+    "disk_full": ((*_DISK_FULL, errno.EFBIG), (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR), (_POSTGRES_DISK_FULL,)),
+    "not_writable": (
+        (errno.EACCES, errno.EPERM, errno.EROFS),
+        (sqlite3.SQLITE_READONLY, sqlite3.SQLITE_PERM),
+        ("25006", "42501"),  # a read-only transaction, a missing privilege
+    ),
+    "locked": ((), (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED), ("55P03",)),
+    "damaged": ((), _DAMAGE, ()),
+}
+"""How the system, SQLite and PostgreSQL number each problem. SQLite reports a quota as an I/O error."""
 
 _PERMISSION = "give this process's user access to it and its folder, or choose another path"
 _LOCKED = "another program has locked it: wait until that program ends, or end it"
@@ -140,6 +152,18 @@ def is_disk_full(error: BaseException | None) -> bool:
         or getattr(each, "sqlstate", None) == _POSTGRES_DISK_FULL
         for each in causes_of(error)
     )
+
+
+def stated_code(error: BaseException) -> str | None:
+    """Return the `ProblemCode` that an error states itself: it was raised with it, or its number stands for it."""
+    for code, (errnos, sqlite_codes, sqlstates) in _PROBLEMS.items():
+        if (
+            getattr(error, "errno", None) in errnos
+            or _sqlite_code(error) in sqlite_codes
+            or getattr(error, "sqlstate", None) in sqlstates
+        ):
+            return code
+    return error.problem_code if isinstance(error, StateError) else None
 
 
 def causes_of(error: BaseException | None) -> Iterator[BaseException]:

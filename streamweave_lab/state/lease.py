@@ -122,12 +122,14 @@ class Lease(ABC):
         """Return the error for a lease that `other` has; `free` says when it ends."""
         who = "another process" if other is None else str(other)
         if other is not None and other.pid == os.getpid() and other.process == self.me.process:
-            since = str(other).rpartition("since ")[2]
-            who = f"another run in this process, since {since}"
-        return StoreHeldError(
+            who = f"another run in this process, since {other.since_text}"
+        error = StoreHeldError(
             f"{self.what}: another run of {self.graph!r} is using this store, and two would mix their checkpoints: "
-            f"{who}; end that run first, or give this one another store; {free}"
+            f"{who}; end that run first, or give this one another store; {free}",
+            code="store_held",
         )
+        error.holder = None if other is None else f"{other.host}:{other.pid}"
+        return error
 
     def lost(self, other: LeaseOwner | None) -> StoreHeldError:
         """Mark the lease as lost, to `other` if that is known, and return the error for it."""
@@ -136,7 +138,8 @@ class Lease(ABC):
         why = "its lock file was deleted or replaced" if other is None else f"{other}, has taken over"
         return StoreHeldError(
             f"{self.what}: the run of {self.graph!r} has lost this store and saves nothing any more ({why}); "
-            f"stop it, and start it again if it is the one that should continue"
+            f"stop it, and start it again if it is the one that should continue",
+            code="store_lost",
         )
 
     def _is_abandoned(self) -> bool:
@@ -321,12 +324,16 @@ class LeaseOwner:
         """Return the owner as JSON."""
         return json.dumps(asdict(self)).encode()
 
-    def __str__(self) -> str:
+    @property
+    def since_text(self) -> str:
+        """`since` as a message shows it."""
         try:
-            since = datetime.fromtimestamp(self.since, UTC).isoformat(timespec="seconds")
+            return datetime.fromtimestamp(self.since, UTC).isoformat(timespec="seconds")
         except (ValueError, OverflowError, OSError):  # written while a clock was wrong by millennia
-            since = "an unknown time"
-        return f"process {self.pid} on {self.host}, since {since}"
+            return "an unknown time"
+
+    def __str__(self) -> str:
+        return f"process {self.pid} on {self.host}, since {self.since_text}"
 
 
 _FIELD_TYPES: Mapping[str, Callable[[Any], Any]] = {

@@ -88,7 +88,9 @@ def read_manifest(text: bytes, digest: str, number: int, *, what: str) -> Manife
     if checksum(text) == digest:
         manifest = json.loads(text)
     if not isinstance(manifest, dict):
-        raise StateError(f"{what}: its manifest is damaged (its sha256 is not the one that was written with it)")
+        raise StateError(
+            f"{what}: its manifest is damaged (its sha256 is not the one that was written with it)", code="damaged"
+        )
     if manifest["format_version"] > FORMAT_VERSION:
         raise NewerFormatError(newer_format_text(what, manifest["format_version"], manifest["written_by"]))
     if manifest["id"] != number:
@@ -115,7 +117,7 @@ def to_checkpoint(
 ) -> Checkpoint:
     """Make the checkpoint from its manifest and the state of its nodes. Raises: StateError if there are `problems`."""
     if problems:
-        raise StateError(f"{what} is damaged: " + "; ".join(problems))
+        raise StateError(f"{what} is damaged: " + "; ".join(problems), code="damaged")
     nodes = {
         name: EncodedState(entry["version"], entry.get("whole_encoding", entry["encoding"]), data[name] or b"")
         for name, entry in manifest["nodes"].items()

@@ -178,7 +178,9 @@ def read_savepoint(store: Store, graph: str, name: str, shard: int | None = None
     found = head if shard is None else next(iter(store.list(stored_as)), None)
     if found is None or found.problems:
         why = f"shard {shard} is missing" if found is None else "; ".join(found.problems)
-        raise StateError(f"savepoint {name!r} of {graph} is damaged: {why}; use another one, or a copy of the store")
+        raise StateError(
+            f"savepoint {name!r} of {graph} is damaged: {why}; use another one, or a copy of the store", code="damaged"
+        )
     return replace(store.read(stored_as, found.id), graph=graph)
 
 

@@ -204,7 +204,8 @@ def newest_intact(ids: Iterable[int], read: Callable[[int], Checkpoint], *, what
     more = f"; and {len(problems) - 2} more" if len(problems) > 2 else ""
     raise StateError(
         f"{what}: no checkpoint is intact; restore the store from a copy, or start without resume= to start from "
-        f"nothing: {named}{more}"
+        f"nothing: {named}{more}",
+        code="damaged",
     )
 
 

@@ -19,13 +19,13 @@ A run executes a graph of nodes (sources, steps and sinks), whose ports are join
 from __future__ import annotations
 
 from collections import Counter
-from itertools import zip_longest
 from typing import Any, Literal, Self, TypeVar
 
 from pydantic import BaseModel, ConfigDict, computed_field
 
 from streamweave_lab.graph.split_facts import SplitState
 from streamweave_lab.showing import how_many, printable, raised_where
+from streamweave_lab.status.condition import ReasonCause, reasons_of
 from streamweave_lab.status.full_slots import FullSlots
 from streamweave_lab.status.lateness.figures import LateFigures
 from streamweave_lab.status.losses import Loss, losses_of_node
@@ -43,24 +43,6 @@ NodeState = Literal["idle", "busy", "blocked", "ended", "failed"]
 EndCause = Literal["finished", "suspended", "stopped", "not_suspended", "not_begun"]
 """Why a run stopped: its sources ended, it was suspended, it was stopped, its suspend took too long, or it was replaced
 before it had begun."""
-ReasonCause = Literal[
-    "state",
-    "starting",
-    "draining",
-    "failed",
-    "replaced",
-    "pause",
-    "stalled_loop",
-    "stuck",
-    "lost_store",
-    "no_news",
-    "quorum",
-    "config_skew",
-    "outage",
-    "hanging_item",
-]
-"""Why a run is not ready. "state" means that the reason only names the state of the run, and "no_news" that its
-process does not answer."""
 
 
 class _Document(BaseModel):
@@ -284,6 +266,11 @@ class EdgeStatus(_Document):
     waited: float | None = None
     """The share of the last two seconds in which it was blocked."""
 
+    @property
+    def name(self) -> str:
+        """Such as "parse.out -> delays.in"."""
+        return f"{self.source} -> {self.target}"
+
 
 class ConfigStatus(_Document):
     """The active configuration. Secrets appear as `**********`."""
@@ -336,6 +323,12 @@ class EventStatus(_Document):
     """The id of the request that caused the event."""
     dropped: dict[str, int] | None = None
     """Of the end of a run that dropped items: how many, by edge, and by node for items held in nodes."""
+    code: str | None = None
+    """Which case of this event it is. Of a failure: its `ProblemCode`."""
+    subject: str | None = None
+    """The worker that has joined or gone, the node that blocked the loop, or the changes to the configuration."""
+    seconds: float | None = None
+    """Of "loop.stalled": for how long the loop was blocked."""
 
 
 class LoopStatus(_Document):
@@ -350,6 +343,8 @@ class LoopStatus(_Document):
     """What blocked the loop during its last stall: the name of a node, or "a cell"."""
     blocked_in: str | None = None
     """During a stall: the user's line that it has stood at longest, such as "shop.py, line 12, in price"."""
+    blocking_node: str | None = None
+    """The node in `blocked_by`, if a single node is to blame."""
 
 
 class CheckpointStatus(_Document):
@@ -369,6 +364,8 @@ class CheckpointStatus(_Document):
     """The checkpoint from which this run was resumed."""
     positions: dict[str, int] = {}
     """By source: how many of its items are in the newest checkpoint, or else in the one the run was resumed from."""
+    problem_code: str | None = None
+    """For programs: the `ProblemCode` of `problem`."""
 
 
 class WorkAhead(_Document):
@@ -478,6 +475,8 @@ class ShardStatus(_Document):
     """Its part of the nodes of the graph."""
     problem: str | None = None
     """Of a missing shard: why it waits before it starts again."""
+    problem_code: str | None = None
+    """For programs: the `ProblemCode` of `problem`."""
 
 
 class HeavyKey(_Document):
@@ -538,6 +537,8 @@ class Status(_Document):
     """Why the run is not ready, in sentences for people; empty when it is ready."""
     causes: tuple[ReasonCause, ...] = ()
     """For programs: one word for each of `reasons`, in the same order."""
+    reason_facts: tuple[dict[str, str], ...] = ()
+    """Likewise its "node", the "code" of its error, and the "item_clause" that it ends with, where it has them."""
     host: str
     """How the run is hosted: "loop", "thread" or "virtual"."""
     taken_at: float
@@ -627,7 +628,7 @@ class Status(_Document):
             for node in self.nodes
             for loss in losses_of_node(node.name, node.dropped, node.dropped_by, node.lateness)
         )
-        on_edges = (Loss(f"{edge.source} -> {edge.target}", "end", edge.dropped) for edge in self.edges if edge.dropped)
+        on_edges = (Loss(edge.name, "end", edge.dropped) for edge in self.edges if edge.dropped)
         return (*in_nodes, *on_edges)
 
     def node(self, name: str) -> NodeStatus:
@@ -636,7 +637,7 @@ class Status(_Document):
 
     def edge(self, source: str, target: str) -> EdgeStatus:
         """Return the edge between two ports, such as ("parse.out", "delays.in"). Raises: KeyError."""
-        return _look_up(f"{source} -> {target}", {f"{edge.source} -> {edge.target}": edge for edge in self.edges})
+        return _look_up(f"{source} -> {target}", {edge.name: edge for edge in self.edges})
 
 
 def _look_up(name: str, by_name: dict[str, T]) -> T:
@@ -691,9 +692,7 @@ def shards_text(status: Status, *, states: bool = True) -> str:
 
 def why_not_ready(status: Status) -> list[str]:
     """Return the reasons why a run is not ready, without the one that only repeats its state."""
-    # A reason may lack its cause, and then stays.
-    pairs = zip_longest(status.reasons, status.causes[: len(status.reasons)])
-    return [reason for reason, cause in pairs if cause != "state"]
+    return [each.text for each in reasons_of(status) if each.cause != "state"]
 
 
 def slow_barrier(status: Status) -> str | None:
@@ -704,7 +703,7 @@ def slow_barrier(status: Status) -> str | None:
     if awaited.nodes:
         cause = f"{', '.join(awaited.nodes)}, not yet at its barrier"
     else:  # the barrier has passed all nodes, so a sink or the store is still writing
-        waiting = {reason.partition(" waits: ")[0] for reason in status.reasons}  # "<node> waits: <why>"
+        waiting = {each.facts.get("node") for each in reasons_of(status, "outage")}
         sinks = ", ".join(node.name for node in status.nodes if node.role == "sink" and node.name in waiting)
         cause = sinks or "the store"
     return f"{BARRIER_NAMES[awaited.purpose]} waits for {cause}"
@@ -766,7 +765,7 @@ def _edge_line(edge: EdgeStatus) -> str | None:
     if not (edge.queued or edge.dropped):
         return None
     dropped = f", {edge.dropped:,} dropped" if edge.dropped else ""
-    return f"{edge.source} -> {edge.target}: {edge.queued:,} of {edge.capacity:,} queued{dropped}"
+    return f"{edge.name}: {edge.queued:,} of {edge.capacity:,} queued{dropped}"
 
 
 def _aligned_lines(rows: list[list[str]]) -> list[str]:

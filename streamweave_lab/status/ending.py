@@ -12,11 +12,13 @@ and cause, and `status.drain` is None unless a drain was requested.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
 from streamweave_lab.showing import duration
+from streamweave_lab.status.condition import reasons_of
 from streamweave_lab.status.losses import advice_of, by_the_end, losses_text
+from streamweave_lab.status.run_end import RunEnd
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import EventStatus, Status
@@ -65,6 +67,32 @@ def how_ended(status: Status) -> End | None:
     if status.drain is not None and stopped is None:  # the report of the drain follows in a moment
         return "timed_out" if dropped_in_flight else "drained"
     return "stopped"
+
+
+def run_end_of(status: Status, known: RunEnd) -> RunEnd:
+    """Return `known` with all that a Status says about the end of its run. Its `how` is "running" until then."""
+    how = how_ended(status)
+    end = replace(
+        known,
+        how=how or "running",
+        graph=status.graph,
+        started_at=status.started_at,
+        heard_at=status.ended_at or known.heard_at,
+        state=status.state,
+        summary=ended_text(status) if how else "",
+        problem_code="",
+    )
+    if how == "failed" and (failed := failure_of(status)) is not None:
+        return replace(
+            end,
+            node=failed.node,
+            error=failed.error or failed.message,
+            item=failed.item,
+            problem_code=failed.code or "other",
+        )
+    if how not in (None, "suspended") and status.checkpoint and status.checkpoint.problem:
+        return replace(end, problem_code=status.checkpoint.problem_code or "other")
+    return end
 
 
 def end_of_event(event: str, cause: str | None) -> End | None:
@@ -184,8 +212,8 @@ def ending(status: Status) -> Ending | None:
     word, tone, detail = _console_words(status, how)
     losses = status.losses
     sentence = ", ".join(filter(None, (losses_text(losses, nothing=""), detail)))
-    if replaced := _replacement_reason(status):
-        sentence = replaced
+    if replaced := reasons_of(status, "replaced"):  # it names the newer run
+        sentence = "; ".join(each.text for each in replaced)
     sentence = ". ".join([sentence, *advice_of(losses)])
     cut = tone in ("short", "failed", "ended")
     finished: tuple[str, ...] = ()
@@ -233,12 +261,6 @@ def _held_by(status: Status) -> str:
     return f"held by {by} after {duration(status.drain.seconds)}"
 
 
-def _replacement_reason(status: Status) -> str:
-    """Return the reason that names the newer run which replaced this one, or an empty string."""
-    pairs = zip(status.causes, status.reasons, strict=False)
-    return "; ".join(reason for cause, reason in pairs if cause == "replaced")
-
-
 def failure_text(status: Status) -> str:
     """Return which node has failed on which item and why, and how to continue past such items."""
     failed = failure_of(status)
@@ -247,8 +269,7 @@ def failure_text(status: Status) -> str:
     on_item = f" on item {failed.item}" if failed.item is not None else ""
     sentence = f"{failed.node} failed{on_item}: {failed.error or failed.message}"
     node = next((node for node in status.nodes if node.name == failed.node), None)
-    was_interrupted = (failed.error or "").startswith("KeyboardInterrupt(")
     # `items_out` has a key for each output port, so this asks whether the node has the port "error".
-    if on_item and node is not None and "error" in node.items_out and not was_interrupted:
+    if on_item and node is not None and "error" in node.items_out and failed.code != "interrupted":
         sentence += f". Connect {failed.node}.error to a sink to keep such items and continue"
     return sentence

@@ -20,6 +20,7 @@ from typing import Any
 from streamweave_lab.graph.code.edits import STILL_OLD
 from streamweave_lab.showing import how_many, printable, show
 from streamweave_lab.status.advice import Advice, advice_in
+from streamweave_lab.status.condition import ReasonCause
 from streamweave_lab.status.diagnosis.causes import (
     Explanation,
     blocked_edges,
@@ -31,7 +32,7 @@ from streamweave_lab.status.diagnosis.causes import (
 )
 from streamweave_lab.status.diagnosis.hot_shards import hot_shard_explanations
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
-from streamweave_lab.status.document import NodeStatus, ReasonCause, Status, slow_barrier
+from streamweave_lab.status.document import NodeStatus, Status, slow_barrier
 from streamweave_lab.status.ending import error_of
 from streamweave_lab.status.lag import falls_behind, is_behind, lag_order, lag_sentence
 from streamweave_lab.status.lateness.advice import all_lateness

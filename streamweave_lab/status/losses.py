@@ -19,7 +19,16 @@ LOSS_WARNINGS = frozenset({"node.late_dropped", "node.items_dropped", "node.part
 
 def warns_of_data(event: str, level: str) -> bool:
     """Return whether an event is a warning about input, output or the store, such as that rows may be lost."""
-    prefixes = ("data.", "source.", "sink.", "store.", "node.state_lost", "run.began_anew", "run.going_back")
+    prefixes = (
+        "data.",
+        "source.",
+        "sink.",
+        "store.",
+        "node.state_lost",
+        "node.value_shared",
+        "run.began_anew",
+        "run.going_back",
+    )
     return level == "warning" and event.startswith(prefixes)
 
 

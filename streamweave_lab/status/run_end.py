@@ -66,6 +66,8 @@ class RunEnd:
     """How the first of those ended, in words that follow "the run"."""
     saved_at: float | None = None
     """When it wrote its newest checkpoint; None if it wrote none."""
+    problem_code: str | None = None
+    """The `ProblemCode` of why it failed, could not start, or lacks its last checkpoint; else empty or None."""
 
     @property
     def is_bad(self) -> bool:

@@ -6,6 +6,7 @@ import httpx
 import pytest
 
 from streamweave_lab import LocalRun
+from streamweave_lab.status.condition import readiness
 from streamweave_lab.status.document import ShardState
 from streamweave_lab.status.shards.problems import quorum_reasons
 from tests.messages import wording
@@ -17,12 +18,7 @@ pytestmark = pytest.mark.systems
 def pretend(run: LocalRun, patch: pytest.MonkeyPatch, *states: ShardState) -> None:
     """Let the run answer as if it had a shard in each of these states."""
     real, fields = run.status, on_cluster(*states)
-    reasons = quorum_reasons(fields["cluster"])
-    fields |= {
-        "ready": not reasons,
-        "reasons": tuple(said for said, _ in reasons),
-        "causes": ("quorum",) * len(reasons),
-    }
+    fields |= readiness(*quorum_reasons(fields["cluster"]))
     patch.setattr(run, "status", lambda: real().model_copy(update=fields))
 
 

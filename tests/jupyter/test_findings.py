@@ -11,10 +11,10 @@ from streamweave_lab.engine.readings.build_status import read_summary
 from streamweave_lab.engine.readings.frame_numbers import NumberReader
 from streamweave_lab.jupyter.earlier_runs import _summary_then
 from streamweave_lab.jupyter.feed import Feed
-from streamweave_lab.jupyter.findings import drain_warning
 from streamweave_lab.jupyter.lab import runs
 from streamweave_lab.jupyter.magics import StatusTable, WeaveMagics
 from streamweave_lab.jupyter.static_view import picture, static_view
+from streamweave_lab.status.findings import drain_warning
 from streamweave_lab.testing.loop import run_virtual
 from tests.jupyter.slow import shop, silent, slow
 

@@ -15,12 +15,12 @@ from streamweave_lab.connector_base.server import AwayError, Server
 from streamweave_lab.connectors.messages.sink import MessageSink
 from streamweave_lab.connectors.messages.source import MessageSource
 from streamweave_lab.engine.readings.summary import summary_of
-from streamweave_lab.jupyter.findings import marks
 from streamweave_lab.jupyter.frames import summary_message
 from streamweave_lab.jupyter.panels.drawer import DrawerService
 from streamweave_lab.jupyter.static_view import picture, static_view
 from streamweave_lab.status.delivery import weakest
 from streamweave_lab.status.explain import explain
+from streamweave_lab.status.findings import marks
 from streamweave_lab.status.health import public_reasons
 from streamweave_lab.status.lag import MAX_SPLIT_LAGS, limited, longest_wait
 from streamweave_lab.status.outside import SplitLag

@@ -17,7 +17,7 @@ Document = Callable[..., Status]
 def test_a_cluster_with_a_quorum_keeps_no_run_from_being_ready(document: Document) -> None:
     status = document(**on_cluster("running", "running", "running", "missing"))
     assert status.cluster is not None
-    assert quorum_reasons(status.cluster) == ()
+    assert not list(quorum_reasons(status.cluster))
 
 
 @pytest.mark.parametrize(
@@ -33,7 +33,7 @@ def test_a_lost_quorum_is_a_reason_with_a_cause(
 ) -> None:
     status = document(**on_cluster(*states))
     assert status.cluster is not None
-    ((reason, cause),) = quorum_reasons(status.cluster)
+    ((cause, reason, _),) = quorum_reasons(status.cluster)
     assert reason == message
     assert cause == "quorum"
 
@@ -77,7 +77,7 @@ def test_the_text_of_a_status_counts_shards_and_workers_in_one_line(document: Do
 
 def test_explanations_name_a_lost_quorum_once(document: Document) -> None:
     shards = on_cluster("running", "missing", "missing")
-    ((reason, cause),) = quorum_reasons(shards["cluster"])
+    ((cause, reason, _),) = quorum_reasons(shards["cluster"])
     explained = explain(document(ready=False, reasons=(reason,), causes=(cause,), **shards))
     assert [each.facts["cause"] for each in explained.of("ready")] == ["lost quorum"]
     assert [each.facts for each in explained.of("trouble")] == [{"cause": "missing shard", "shards": [1, 2]}]

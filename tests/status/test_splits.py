@@ -17,12 +17,12 @@ from streamweave_lab.cluster.plan.spread import plan_spread
 from streamweave_lab.cluster.virtual import VirtualShards
 from streamweave_lab.engine.readings.build_status import read_summary
 from streamweave_lab.http.server.server import serve
-from streamweave_lab.jupyter.findings import marks
 from streamweave_lab.jupyter.frames import summary_message
 from streamweave_lab.jupyter.panels.drawer import DrawerService
 from streamweave_lab.jupyter.static_view import picture
 from streamweave_lab.ops.metrics.prometheus import exposition, registry
 from streamweave_lab.status.explain import Explanation, explain
+from streamweave_lab.status.findings import marks
 from streamweave_lab.status.shards.combined import combine, nodes_of_shard
 from streamweave_lab.testing.loop import run_virtual
 from tests.cli.commands.test_diagnosis_shown import drawn

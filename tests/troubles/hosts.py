@@ -115,8 +115,8 @@ class OneLoop(Host):
     def block(self, wait: Callable[[], None]) -> None:
         """Do what the heartbeat and the watchdog do while `wait` keeps the event loop."""
         monitor = self._monitor
-        monitor.beat_at, monitor.blocked_by, self._is_blocked = self.world.now, monitor._running_now(), True
-        monitor._seconds_by_suspect = {monitor.blocked_by: 1.0}
+        monitor.beat_at, monitor._culprit, self._is_blocked = self.world.now, monitor._running_now(), True
+        monitor._seconds_by_suspect = {monitor._culprit: 1.0}
         wait()
         monitor._beat()
         assert monitor._timer is not None

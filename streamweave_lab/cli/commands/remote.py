@@ -27,11 +27,11 @@ from streamweave_lab.cli.options import (
 )
 from streamweave_lab.cli.output import put_json, say
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.jupyter.findings import drain_warning
 from streamweave_lab.state.savepoints import Savepoint, check_name
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import slow_barrier
 from streamweave_lab.status.explain import explain as explain_status
+from streamweave_lab.status.findings import drain_warning
 from streamweave_lab.status.losses import (
     Loss,
     advice_of,

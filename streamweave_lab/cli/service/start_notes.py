@@ -28,6 +28,7 @@ from streamweave_lab.recording.starts import StartNote
 from streamweave_lab.recording.writer import LAST_SECONDS
 from streamweave_lab.showing import show_text
 from streamweave_lab.state.find_store import as_store
+from streamweave_lab.state.outages import problem_code
 from streamweave_lab.state.record_storage import record_storage_of
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.status.ending import end_of_event
@@ -73,17 +74,18 @@ class StartNotes:
         self._stop_observing()
         if self._end_event is not None:
             how = end_of_event(self._end_event.event, self._end_event.cause)  # a word such as "failed" or "stopped"
+            code = self._end_event.code if how == "failed" else ""
             if how == "failed" and not self._has_started:
-                self._log("run.refused", "error", as_cli_options(self._end_event.message))
-            self._conclude("refused" if how == "failed" else how, self._failure or self._end_event.message)
+                self._log("run.refused", "error", as_cli_options(self._end_event.message), code=code)
+            self._conclude("refused" if how == "failed" else how, self._failure or self._end_event.message, code)
         elif isinstance(error, EndedBySignal):
             self._log("run.stopped", "info", "a signal came before the run began", cause="not_begun")
             self._conclude("stopped", "was stopped by a signal before it began")
         elif error is not None and not self._has_started:
             # The text of any other error may contain a secret, so only its type is written.
             why = as_cli_options(str(error)) if isinstance(error, StreamweaveError | OSError) else type(error).__name__
-            self._log("run.refused", "error", show_text(why, _MAX_REASON_LENGTH))
-            self._conclude("refused", why)
+            self._log("run.refused", "error", show_text(why, _MAX_REASON_LENGTH), code=problem_code(error))
+            self._conclude("refused", why, problem_code(error))
 
     def _on_event(self, graph: str, event: EventStatus, _at: float) -> None:
         """Follow the events of our run, to learn whether it began and how it ended."""
@@ -98,15 +100,17 @@ class StartNotes:
         if self._end_event is None and end_of_event(event.event, event.cause):  # None for events that do not end a run
             self._end_event = event
 
-    def _conclude(self, how: str | None, why: str) -> None:
+    def _conclude(self, how: str | None, why: str, code: str | None = "") -> None:
         """Write the outcome of the start into the note, or remove the note if another process has the store.
 
         A run that has begun its own record has deleted the note, and then this changes nothing.
         """
-        if "is using this store" in why:  # another process runs this graph, and the record must describe that one
+        if code == "store_held":  # another process runs this graph, and the record must describe that one
             self._update_note(StartNote.withdraw)
         else:
-            self._update_note(partial(StartNote.update, how=how, summary=show_text(why, _MAX_REASON_LENGTH)))
+            self._update_note(
+                partial(StartNote.update, how=how, summary=show_text(why, _MAX_REASON_LENGTH), problem_code=code)
+            )
 
     def _log_start(self) -> None:
         """Log the start, unless that is done. It may succeed only once the configuration has turned the log on."""

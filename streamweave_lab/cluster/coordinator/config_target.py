@@ -18,9 +18,10 @@ from streamweave_lab.engine.reconfigure.target import Applied, Proposal, Refused
 from streamweave_lab.engine.reconfigure.tune_nodes import only_tunes
 from streamweave_lab.engine.reconfigure.verify import Health, Work
 from streamweave_lab.errors import StateError
+from streamweave_lab.status.condition import reasons_of
 from streamweave_lab.status.diagnosis.causes import HANGS_SECONDS
 from streamweave_lab.status.ending import failure_of
-from streamweave_lab.status.health import hanging_calls, without_item
+from streamweave_lab.status.health import hanging_calls
 
 _ACKNOWLEDGE_SECONDS = HANGS_SECONDS + 2
 """After this time a change is reported without the shards that have not switched yet. A hang is known by then."""
@@ -86,7 +87,7 @@ class ShardsTarget:
                 restarts += 1
             items = node.items_in or node.items_out  # a source has no inputs
             nodes[node.name] = Work(items=sum(items.values()), errors=node.errors, restarts=restarts)
-        return Health(nodes, tuple(map(without_item, status.reasons)))
+        return Health(nodes, tuple(each.without_item for each in reasons_of(status)))
 
     def refusals(self) -> tuple[str, ...]:
         """Return the reasons of the first shard that has refused the ordered version; () if none has."""
@@ -100,9 +101,9 @@ class ShardsTarget:
         failed = failure_of(self._cluster.status)
         return f"failed: {failed.node}" if failed is not None and failed.node else "failed"
 
-    def tell(self, event: str, message: str, level: str = "info") -> None:
+    def tell(self, event: str, message: str, level: str = "info", subject: str | None = None) -> None:
         """Add an event, and show it in the Status at once, together with the counters."""
-        self._cluster.events.add(event, message, level=level)
+        self._cluster.events.add(event, message, level=level, subject=subject)
         self._cluster.publish()
 
     def _is_decided(self, *, has_barrier: bool) -> bool:

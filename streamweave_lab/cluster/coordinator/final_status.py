@@ -17,6 +17,8 @@ from streamweave_lab.cluster.shard.tables import Wanted
 from streamweave_lab.engine.events.event_log import Events
 from streamweave_lab.engine.reports import Checkpointed, Drained
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
+from streamweave_lab.state.outages import problem_code
+from streamweave_lab.status.condition import readiness, reason
 from streamweave_lab.status.document import DrainStatus, NodeStatus, Status
 from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of, how_ended
 from streamweave_lab.status.losses import by_the_end, losses_text
@@ -35,7 +37,7 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
     unreported = tuple(f"shard {shard.number}" for shard in roster.working())
     failed = next((each for each in shard_statuses if each.state == "failed"), None)
     is_clean = error is None and not unreported and all(how_ended(each) in _CLEAN_ENDS for each in shard_statuses)
-    changes: dict[str, Any] = {"state": "stopped", "reasons": ("stopped",), "causes": ("state",)}
+    changes: dict[str, Any] = {"state": "stopped", **readiness(reason("state", "stopped"))}
     if not is_clean:
         # Queued items count as dropped. That includes those which wait in the store, on their way to another shard.
         edges = [each.model_copy(update={"queued": 0, "dropped": each.dropped + each.queued}) for each in status.edges]
@@ -58,10 +60,13 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
         )
     if failed is not None or error is not None:
         why = str(error) if failed is None else error_of(failed)
-        if failed is not None and (event := failure_of(failed)) is not None and event.node:
-            events.adopt(event)  # copy the shard's event about the failed node into the run's events
-        events.add("run.failed", f"{why}; {losses_sentence}", level="error", dropped=dropped, quotes=why)
-        changes |= {"state": "failed", "reasons": (f"failed: {why}",), "causes": ("failed",)}
+        code = None if error is None else problem_code(error)
+        if failed is not None and (event := failure_of(failed)) is not None:
+            code = event.code
+            if event.node:
+                events.adopt(event)  # copy the shard's event about the failed node into the run's events
+        events.add("run.failed", f"{why}; {losses_sentence}", level="error", dropped=dropped, quotes=why, code=code)
+        changes |= {"state": "failed", **readiness(reason("failed", f"failed: {why}"))}
     elif wanted == "drain" and is_clean:
         events.drained(losses)
     elif wanted == "drain":
@@ -82,7 +87,7 @@ def close_account(status: Status, roster: Roster, wanted: Wanted, error: Excepti
         events.add("run.stopped", f"stopped; {losses_sentence}", level=level, dropped=dropped, cause="stopped")
     else:
         events.ended_in_order("all sources have ended, and everything is finished", "finished", losses)
-    last = status.model_copy(update=changes | {"ready": False, "ended_at": status.taken_at, "events": events.newest})
+    last = status.model_copy(update=changes | {"ended_at": status.taken_at, "events": events.newest})
     # A Status that is a sum of shards has no progress yet, so calculate that from its numbers.
     return last.model_copy(update={"progress": ProgressMeter().follow(last)})
 

@@ -160,7 +160,7 @@ class Heartbeats:
         if member.refusal is not None:
             self._events.add("worker.refused", f"worker {member.name} gets no shards: {member.refusal}", level="error")
         elif member.name:
-            self._events.add("worker.joined", f"worker {member.name} has joined")
+            self._events.add("worker.joined", f"worker {member.name} has joined", subject=member.name)
 
     async def _send_heartbeat(self, member: Member, orders: Orders) -> None:
         member.asked_at = member.asked_at or SYSTEM_CLOCK.now()

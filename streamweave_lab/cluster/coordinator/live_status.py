@@ -9,7 +9,8 @@ from streamweave_lab.cluster.plan.hot_keys import hot_shards
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.build_status import config_status, tunable_status
 from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
-from streamweave_lab.status.document import ClusterStatus, ReasonCause, Status
+from streamweave_lab.status.condition import Condition, readiness, reason
+from streamweave_lab.status.document import ClusterStatus, Status
 from streamweave_lab.status.shards.combined import combine
 
 if TYPE_CHECKING:
@@ -44,9 +45,7 @@ def live_status(
         update={
             "host": "cluster",
             "state": cluster.lifecycle.state.value,
-            "ready": not reasons,
-            "reasons": tuple(reason for reason, _ in reasons),
-            "causes": tuple(cause for _, cause in reasons),
+            **readiness(*reasons),
             "taken_at": now,
             "started_at": started_at,
             "ended_at": None,
@@ -62,13 +61,13 @@ def live_status(
     )
 
 
-def _why_not_ready(cluster: Coordinator, health: ClusterStatus, store_outage: str) -> list[tuple[str, ReasonCause]]:
-    """Return each reason as a sentence, with its cause as a keyword. A run that is ready has none."""
+def _why_not_ready(cluster: Coordinator, health: ClusterStatus, store_outage: str) -> list[Condition]:
+    """Return the reasons why the run is not ready. A run that is ready has none."""
     state = cluster.lifecycle.state
     if state is State.RUNNING:
         return list(cluster.roster.why_not_ready(health))
     if state is State.STARTING:
-        problems = (*(shard.answer.problem for shard in cluster.roster.shards.values()), store_outage)
-        first_problem = next(filter(None, problems), "waiting for the workers")
-        return [(f"starting: {first_problem}", "starting")]
-    return [(state.value, "state")]
+        problems = (shard.answer.problem.text for shard in cluster.roster.shards.values() if shard.answer.problem)
+        first_problem = next(problems, store_outage or "waiting for the workers")
+        return [reason("starting", f"starting: {first_problem}")]
+    return [reason("state", state.value)]

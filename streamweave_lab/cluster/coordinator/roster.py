@@ -17,7 +17,8 @@ from streamweave_lab.cluster.coordinator.split_progress import Reaches
 from streamweave_lab.cluster.messages import ShardAnswer
 from streamweave_lab.connector_base.splits.progress import ShardProgress
 from streamweave_lab.engine.events.event_log import Events
-from streamweave_lab.status.document import ClusterStatus, ReasonCause, ShardState, ShardStatus, Status
+from streamweave_lab.status.condition import Condition, reason, reasons_of
+from streamweave_lab.status.document import ClusterStatus, ShardState, ShardStatus, Status
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.shards.combined import continued, nodes_of_shard
 from streamweave_lab.status.shards.problems import quorum_reasons
@@ -26,8 +27,6 @@ MISSING_SECONDS = 3.0
 """A shard that no worker has answered for in this time counts as missing."""
 RESTART_SECONDS = 10.0
 """After this time a missing shard is started on another worker, although its own worker is still connected."""
-_CAUSES_OF_ONE_NODE = ("outage", "hanging_item")
-"""The causes of not being ready that are reported for each node, and not once for the whole run."""
 SKEW_SECONDS = 30.0
 """A run whose shards have had different configurations ("skew") for this long is not ready."""
 
@@ -74,11 +73,13 @@ class KnownShard:
     def document(self, *, has_versions: bool = True) -> ShardStatus:
         """Return its part of the Status. A run `has_versions` once it has a configuration."""
         status = self.status
+        problem = self.answer.problem
         config_version = self.answer.config_version if has_versions else 0
         return ShardStatus(
             shard=self.number,
             state=self.state,
-            problem=self.answer.problem,
+            problem=None if problem is None else problem.text,
+            problem_code=None if problem is None else problem.facts.get("code"),
             worker=self.worker.name,
             epoch=self.answer.epoch,
             config_version=config_version or None,
@@ -156,7 +157,9 @@ class Roster:
         self.workers_lost += 1
         noun = "shards" if len(held) > 1 else "shard"
         takeover = f"; another worker must take over {noun} {', '.join(held)}" if held else ""
-        self._events.add("worker.lost", f"worker {worker.name} has gone{takeover}", level="warning")
+        self._events.add(
+            "worker.lost", f"worker {worker.name} has gone{takeover}", level="warning", subject=worker.name
+        )
 
     def report_changes(self) -> None:
         """Add events for shards that have gone missing, and when commits begin to fail or succeed again."""
@@ -190,34 +193,27 @@ class Roster:
             config_skew=self._has_skew(),
         )
 
-    def why_not_ready(self, health: ClusterStatus) -> Iterator[tuple[str, ReasonCause]]:
+    def why_not_ready(self, health: ClusterStatus) -> Iterator[Condition]:
         """Yield the reasons why a running cluster is not ready."""
         yield from quorum_reasons(health)
         if health.config_skew and SYSTEM_CLOCK.now() - self._configs_agreed_at > SKEW_SECONDS:
-            yield f"shards have had different configurations for more than {SKEW_SECONDS:g} s", "config_skew"
+            yield reason("config_skew", f"shards have had different configurations for more than {SKEW_SECONDS:g} s")
         if len(self._commit_problems()) > len(self.working()) // 2:
-            yield "most shards cannot commit to the store, so no items pass between them", "lost_store"
+            yield reason("lost_store", "most shards cannot commit to the store, so no items pass between them")
         yield from self._reasons_of_shards()
 
-    def _reasons_of_shards(self) -> Iterator[tuple[str, ReasonCause]]:
+    def _reasons_of_shards(self) -> Iterator[Condition]:
         """Yield why single shards are not ready. Of shards with the same trouble, only one is quoted."""
-        reasons: dict[tuple[ReasonCause, str], str] = {}  # by cause and subject; "" if the subject does not matter
+        reasons: dict[tuple[str, str | None], Condition] = {}  # by cause and node
         for shard in self.answering():
-            if shard.status is None:
-                continue
-            for reason, cause in zip(shard.status.reasons, shard.status.causes, strict=True):
-                if cause in _CAUSES_OF_ONE_NODE:
-                    subject = reason.partition(":")[0]  # such a reason begins with who waits or hangs
-                    reasons[cause, subject] = f"shard {shard.number}: {reason}"
-                elif cause in ("stuck", "stalled_loop"):
-                    reasons[cause, ""] = f"shard {shard.number}: {reason}"
+            if shard.status is not None:
+                for each in reasons_of(shard.status, "outage", "hanging_item", "stuck", "stalled_loop"):
+                    reasons[each.cause, each.facts.get("node")] = each.on_shard(shard.number)
         for shard in self.working():
             # A shard that cannot read the store may count as missing. Its problem is shown while its worker answers.
             if shard.answer.store_problem and SYSTEM_CLOCK.now() <= (shard.heard_at or 0.0) + MISSING_SECONDS:
-                # "the run waits" is the subject of a shard's own reason when the store is away.
-                reasons.setdefault(("outage", "the run waits"), f"shard {shard.number}: {shard.answer.store_problem}")
-        for (cause, _), reason in reasons.items():
-            yield reason, cause
+                reasons.setdefault(("outage", None), shard.answer.store_problem.on_shard(shard.number))
+        yield from reasons.values()
 
     def _has_skew(self) -> bool:
         """Return whether the shards that have started run with different versions of the configuration."""

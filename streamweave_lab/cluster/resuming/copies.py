@@ -68,7 +68,7 @@ def read_part(log: ShardLog, db: Database, name: str, shard: int | None = None) 
     stored_as = stored_name(log.graph, name, shard)
     id_ = id_of_copy(log, db, name, shard)
     if id_ is None:
-        raise StateError(f"{log.store._where} is damaged: {stored_as} is missing")
+        raise StateError(f"{log.store._where} is damaged: {stored_as} is missing", code="damaged")
     return log.store.read_in(db, stored_as, id_)
 
 

@@ -57,7 +57,8 @@ def read_newest_intact(store: TransactionalStore, graph: str) -> WholeState | No
                 return replace(state, passed_over=tuple(problems))
         raise StateError(
             f"{graph}: no state of its shards is intact; resume from a savepoint, restore the store from a copy, or "
-            f"start without resume= to start from nothing: {'; '.join(problems[:_PROBLEMS_SHOWN])}"
+            f"start without resume= to start from nothing: {'; '.join(problems[:_PROBLEMS_SHOWN])}",
+            code="damaged",
         )
 
 
@@ -67,7 +68,9 @@ def read_savepoint_of_shards(store: TransactionalStore, graph: str, name: str) -
         try:
             return read_copy(ShardLog(store, graph), db, name)
         except StateError as error:
-            raise StateError(f"savepoint {name!r} of {graph} is damaged: {error}; use another one") from error
+            raise StateError(
+                f"savepoint {name!r} of {graph} is damaged: {error}; use another one", code="damaged"
+            ) from error
 
 
 def find_head(store: Store, graph: str, resume: ResumeChoice) -> Head | None:

@@ -31,6 +31,7 @@ from streamweave_lab.engine.resuming.stored_state import Head, WholeState
 from streamweave_lab.errors import StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import how_many, show_error
+from streamweave_lab.state.outages import problem_code
 from streamweave_lab.state.store import Store
 
 
@@ -162,7 +163,7 @@ def redacted(error: StateError, graph: Graph) -> StateError:
     cause = error.__cause__
     if cause is None:
         return error
-    return StateError(str(error).replace(show_error(cause), graph.error_shown(cause)))
+    return StateError(str(error).replace(show_error(cause), graph.error_shown(cause)), code=problem_code(error))
 
 
 def _decode(state: WholeState, graph: Graph) -> SavedRun:

@@ -39,9 +39,11 @@ from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.starting.start import open_shard
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.state.file_errors import is_outage
+from streamweave_lab.state.outages import problem_code
 from streamweave_lab.state.savepoints import has_savepoint
 from streamweave_lab.state.store import Checkpoint
 from streamweave_lab.state.stores.database import TransactionalStore
+from streamweave_lab.status.condition import Condition, reason
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.shards.combined import combine
 
@@ -106,9 +108,9 @@ class HostedShard:
         """Set when the shard has ended and will not be started again."""
         self._epoch = 0
         """0 until this worker has read it from the store."""
-        self._problem: str | None = None
+        self._problem: Condition | None = None
         """Why the shard waits before its next start."""
-        self._store_problem: str | None = None
+        self._store_problem: Condition | None = None
         self._resume_error: str | None = None
         """Why the nodes have refused the state to resume from."""
         self._stored_wanted: Wanted = "run"
@@ -137,6 +139,7 @@ class HostedShard:
             status = None if run.settled else status.model_copy(update=_LEFT_OUT_OF_ANSWERS)
         draining = None if run is None else run.execution.draining
         drain_report = None if draining is None else draining.report
+        unread = reason("outage", why, code="away") if (why := self._host.reader.problem) else None
         return ShardAnswer(
             epoch=self._epoch,
             status=status,
@@ -148,7 +151,7 @@ class HostedShard:
             last_commit=run.execution.last_checkpoint if run else None,
             is_prepared=bool(checkpointer and checkpointer.is_prepared),
             reaches=reaches_of(run),
-            store_problem=self._store_problem or self._host.reader.problem,
+            store_problem=self._store_problem or unread,
             is_idle=self._host.pacer.idle_shards.has(self.number),
             keys=summaries_of(run),
             misfit=self._resume_error,
@@ -187,7 +190,7 @@ class HostedShard:
             longest = min(_LONGEST_WAIT_SECONDS, 2 ** (shard_row.starts - _STARTS_WITHOUT_BACKOFF + 1))
             wait = longest * random.uniform(0.25, 1)  # noqa: S311 - jitter needs no secrecy
             crashes = f"its worker died soon after each of its last {shard_row.starts} starts; see the workers' logs"
-            await self._report_and_wait(self._problem or crashes, wait)
+            await self._report_and_wait(self._problem or reason("starting", crashes, code="crashes"), wait)
         taken_row = await self._call_store(self._log.take_over, shard_row, str(machine()))
         record = await self._call_store(self._log.record)
         if taken_row is None or record is None:
@@ -349,11 +352,12 @@ class HostedShard:
         error = None if run.failure is None else run.failure.error
         if last_checkpoint is not None and not last_checkpoint.committed:
             # A final commit that failed is an error too, even if no node has failed.
-            error = writer.error or error or StateError(last_checkpoint.problem)
+            error = writer.error or error or StateError(last_checkpoint.problem, code=writer.problem_code)
         if self.is_moving:
             return False
         if is_outage(error) and error is not None:
-            await self._report_and_wait(run.execution.error_shown(error), _RETRY_SECONDS)
+            outage = reason("outage", run.execution.error_shown(error), code=problem_code(error))
+            await self._report_and_wait(outage, _RETRY_SECONDS)
             return True
         if refused:
             return True
@@ -362,7 +366,7 @@ class HostedShard:
                 saving = asyncio.to_thread(self._log.save_end, self.number, self._epoch, status)
                 await asyncio.wait_for(saving, _RETRY_SECONDS)
         else:
-            status = status if run.failure is not None else _as_failed(status, str(error))
+            status = status if run.failure is not None else _as_failed(status, str(error), error)
             if not await self._call_store(self._log.save_end, self.number, self._epoch, status):
                 self._report_fenced()  # the failure of a stale copy is not one of the graph
                 return False
@@ -371,7 +375,7 @@ class HostedShard:
 
     def _failed_start_status(self, error: BaseException) -> Status:
         graph = self._host.job.plan.graph
-        return _as_failed(combine(graph, {}), f"shard {self.number} could not start: {graph.error_shown(error)}")
+        return _as_failed(combine(graph, {}), f"shard {self.number} could not start: {graph.error_shown(error)}", error)
 
     def _report_fenced(self) -> None:
         self._warn("shard.fenced", f"was taken over, so its old copy on {machine()} has ended without saving anything")
@@ -384,16 +388,16 @@ class HostedShard:
             except StateError as error:
                 if not is_outage(error):
                     raise
-                self._store_problem = str(error)
-                await self._report_and_wait(str(error), _RETRY_SECONDS)
+                self._store_problem = reason("outage", str(error), code=problem_code(error))
+                await self._report_and_wait(self._store_problem, _RETRY_SECONDS)
             else:
                 self._store_problem = None
                 return result
 
-    async def _report_and_wait(self, problem: str, seconds: float) -> None:
+    async def _report_and_wait(self, problem: Condition, seconds: float) -> None:
         """Report a problem and wait. Raises: _GivenUpError if the graph is stopped meanwhile."""
         if problem != self._problem:
-            self._warn("shard.waiting", f"waits before it starts again: {problem}")
+            self._warn("shard.waiting", f"waits before it starts again: {problem.text}")
         self._problem = problem
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
@@ -411,6 +415,8 @@ class _GivenUpError(Exception):
     """The graph was stopped while a shard was waiting for its start."""
 
 
-def _as_failed(status: Status, why: str) -> Status:
-    event = EventStatus(at=SYSTEM_CLOCK.wall(), event="run.failed", level="error", message=why, error=why)
+def _as_failed(status: Status, why: str, error: BaseException) -> Status:
+    event = EventStatus(
+        at=SYSTEM_CLOCK.wall(), event="run.failed", level="error", message=why, error=why, code=problem_code(error)
+    )
     return status.model_copy(update={"state": "failed", "events": (event,)})

@@ -36,6 +36,7 @@ from streamweave_lab.state.outages import (
     may_pass,
     never_answered,
 )
+from streamweave_lab.status.condition import Condition, reason
 from streamweave_lab.threads import in_thread, outcome_of
 
 if TYPE_CHECKING:
@@ -96,11 +97,11 @@ class Commits:
         """Whether the run cannot go on without checkpoints."""
         return self._is_shard or bool(self._commit_hooks)
 
-    def waits(self) -> Iterator[str]:
-        """Yield a sentence for each database for which the run waits. From any thread."""
+    def waits(self) -> Iterator[Condition]:
+        """Yield a reason for each database for which the run waits. From any thread."""
         for name, outage in (*self._outages.items(), *self._read_outages.items()):
             if why := outage.why:
-                yield f"{name or 'the run'} waits: {why}"
+                yield reason("outage", f"{outage.who} waits: {why}", node=name, code=outage.code)
 
     def in_store(self, call: Callable[..., T], *arguments: Any) -> T:
         """Call a method of the store in the present thread. Only time spent here counts as waiting for the store."""

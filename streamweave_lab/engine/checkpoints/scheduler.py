@@ -38,10 +38,11 @@ from streamweave_lab.engine.starting.begin_sinks import StartSteps, Step, fresh_
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.state.file_errors import is_disk_full, is_outage
-from streamweave_lab.state.outages import is_locked_or_away, never_answered
+from streamweave_lab.state.outages import is_locked_or_away, never_answered, problem_code
 from streamweave_lab.state.pieces import LostPiecesError
 from streamweave_lab.state.savepoint_returns import note_return
 from streamweave_lab.state.store import Info, Reason
+from streamweave_lab.status.condition import Condition
 
 T = TypeVar("T")
 
@@ -65,6 +66,8 @@ class CheckpointScheduler:
     def __init__(self, run: Execution, writer: CheckpointWriter | None) -> None:
         self._run = run
         self._writer = writer
+        self._problem_code: str | None = None
+        """The `ProblemCode` of the last checkpoint that has failed."""
         self.commits = Commits(run, self._request_checkpoint, has_store=writer is not None)
         """Calls nodes and the store in threads; `insist` repeats a call during an outage. It also says whether
         checkpoints `are_needed`, because a sink or a shard can send nothing on without them."""
@@ -219,7 +222,7 @@ class CheckpointScheduler:
             report = await self._save(
                 Cut(run.name, _FIRST_EPOCH, "start", self._first_snapshots | of_sinks, run.config)
             )
-            _check_gone_back(way_back, report)
+            _check_gone_back(way_back, report, self._problem_code)
 
     async def _commit_beginning(self, snapshots: dict[str, NodeSnapshot]) -> None:
         """Commit the first checkpoint. The sinks add their snapshots only now, because they had to begin first."""
@@ -255,9 +258,9 @@ class CheckpointScheduler:
         resume = self._run.resume_from
         return None if resume is None else resume.way_back
 
-    async def _note_return(self, way_back: WayBack, first: Checkpointed) -> None:
+    async def _note_return(self, way_back: WayBack, first: Checkpointed, code: str | None) -> None:
         """Note in the store that the run has gone back to a savepoint, so that states from after it are refused."""
-        _check_gone_back(way_back, first)
+        _check_gone_back(way_back, first, self._problem_code)
         writer = self._writer
         if isinstance(writer, StoreWriter) and not way_back.is_noted:
             note = partial(note_return, writer.store, way_back.name, way_back.savepoint, writer.taken_at)
@@ -283,8 +286,8 @@ class CheckpointScheduler:
             async with self._writing:
                 return await self._commit(Cut(run.name, met.epoch, reason, met.snapshots, run.config), began)
 
-    def waits(self) -> Iterator[str]:
-        """Yield a sentence for each database for which the run waits. From any thread."""
+    def waits(self) -> Iterator[Condition]:
+        """Yield a reason for each database for which the run waits. From any thread."""
         return self.commits.waits()
 
     def _request_checkpoint(self) -> None:
@@ -361,7 +364,7 @@ class CheckpointScheduler:
                     newest_id = run.resume_from.id
                 fallback = f"the newest is checkpoint {newest_id}" if newest_id else "there is no earlier one"
                 problem = f"the state could not be saved in a checkpoint: {report.problem or ''}; {fallback}"
-                run.failed("", NO_ITEM, StateError(problem))  # no single node or item is to blame
+                run.failed("", NO_ITEM, StateError(problem, code=self._problem_code))  # no node or item is to blame
             run.finish()
         finally:
             if writer is not None:
@@ -398,8 +401,7 @@ class CheckpointScheduler:
             report = await self._save(cut)
         except NodeError as failed:
             failure = failed
-            problem = f"{failed.node}: {run.error_shown(failed.error)}"
-            report = Checkpointed(committed=False, epoch=cut.epoch, problem=problem)
+            report = self._not_saved(cut, failed.error, f"{failed.node}: {run.error_shown(failed.error)}")
         report = replace(report, seconds=run.core.clock.now() - began)
         if self._writer is not None:
             self._record_result(self._writer, report)
@@ -416,7 +418,7 @@ class CheckpointScheduler:
             if cut.reason == "demand":  # an explicit call has asked for it, such as `run.checkpoint()`
                 self._request_checkpoint()  # try again, because rows wait for it
             else:  # no row would ever be written, and no item would reach another shard
-                run.failed("", NO_ITEM, StateError(report.problem))
+                run.failed("", NO_ITEM, StateError(report.problem, code=self._problem_code))
         return report
 
     async def _save(self, cut: Cut) -> Checkpointed:
@@ -432,7 +434,7 @@ class CheckpointScheduler:
             if isinstance(error, LostPiecesError):  # the store lacks what the changes build on, so send all next time
                 for state in cut.incremental_states():
                     state.lost()
-            return Checkpointed(committed=False, epoch=cut.epoch, problem=self._describe_problem(error))
+            return self._not_saved(cut, error, self._describe_problem(error))
         for state in cut.incremental_states():
             state.saved()
         writer.positions = cut.positions
@@ -467,10 +469,13 @@ class CheckpointScheduler:
         if not is_outage(error) or (never_answered(error) and not is_shard):
             return False
         if isinstance(error, Exception) and writer.problem is None:
-            self._record_result(
-                writer, Checkpointed(committed=False, epoch=cut.epoch, problem=self._describe_problem(error))
-            )
+            self._record_result(writer, self._not_saved(cut, error, self._describe_problem(error)))
         return True
+
+    def _not_saved(self, cut: Cut, error: BaseException, problem: str) -> Checkpointed:
+        """Return the report of a checkpoint that has failed, and note the code of its error."""
+        self._problem_code = problem_code(error)
+        return Checkpointed(committed=False, epoch=cut.epoch, problem=problem)
 
     def _describe_problem(self, error: Exception) -> str:
         """Say why a checkpoint failed, without quoting items that the graph's `redact` hides."""
@@ -484,13 +489,16 @@ class CheckpointScheduler:
     def _record_result(self, writer: CheckpointWriter, report: Checkpointed) -> None:
         """Count a checkpoint, and add an event about it."""
         run = self._run
-        writer.note(report, run.core.clock.wall())
+        writer.note(report, self._problem_code, run.core.clock.wall())
         if report.committed:
             content = f"everything before epoch {report.epoch}" if report.epoch else "the state at the start"
             run.events.add("checkpoint.committed", f"checkpoint {report.id} saved ({content})")
         else:
             run.events.add(
-                "checkpoint.failed", f"no checkpoint of epoch {report.epoch}: {report.problem}", level="error"
+                "checkpoint.failed",
+                f"no checkpoint of epoch {report.epoch}: {report.problem}",
+                level="error",
+                code=self._problem_code,
             )
 
     # --- With and without an event loop ---
@@ -520,7 +528,7 @@ class CheckpointScheduler:
             self._run.failed("", NO_ITEM, error)
 
 
-def _check_gone_back(way_back: WayBack | None, first: Checkpointed) -> None:
+def _check_gone_back(way_back: WayBack | None, first: Checkpointed, code: str | None) -> None:
     """Raise NodeError unless the `first` checkpoint has made the older state the newest.
 
     Otherwise no sink may remove rows: a resume after a crash would take the later state, which counts on them.
@@ -528,4 +536,4 @@ def _check_gone_back(way_back: WayBack | None, first: Checkpointed) -> None:
     if not first.committed:
         target = "an older state" if way_back is None else f"savepoint {way_back.name!r}"
         message = f"the run cannot go back to {target}, and has changed nothing: {first.problem}"
-        raise NodeError(STORE, StateError(message))
+        raise NodeError(STORE, StateError(message, code=code))

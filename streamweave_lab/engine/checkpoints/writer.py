@@ -105,6 +105,8 @@ class CheckpointWriter(ABC):
     """Wall time of the last checkpoint that was written."""
     positions: Mapping[str, int] = field(default_factory=dict)
     """How many items of each source the last checkpoint contains."""
+    problem_code: str | None = None
+    """The `ProblemCode` of `problem`."""
 
     @property
     @abstractmethod
@@ -135,8 +137,9 @@ class CheckpointWriter(ABC):
     def leave(self) -> None:  # noqa: B027 - only a store has a lease
         """Release the store for other runs, when the checkpoint that is being written is done."""
 
-    def note(self, report: Checkpointed, wall: float) -> None:
-        """Count a checkpoint that was or was not written. `wall` is the wall time now."""
+    def note(self, report: Checkpointed, code: str | None, wall: float) -> None:
+        """Count a checkpoint that was written, or has failed with `code`. `wall` is the wall time now."""
+        self.problem_code = None if report.committed else code
         self.problem = report.problem
         if report.committed:
             self.committed += 1

@@ -52,10 +52,17 @@ class FactCollector:
         return facts
 
     def report(
-        self, event: str, message: str, *, level: str = "info", node: str | None = None, quotes: str | None = None
+        self,
+        event: str,
+        message: str,
+        *,
+        level: str = "info",
+        node: str | None = None,
+        quotes: str | None = None,
+        **details: Any,
     ) -> None:
         """Report an event for the log and the console. `quotes` is the part of the message that quotes an error."""
-        self._add(Reported(event, message, level, node, quotes))
+        self._add(Reported(event, message, level, node, quotes, details))
 
     def refused(self, failure: Failure[Any], kind: ErrorKind, *, dropped: bool = False) -> None:
         """Count an item that left by an error port, or that supervision has `dropped`.

@@ -96,6 +96,8 @@ class Reported:
     node: str | None = None
     quotes: str | None = None
     """The part of the message that quotes an error."""
+    details: dict[str, Any] = field(default_factory=dict)
+    """Further fields of the event, for programs."""
 
 
 @dataclass(slots=True)

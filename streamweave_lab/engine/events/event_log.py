@@ -198,20 +198,25 @@ class Events:
         cause: EndCause | None = None,
         quotes: str | None = None,
         suppressed: int = 0,
+        code: str | None = None,
+        subject: str | None = None,
+        seconds: float | None = None,
     ) -> EventStatus:
         """Add an event that happened now, perhaps to an item.
 
         The graph's `redact` decides how much of items and errors is shown, and secrets are hidden. `quotes` is the part
         of the message that quotes an error, so that a log can leave it out. `suppressed` counts the similar events
-        that were not added.
+        that were not added. `code`, `subject` and `seconds` are for programs; see `EventStatus`.
         """
-        shown = None if item is NO_ITEM else self._hide(show_text(redact_item(self._redact, f"{node}.in", item)))
+        shown = (
+            None if item is NO_ITEM else self._secrets.hide(show_text(redact_item(self._redact, f"{node}.in", item)))
+        )
         traceback = None if error is None else self.texts.traceback(error)
         actor = ACTING.get()
         if self.replaced_by and event in _END_EVENTS:
             message = f"{self.replaced_by}; {message}"
         if self._secrets.any:
-            message = self._hide(message)
+            message = self._secrets.hide(message)
         entry = EventStatus(
             at=self._clock.wall(),
             event=event,
@@ -221,13 +226,16 @@ class Events:
             node=node,
             port=port,
             item=shown,
-            error=self._hide(quotes) if quotes else quotes,
+            error=self._secrets.hide(quotes) if quotes else quotes,
             suppressed=suppressed or None,
             traceback=traceback,
             by=None if actor is NOBODY else actor.who,
             why=actor.why or None,
             request_id=actor.request_id,
             dropped=dropped or None,
+            code=code,
+            subject=subject and self._secrets.hide(subject),
+            seconds=seconds,
         )
         self.adopt(entry)
         return entry
@@ -250,7 +258,8 @@ class Events:
         message = f"drained, {losses_text(losses)}"
         if problem is not None:
             message += f"; its last checkpoint is not written: {problem}"
-        self.add("run.drained", message, level="warning" if dropped or problem else "info", dropped=dropped)
+        level = "warning" if dropped or problem else "info"
+        self.add("run.drained", message, level=level, dropped=dropped, code="unsaved" if problem else "complete")
 
     def adopt(self, entry: EventStatus) -> None:
         """Add an event that is already redacted, such as one from a worker."""
@@ -279,7 +288,7 @@ class Events:
             self._last_refusal_by_node[failure.node] = _RefusalEvent(last.at, last.suppressed + refused.count)
             return
         self._last_refusal_by_node[failure.node] = _RefusalEvent(now, refused.count - 1)
-        error = self._hide(redact_error(self._redact, failure.error))[:_MAX_QUOTED_CHARACTERS]
+        error = self._secrets.hide(redact_error(self._redact, failure.error))[:_MAX_QUOTED_CHARACTERS]
         self.add(
             "node.item_skipped" if refused.dropped else "node.item_refused",
             f"{failure.node}: {error}",
@@ -291,9 +300,6 @@ class Events:
             quotes=error,
             suppressed=0 if last is None else last.suppressed,
         )
-
-    def _hide(self, text: str) -> str:
-        return self._secrets.hide(text)
 
     def _notify_observers(self, entry: EventStatus) -> None:
         for observing in tuple(self._observers):

@@ -16,6 +16,7 @@ from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.items.redaction import show_item
 from streamweave_lab.showing import show, show_text
+from streamweave_lab.state.outages import problem_code
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.execution import Execution
@@ -47,6 +48,7 @@ def explain_failure(run: Execution, node: str, item: Any, error: BaseException, 
 def add_failure_events(run: Execution, node: str, item: Any, error: BaseException) -> None:
     """Add the event node.failed if a node is to blame, and then run.failed."""
     assert run.failure is not None  # noqa: S101 - it is why the run has ended
+    code = problem_code(error)
     if not node:
         message = str(error) if isinstance(error, StreamweaveError) else run.error_shown(error)
         run.add_end_event("run.failed", message, "error", quotes=message)
@@ -58,7 +60,9 @@ def add_failure_events(run: Execution, node: str, item: Any, error: BaseExceptio
     message = f"{node}: {error_text}"
     if run.failure.why:
         message += f"; {run.failure.why}"
-    run.events.add("node.failed", message, level="error", node=node, item=item, error=error, quotes=error_text)
+    run.events.add(
+        "node.failed", message, level="error", node=node, item=item, error=error, quotes=error_text, code=code
+    )
     run.add_end_event("run.failed", f"failed in {node}", "error")
 
 

@@ -31,6 +31,7 @@ from streamweave_lab.engine.readings.unvalidated import document
 from streamweave_lab.engine.reconfigure.fitting import tunable_arguments
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.source import Source
+from streamweave_lab.status.condition import readiness
 from streamweave_lab.status.diagnosis.in_flight import work_ahead
 from streamweave_lab.status.document import (
     STATUS_VERSION,
@@ -92,9 +93,7 @@ def _read_run(run: Execution, *, reuses_estimates: bool) -> _FirstStep:
         status_version=STATUS_VERSION,
         graph=run.name,
         state=state.value,
-        ready=not reasons,
-        reasons=tuple([reason.said for reason in reasons]),
-        causes=tuple([reason.cause for reason in reasons]),
+        **readiness(*reasons),
         host=run.host,
         taken_at=core.clock.wall(),
         started_at=run.started_at,
@@ -220,6 +219,7 @@ def _checkpoint_status(run: Execution) -> CheckpointStatus | None:
         problem=writer.problem,
         resumed_from=None if resumed_from is None else resumed_from.id,
         positions=positions,
+        problem_code=writer.problem_code,
     )
 
 

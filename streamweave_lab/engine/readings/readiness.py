@@ -8,7 +8,6 @@ of the run; its `core` has a *runner* for each node, and a *channel*, a bounded 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import NamedTuple
 
 from streamweave_lab.engine.core.interfaces import BUSY
 from streamweave_lab.engine.core.turns import Core
@@ -16,70 +15,61 @@ from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.execution_parts import Pausing
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.diagnosis import waiting_for_a_source
-from streamweave_lab.status.document import LoopStatus, ReasonCause
+from streamweave_lab.status.condition import Condition, reason
+from streamweave_lab.status.document import LoopStatus
 from streamweave_lab.status.losses import losses_text
 
 
-class Reason(NamedTuple):
-    """Why a run is not ready."""
-
-    cause: ReasonCause
-    """A word for programs."""
-    said: str
-    """A sentence for people."""
-
-
-def why_not_ready(run: Execution, loop: LoopStatus, state: State) -> Iterator[Reason]:
+def why_not_ready(run: Execution, loop: LoopStatus, state: State) -> Iterator[Condition]:
     """Yield each reason why the run, whose state is `state`, is not ready."""
     yield from _reasons_of_state(run, state)
     if loop.stalled_seconds:
         blocker = loop.blocked_by or "something"
         sentence = f"the event loop has not answered for {loop.stalled_seconds:.0f} s: {blocker} blocks it"
-        yield Reason("stalled_loop", sentence)
+        yield reason("stalled_loop", sentence, node=loop.blocking_node)
     if state is State.RUNNING and (stuck := stuck_edges(run.core)):
         remedy = "give them more capacity, as (a >> b).capacity(n) does"
-        yield Reason("stuck", f"nothing can move: {', '.join(stuck)} wait for each other; {remedy}")
-    for hanging_call in run.hangs():
-        yield Reason("hanging_item", str(hanging_call))
+        yield reason("stuck", f"nothing can move: {', '.join(stuck)} wait for each other; {remedy}")
+    for hang in run.hangs():
+        yield reason("hanging_item", str(hang), node=hang.node, item_clause=str(hang).removeprefix(hang.sentence))
     if run.checkpointer is not None and state is not State.STARTING and not run.lifecycle.over:
-        for outage in run.checkpointer.waits():  # a sentence for each database that keeps the run waiting
-            yield Reason("outage", outage)
+        yield from run.checkpointer.waits()
     # `checkpoints` is the writer to the store. It is `lost` when it no longer has the right to write there.
     if run.checkpoints is not None and run.checkpoints.lost and not run.lifecycle.over:
         remedy = "stop it, and start it again if it should continue"
-        yield Reason("lost_store", f"it has lost its place in its store, and writes no more checkpoints; {remedy}")
+        yield reason("lost_store", f"it has lost its place in its store, and writes no more checkpoints; {remedy}")
 
 
-def _reasons_of_state(run: Execution, state: State) -> Iterator[Reason]:
+def _reasons_of_state(run: Execution, state: State) -> Iterator[Condition]:
     """Yield the reasons that come from the run's lifecycle: it has not begun, is paused, is ending, or has ended."""
     if state is State.FAILED and run.failure is not None:
         where = run.failure.node and f"{run.failure.node}: "  # no node is to blame if state could not be saved
-        yield Reason("failed", f"failed: {where}{run.error_shown(run.failure.error)}")
+        yield reason("failed", f"failed: {where}{run.error_shown(run.failure.error)}")
     elif state is State.STARTING and run.waits_for is not None:
-        yield Reason("starting", "starting: the run it replaces has not ended")
+        yield reason("starting", "starting: the run it replaces has not ended")
     elif state is State.STARTING and run.waits_to_begin:
-        yield Reason("starting", f"starting: {run.waits_to_begin}")
+        yield reason("starting", f"starting: {run.waits_to_begin}")
     elif state is State.DRAINING and run.draining is not None:
-        yield Reason("draining", f"draining: {run.draining.phase()}")
+        yield reason("draining", f"draining: {run.draining.phase()}")
     elif state is State.RUNNING and not run.core.sources_open:
         missing = "its sinks have not begun" if run.checkpoints is None else "its first checkpoint is not written"
-        yield Reason("starting", f"starting: {missing} yet")
+        yield reason("starting", f"starting: {missing} yet")
     elif state is not State.RUNNING:
-        yield Reason("state", state.value)
+        yield reason("state", state.value)
         if run.events.replaced_by and run.lifecycle.over:
-            yield Reason("replaced", f"{run.events.replaced_by}; {losses_text(run.losses, '0 items dropped')}")
+            yield reason("replaced", f"{run.events.replaced_by}; {losses_text(run.losses, '0 items dropped')}")
         if state is State.PAUSED and run.pausing is not None:
             yield from _costs_of_pause(run.pausing)
 
 
-def _costs_of_pause(pause: Pausing) -> Iterator[Reason]:
+def _costs_of_pause(pause: Pausing) -> Iterator[Condition]:
     """Yield a reason for each source that falls behind, or holds items it cannot send, because the run is paused."""
     pause_status = pause.status()
     for name in pause.sources:
         if name in pause_status.grown:
-            yield Reason("pause", f"{name} falls behind")
+            yield reason("pause", f"{name} falls behind", node=name)
         elif name in pause_status.held:
-            yield Reason("pause", f"{name} holds items that it cannot send")
+            yield reason("pause", f"{name} holds items that it cannot send", node=name)
 
 
 def stuck_edges(core: Core) -> list[str]:

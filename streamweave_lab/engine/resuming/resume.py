@@ -211,6 +211,7 @@ def make_resume(state: WholeState, graph: Graph, snapshots: Mapping[str, NodeSna
         is_final=state.is_final,
         closed=closed_early(state.reason, graph),
         damaged=state.passed_over,
+        reason=state.reason,
     )
 
 

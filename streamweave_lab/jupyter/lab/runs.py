@@ -18,11 +18,11 @@ from streamweave_lab.engine.protocol import Run, Verb
 from streamweave_lab.engine.registry import runs
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.http.client.attached import attached
-from streamweave_lab.jupyter.findings import USUAL_TIMEOUT, drain_warning, enough_seconds
 from streamweave_lab.showing import duration, how_many, show_error, show_text
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import Status
 from streamweave_lab.status.ending import ENDED, ending
+from streamweave_lab.status.findings import USUAL_TIMEOUT, drain_warning, enough_seconds
 
 _BUTTONS: dict[str, tuple[Verb, ...]] = {  # by the state of the run
     "created": ("stop",),

@@ -16,9 +16,9 @@ from bokeh.models import ColumnDataSource, DatetimeTickFormatter, HoverTool, Num
 from bokeh.models.annotations.labels import Label
 from bokeh.plotting import figure
 
-from streamweave_lab.jupyter.findings import change_of
 from streamweave_lab.jupyter.report.markup import Html, note, tag
 from streamweave_lab.jupyter.report.series import Series, items_of, joined, series_of
+from streamweave_lab.status.findings import change_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence

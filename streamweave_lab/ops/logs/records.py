@@ -80,6 +80,7 @@ def fields(record: Record, *, items: bool) -> Fields:
         "event": event.event,
         "message": message(event, items=items),
         "cause": event.cause,
+        "code": event.code,
         "graph_id": record.graph,
         "virtual_seconds": None if event.at == record.at else event.at,
         "node_id": event.node,

@@ -18,7 +18,7 @@ from streamweave_lab.recording.past import PastRun
 from streamweave_lab.runbooks.endings import process_ends
 from streamweave_lab.showing import instant
 from streamweave_lab.status.document import EventStatus, Status
-from streamweave_lab.status.ending import ended_text, failure_of, how_ended
+from streamweave_lab.status.ending import run_end_of
 from streamweave_lab.status.run_end import RunEnd
 
 PATIENCE = 10.0
@@ -68,7 +68,8 @@ class Observations:
         if runs and runs[-1].last.started_at == status.started_at:
             recorded = runs.pop()  # the present run, as it was recorded a little earlier
             moments = tuple(each for each in (*recorded.moments, recorded.last) if each.taken_at < status.taken_at)
-        return (*runs, PastRun(_end_of(status), status, moments))
+        end = run_end_of(status, RunEnd("running", heard_at=status.taken_at))
+        return (*runs, PastRun(end, status, moments))
 
     @cached_property
     def ends(self) -> tuple[RunEnd, ...]:
@@ -83,7 +84,7 @@ class Observations:
         earlier = [end for end in earlier if end.how != "running" and (end.heard_at or 0.0) < started_at]
         if not earlier and status.previous_run is not None:
             earlier = [status.previous_run]
-        return (*earlier, _end_of(status))
+        return (*earlier, self.runs[-1].end)
 
     @property
     def is_alive(self) -> bool:
@@ -97,22 +98,6 @@ class Observations:
             return None
         # The log may know of an end that the record lacks, and `ends` includes the log.
         return self.runs[-1] if self.ends[-1].how == "running" else None
-
-
-def _end_of(status: Status) -> RunEnd:
-    """Return the end of the run with this Status. Its `how` is "running" if the run has not ended."""
-    how = how_ended(status)
-    failure = failure_of(status) if how == "failed" else None
-    return RunEnd(
-        how or "running",
-        graph=status.graph,
-        started_at=status.started_at,
-        heard_at=status.ended_at or status.taken_at,
-        state=status.state,
-        summary=ended_text(status) if how else "",
-        node=failure.node if failure else None,
-        item=failure.item if failure else None,
-    )
 
 
 def event_as_evidence(event: EventStatus) -> str:

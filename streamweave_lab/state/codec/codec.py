@@ -76,7 +76,7 @@ def decode(data: bytes, *, classes: Iterable[type] = ()) -> Any:
     except StateError:
         raise
     except user_failure() as error:  # whatever a user's code may raise: damaged data can fail in any constructor
-        raise StateError(f"this state is damaged: {show_error(error)}") from error
+        raise StateError(f"this state is damaged: {show_error(error)}", code="damaged") from error
 
 
 def encode_pickled(value: Any) -> bytes:

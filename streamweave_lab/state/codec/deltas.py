@@ -58,7 +58,7 @@ def decode_tables(data: bytes) -> Any:
     """Return the snapshot that is encoded in frames. Raises: StateError."""
     frames = [*_frames_in(memoryview(data))]
     if not frames or frames[-1].kind != "snapshot":
-        raise StateError("this state is damaged: its end is missing")
+        raise StateError("this state is damaged: its end is missing", code="damaged")
     return with_tables(_decoded(frames.pop()), frames)
 
 
@@ -103,7 +103,7 @@ def _frames_in(data: memoryview) -> Iterator[Frame]:
             kind, table, size = _HEADER.unpack_from(data, offset)
             name = _KINDS[kind]
         except (struct_error, IndexError):
-            raise StateError(f"this state is damaged at byte {offset}") from None
+            raise StateError(f"this state is damaged at byte {offset}", code="damaged") from None
         start = offset + _HEADER.size
         offset = start + size
         yield Frame(name, table, data[start:offset])

@@ -277,7 +277,7 @@ class TransactionalStore(OwnNames, ABC):  # OwnNames keeps a user's subclass fro
         except self._damage_errors as error:
             if not means_damage(error):
                 raise
-            raise StateError(f"{self._describe(number)} is damaged: {error}") from error
+            raise StateError(f"{self._describe(number)} is damaged: {error}", code="damaged") from error
         return to_checkpoint(manifest, data, problems, what=self._describe(number))
 
     def _verified_info(self, db: Database, graph: str, number: int, reader: PieceReader) -> Info:
@@ -300,7 +300,9 @@ class TransactionalStore(OwnNames, ABC):  # OwnNames keeps a user's subclass fro
         stored_as, text, digest = row
         manifest = read_manifest(as_bytes(text), digest, number, what=self._describe(number))
         if stored_as != manifest["graph"]:
-            raise StateError(f"{self._describe(number)} is damaged: it is stored as one of graph {stored_as!r}")
+            raise StateError(
+                f"{self._describe(number)} is damaged: it is stored as one of graph {stored_as!r}", code="damaged"
+            )
         return manifest
 
     def _read_tails(self, db: Database, number: int) -> dict[str, bytes | None]:

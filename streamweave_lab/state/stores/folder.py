@@ -316,7 +316,7 @@ class FolderStore(OwnNames):  # OwnNames keeps a user's subclass from clashing w
         what = self._describe(number)
         committed = self._files.read(f"{folder}/{COMMITTED}")
         if committed is None and self._files.atomic:  # the folder appeared complete, so the file was lost later
-            raise UncommittedError(f"{what} is damaged: its {COMMITTED} is missing")
+            raise UncommittedError(f"{what} is damaged: its {COMMITTED} is missing", code="damaged")
         if committed is None:
             raise UnfinishedError(f"{what} was never finished: it has no {COMMITTED}")
         text = self._files.read(f"{folder}/{MANIFEST}") or b""

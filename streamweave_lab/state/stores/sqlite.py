@@ -262,7 +262,7 @@ def _open_file(path: Path) -> sqlite3.Connection:
     if str(path) != ":memory:" and not path.exists():
         _create_file(path)
     if path.is_file() and path.stat().st_size == 0:
-        raise StateError(f"{path} is damaged: it is empty, which a store never is; {DAMAGE_REMEDY}")
+        raise StateError(f"{path} is damaged: it is empty, which a store never is; {DAMAGE_REMEDY}", code="damaged")
     db = sqlite3.connect(path, timeout=lock_wait_ms(_WAIT_MS) / 1000, isolation_level=None, check_same_thread=False)
     try:
         db.execute("PRAGMA journal_mode = WAL")
@@ -324,13 +324,13 @@ def _create_or_check_tables(db: sqlite3.Connection, path: Path) -> None:
     if not present:
         _create_tables(db)
     elif missing := sorted(_TABLES - present):
-        raise StateError(f"{path} is damaged: it has no table {' and '.join(missing)}; {DAMAGE_REMEDY}")
+        raise StateError(f"{path} is damaged: it has no table {' and '.join(missing)}; {DAMAGE_REMEDY}", code="damaged")
     about = dict(db.execute("SELECT key, value FROM streamweave_about"))
     if not (text := str(about.get("format_version"))).isdecimal():
-        raise StateError(f"{path} is damaged: its format version is missing; {DAMAGE_REMEDY}")
+        raise StateError(f"{path} is damaged: its format version is missing; {DAMAGE_REMEDY}", code="damaged")
     if int(text) > FORMAT_VERSION:
         raise StateError(newer_format_text(str(path), int(text), str(about.get("written_by", ""))))
     # Check only this table, which is small: if its rows were silently missing, a run would start from nothing.
     found = [row[0] for row in db.execute("PRAGMA integrity_check(streamweave_checkpoints)")]
     if found != ["ok"]:
-        raise StateError(f"{path} is damaged: {'; '.join(map(str, found[:3]))}; {DAMAGE_REMEDY}")
+        raise StateError(f"{path} is damaged: {'; '.join(map(str, found[:3]))}; {DAMAGE_REMEDY}", code="damaged")

@@ -11,9 +11,10 @@ is one file or partition of a source. A standstill is a source whose event time 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any
 
 from streamweave_lab.showing import duration, how_many, instant
+from streamweave_lab.status.condition import Condition
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 from streamweave_lab.status.lag import falls_behind
 
@@ -35,29 +36,22 @@ HANGS_SECONDS = 30.0
 """A call that takes longer than this hangs, unless such calls are usual for its node."""
 
 
-class Finding(NamedTuple):
-    """Something that is wrong, or that holds a run back."""
-
-    cause: str
-    """A fixed name for programs, such as "hanging item"."""
-    text: str
-    facts: dict[str, Any]
-
-
-def trouble_of(node: NodeStatus) -> Finding | None:
+def trouble_of(node: NodeStatus) -> Condition | None:
     """Return what is wrong with a node, in words that follow its name; None if it is well."""
     if node.state in ("ended", "failed"):
         return None
     if node.server is not None and node.is_away:
-        return Finding("server away", f"cannot reach its server {node.server.address}", {"server": node.server.address})
+        return Condition(
+            "server away", f"cannot reach its server {node.server.address}", {"server": node.server.address}
+        )
     if node.resting_seconds is not None:  # the time until its restart
         facts = {"seconds": node.resting_seconds, "restarts": node.restarts}
-        return Finding("resting node", "has failed and will be restarted", facts)
+        return Condition("resting node", "has failed and will be restarted", facts)
     limit = node.hangs_after or HANGS_SECONDS
     if node.oldest_seconds is not None and node.oldest_seconds >= limit:  # the age of its oldest open call
         in_flight = f" (1 of {node.held:,} in flight)" if node.held > 1 else ""
         text = f"has waited more than {limit:.0f} s for the result of an item{in_flight}"
-        return Finding("hanging item", text, {"seconds": node.oldest_seconds, "held": node.held})
+        return Condition("hanging item", text, {"seconds": node.oldest_seconds, "held": node.held})
     return None
 
 
@@ -162,20 +156,20 @@ def frontier(status: Status) -> Explanation:
     return Explanation("frontier", f"{at}: {because}", {"cause": cause} | facts | more_facts)
 
 
-def _held_back_by(status: Status) -> Finding:
+def _held_back_by(status: Status) -> Condition:
     """Return why the frontier does not advance. The state of the whole run comes before single nodes."""
     failed = next((node.name for node in status.nodes if node.state == "failed"), None)
     if failed is not None:
-        return Finding("failed node", f"{failed} has failed, so nothing moves any more", {"node": failed})
+        return Condition("failed node", f"{failed} has failed, so nothing moves any more", {"node": failed})
     if status.state in ("stopped", "created", "starting"):
         text = "the run has stopped" if status.state == "stopped" else "the run has not started"
-        return Finding(status.state, text, {})
+        return Condition(status.state, text, {})
     if status.state == "paused":
         seconds = status.pause.seconds if status.pause else None
-        return Finding("pause", "the run is paused; resume or step it to continue", {"seconds": seconds})
+        return Condition("pause", "the run is paused; resume or step it to continue", {"seconds": seconds})
     if status.loop.stalled_seconds:
         by = status.loop.blocked_by or "something"
-        return Finding("stalled loop", f"{by} blocks the event loop", {"seconds": status.loop.stalled_seconds})
+        return Condition("stalled loop", f"{by} blocks the event loop", {"seconds": status.loop.stalled_seconds})
     # A silent source is not the first cause while a slow node still works on its earlier items.
     if (standstill := status.standstill) is not None and (
         standstill.cause != "silent source" or not _bottleneck_holds_frontier(status)
@@ -189,7 +183,7 @@ def _held_back_by(status: Status) -> Finding:
         holder = status.node(status.frontier_split.source)
     # The holder waits for its restart, or for its server.
     if (holder.resting_seconds is not None or holder.is_away) and (trouble := trouble_of(holder)) is not None:
-        return Finding(trouble.cause, f"{holder.name} {trouble.text}", {"node": holder.name} | trouble.facts)
+        return Condition(trouble.cause, f"{holder.name} {trouble.text}", {"node": holder.name} | trouble.facts)
     if holder.state == "blocked" and (blocked := _explain_blocked(status, holder)):
         return blocked
     return _explain_source(status, holder) if holder.role == "source" else _explain_step(status, holder)
@@ -200,18 +194,18 @@ def _bottleneck_holds_frontier(status: Status) -> bool:
     return status.frontier_held_by is not None and status.frontier_held_by == status.bottleneck_node
 
 
-def _explain_no_holder(status: Status) -> Finding:
+def _explain_no_holder(status: Status) -> Condition:
     """Explain a frontier that no node holds back."""
     sources = [node for node in status.nodes if node.role == "source"]
     facts = {"sources": {node.name: {"state": node.state, "newest": node.newest} for node in sources}}
     names = ", ".join(node.name for node in sources)
     if all(node.newest is None for node in sources):
         text = f"no source has event time ({names}); give one time=, a function that returns the event time of an item"
-        return Finding("no event time", text, facts)
-    return Finding("idle sources", f"all sources with event time have ended or are idle ({names})", facts)
+        return Condition("no event time", text, facts)
+    return Condition("idle sources", f"all sources with event time have ended or are idle ({names})", facts)
 
 
-def _explain_source(status: Status, node: NodeStatus) -> Finding:
+def _explain_source(status: Status, node: NodeStatus) -> Condition:
     """Explain why a source holds the frontier back."""
     facts = {
         "source": node.name,
@@ -223,33 +217,33 @@ def _explain_source(status: Status, node: NodeStatus) -> Finding:
     }
     standstill = status.standstill if status.standstill and status.standstill.source == node.name else None
     if node.is_away and (trouble := trouble_of(node)) is not None:
-        return Finding(trouble.cause, f"{node.name} {trouble.text}", facts | trouble.facts)
+        return Condition(trouble.cause, f"{node.name} {trouble.text}", facts | trouble.facts)
     # `newest` is the latest event time that it has sent. Splits that cannot be reached are explained further down.
     if node.newest is None and not (node.splits and node.splits.is_away):
-        return Finding("missing watermark", f"{node.name} has not sent an item yet", facts)
+        return Condition("missing watermark", f"{node.name} has not sent an item yet", facts)
     ahead = [n.name for n in status.nodes if n.role == "source" and n.frontier is not None and _is_ahead(n, node)]
     if standstill is not None:
         text = standstill.sentence
         if ahead and standstill.cause == "silent source" and node.splits is None:
             text += f"; with idle_after= the run would continue with {', '.join(ahead)} alone"
-        return Finding(standstill.cause, text, facts | {"ahead": ahead})
+        return Condition(standstill.cause, text, facts | {"ahead": ahead})
     if node.stands_for is not None:
         text = (
             f"{node.name} sends items, and its watermark moves again after {duration(node.stands_for)} of event time: "
             "it was promised under a smaller lag or at a drain, and never goes back"
         )
-        return Finding("source at work", text, facts | {"ahead": ahead, "stands_for": node.stands_for})
+        return Condition("source at work", text, facts | {"ahead": ahead, "stands_for": node.stands_for})
     if (split := status.frontier_split) is not None and split.source == node.name:
-        return Finding("source at work", split.sentence, facts | {"ahead": ahead})
+        return Condition("source at work", split.sentence, facts | {"ahead": ahead})
     text = f"{node.name} is furthest behind, and sends items" if ahead else f"it follows {node.name}, which sends items"
-    return Finding("source at work", text, facts | {"ahead": ahead})
+    return Condition("source at work", text, facts | {"ahead": ahead})
 
 
 def _is_ahead(other: NodeStatus, node: NodeStatus) -> bool:
     return other is not node and (other.frontier or 0.0) > (node.frontier or 0.0)
 
 
-def _explain_step(status: Status, node: NodeStatus) -> Finding:
+def _explain_step(status: Status, node: NodeStatus) -> Condition:
     """Explain why a step or sink holds the frontier back."""
     queued = _queued_before(status, node)
     waiting = how_many(sum(queued.values()), "item")
@@ -258,33 +252,33 @@ def _explain_step(status: Status, node: NodeStatus) -> Finding:
         queue_clause = f"; {waiting} waiting before it" if queued else ""
         held_items = how_many(node.held, "item")
         if (trouble := trouble_of(node)) is not None:
-            return Finding(trouble.cause, f"{node.name} {trouble.text}{queue_clause}", facts | trouble.facts)
+            return Condition(trouble.cause, f"{node.name} {trouble.text}{queue_clause}", facts | trouble.facts)
         if node.state == "busy":
-            return Finding("item in flight", f"{node.name} has {held_items} in flight{queue_clause}", facts)
+            return Condition("item in flight", f"{node.name} has {held_items} in flight{queue_clause}", facts)
         text = f"{node.name} holds {held_items} until the frontier of its input passes them{queue_clause}"
-        return Finding("item held", text, facts | {"input_frontier": node.frontier})
+        return Condition("item held", text, facts | {"input_frontier": node.frontier})
     if queued and node.state == "idle" and status.cluster is None:  # between workers, queued items are normal
         text = f"{node.name} leaves {waiting} on {', '.join(queued)} because it waits for its other inputs"
-        return Finding("blocked edge", text, facts | {"edges": {edge: edge_facts(status, edge) for edge in queued}})
+        return Condition("blocked edge", text, facts | {"edges": {edge: edge_facts(status, edge) for edge in queued}})
     if queued:
-        return Finding("item in flight", f"{node.name} has yet to take {waiting}", facts)
-    return Finding("step at work", f"{node.name} has not passed it on yet", facts)
+        return Condition("item in flight", f"{node.name} has yet to take {waiting}", facts)
+    return Condition("step at work", f"{node.name} has not passed it on yet", facts)
 
 
-def _explain_blocked(status: Status, node: NodeStatus) -> Finding | None:
+def _explain_blocked(status: Status, node: NodeStatus) -> Condition | None:
     """Return the full edge for which a node waits, and the slow node behind it; None if neither is known."""
     edge = _last_full_edge(status, node.name)
     if edge is None or edge.queued < edge.capacity:  # no edge is full, so blame the run's slowest node, if any
         if (slowest := status.bottleneck_node) in (None, node.name):
             return None
         text = f"{node.name} waits because {_why_slow(status.node(slowest))}"
-        return Finding("blocked edge", text, {"node": node.name, "edge": status.bottleneck_edge, "slow": slowest})
+        return Condition("blocked edge", text, {"node": node.name, "edge": status.bottleneck_edge, "slow": slowest})
     name = name_of(edge)
     slow = status.node(_node_of(edge.target))
     facts = {"node": node.name, "edge": name, **edge_facts(status, name), "slow": slow.name, "held": slow.held}
     why = _why_slow(slow)
     text = f"{node.name} is blocked: {name} is full ({edge.queued:,} of {edge.capacity:,}) because {why}"
-    return Finding("blocked edge", text, facts)
+    return Condition("blocked edge", text, facts)
 
 
 def _why_slow(node: NodeStatus) -> str:

@@ -10,21 +10,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from streamweave_lab.showing import how_many
-from streamweave_lab.status.diagnosis.causes import Finding
-from streamweave_lab.status.document import ClusterStatus, ReasonCause, ShardStatus, Status
+from streamweave_lab.status.condition import Condition, reason
+from streamweave_lab.status.document import ClusterStatus, ShardStatus, Status
 from streamweave_lab.status.ending import ENDED
 
 _MAX_NAMED_SHARDS = 5
 """How many shards a sentence names."""
 
 
-def quorum_reasons(cluster: ClusterStatus) -> tuple[tuple[str, ReasonCause], ...]:
-    """Return one pair (sentence, keyword for programs) on why a run without a quorum is not ready; else none."""
-    if cluster.quorum_healthy:
-        return ()
-    if not cluster.total:
-        return (("quorum lost: there is no shard yet", "quorum"),)
-    return ((f"quorum lost: {health_text(cluster)}", "quorum"),)
+def quorum_reasons(cluster: ClusterStatus) -> Iterator[Condition]:
+    """Yield the reason why a run is not ready, if it has no quorum."""
+    if not cluster.quorum_healthy:
+        why = health_text(cluster) if cluster.total else "there is no shard yet"
+        yield reason("quorum", f"quorum lost: {why}")
 
 
 def health_text(cluster: ClusterStatus) -> str:
@@ -34,7 +32,7 @@ def health_text(cluster: ClusterStatus) -> str:
     return f"{healthy}, and at least {cluster.quorum_required:,} must be"
 
 
-def shard_troubles(status: Status, *, quorum: bool = False) -> tuple[Finding, ...]:
+def shard_troubles(status: Status, *, quorum: bool = False) -> tuple[Condition, ...]:
     """Return what is wrong with the shards of a run that has not ended, and what to do about it.
 
     A lost quorum is included only with `quorum`, because it is also among the reasons why the run is not ready.
@@ -54,29 +52,29 @@ def _newest_version(shards: Iterable[ShardStatus]) -> int:
     return max((shard.config_version or 0 for shard in shards), default=0)
 
 
-def _lost_quorum(status: Status, cluster: ClusterStatus) -> Iterator[Finding]:
-    for reason, _ in quorum_reasons(cluster):
-        # If shards are missing, their own finding follows and says what to do. Else point to the unhealthy "others".
+def _lost_quorum(status: Status, cluster: ClusterStatus) -> Iterator[Condition]:
+    for lost in quorum_reasons(cluster):
+        # If shards are missing, their own condition follows and says what to do. Else point to the unhealthy "others".
         advice = "" if any(_missing_shards(status)) else "; the newest events say why the others are not"
         facts = {"healthy": cluster.healthy_count, "total": cluster.total, "required": cluster.quorum_required}
-        yield Finding("lost quorum", reason + advice, facts)
+        yield Condition("lost quorum", lost.text + advice, facts)
 
 
-def _missing_shards(status: Status) -> Iterator[Finding]:
-    """Yield a finding for each known reason why shards wait to restart, and one for all other missing shards."""
+def _missing_shards(status: Status) -> Iterator[Condition]:
+    """Yield a condition for each known reason why shards wait to restart, and one for all other missing shards."""
     for problem in dict.fromkeys(shard.problem for shard in status.shards if shard.problem):
         waiting = [shard.shard for shard in status.shards if shard.problem == problem]
-        yield Finding("waiting shard", f"{_shard_list(waiting)} will start again: {problem}", {"shards": waiting})
+        yield Condition("waiting shard", f"{_shard_list(waiting)} will start again: {problem}", {"shards": waiting})
     missing = [shard.shard for shard in status.shards if shard.state == "missing" and not shard.problem]
     if missing:
         are, them = ("is", "it") if len(missing) == 1 else ("are", "them")
         text = f"{_shard_list(missing)} {are} missing: no worker answers for {them}"
         text += f"; if no other worker takes {them} over within a minute, start another worker"
-        yield Finding("missing shard", text, {"shards": missing})
+        yield Condition("missing shard", text, {"shards": missing})
 
 
-def _old_configuration(status: Status, cluster: ClusterStatus) -> Iterator[Finding]:
-    """Yield a finding if some shards still have an older configuration than others."""
+def _old_configuration(status: Status, cluster: ClusterStatus) -> Iterator[Condition]:
+    """Yield a condition if some shards still have an older configuration than others."""
     # A missing shard takes the newest version when it starts again.
     present = [shard for shard in status.shards if shard.state != "missing"]
     old = [shard.shard for shard in present if has_old_configuration(shard, status.shards)]
@@ -85,7 +83,7 @@ def _old_configuration(status: Status, cluster: ClusterStatus) -> Iterator[Findi
         have, them = ("has", "it") if len(old) == 1 else ("have", "them")
         text = f"{_shard_list(old)} still {have} an older configuration than version {newest}"
         text += f"; if that lasts longer than a minute, find out what slows {them} down"
-        yield Finding("configuration skew", text, {"shards": old, "version": newest})
+        yield Condition("configuration skew", text, {"shards": old, "version": newest})
 
 
 def _shard_list(shards: list[int]) -> str:
@@ -96,6 +94,3 @@ def _shard_list(shards: list[int]) -> str:
     if len(names) > _MAX_NAMED_SHARDS:
         names = [*names[:_MAX_NAMED_SHARDS], f"{len(names) - _MAX_NAMED_SHARDS} more"]
     return f"shards {', '.join(names[:-1])} and {names[-1]}"
-
-
-__all__ = ["has_old_configuration", "health_text", "quorum_reasons", "shard_troubles"]

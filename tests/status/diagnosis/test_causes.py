@@ -140,7 +140,7 @@ async def unheard(_: Path) -> Status:
 
 async def without_quorum(_: Path) -> Any:
     reasons = quorum_reasons(on_cluster("running", "missing")["cluster"])
-    return SimpleNamespace(causes=[cause for _, cause in reasons])
+    return SimpleNamespace(causes=[each.cause for each in reasons])
 
 
 async def with_lasting_skew(_: Path) -> sw.Status:
@@ -152,7 +152,7 @@ async def with_lasting_skew(_: Path) -> sw.Status:
         roster.take(number, Member("worker"), ShardAnswer(1, status, config_version=number + 1))
     assert not [*roster.why_not_ready(roster.health([]))]
     roster._configs_agreed_at -= SKEW_SECONDS
-    return status.model_copy(update={"causes": [cause for _, cause in roster.why_not_ready(roster.health([]))]})
+    return status.model_copy(update={"causes": [each.cause for each in roster.why_not_ready(roster.health([]))]})
 
 
 NOT_READY: dict[ReasonCause, Situation] = {

@@ -14,7 +14,6 @@ from __future__ import annotations
 from rich.text import Text
 
 from streamweave_lab.cli.commands.top.cells import time_of_day
-from streamweave_lab.jupyter.findings import guarantee_findings, lag_findings, server_findings
 from streamweave_lab.showing import duration, how_many, instant, printable_line
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import (
@@ -23,6 +22,7 @@ from streamweave_lab.status.document import (
     why_not_ready,
 )
 from streamweave_lab.status.ending import ENDED
+from streamweave_lab.status.findings import guarantee_findings, lag_findings, server_findings
 from streamweave_lab.status.losses import (
     with_advice,
 )

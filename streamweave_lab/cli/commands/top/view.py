@@ -22,7 +22,6 @@ from streamweave_lab.cli.commands.top.cells import fill_bar, percent, rate, time
 from streamweave_lab.cli.commands.top.header import CAUSE_STYLE, UNLIMITED, header
 from streamweave_lab.cli.commands.top.rates import RatedStatus, edge_name
 from streamweave_lab.cli.shard_table import LEFT_HEADINGS, RIGHT_HEADINGS, shard_cells
-from streamweave_lab.jupyter.findings import marks, slots_text
 from streamweave_lab.showing import duration, how_many, printable_line
 from streamweave_lab.status.document import (
     EdgeStatus,
@@ -31,6 +30,7 @@ from streamweave_lab.status.document import (
     ShardStatus,
     Status,
 )
+from streamweave_lab.status.findings import marks, slots_text
 from streamweave_lab.status.lag import lag_order
 from streamweave_lab.status.shards.problems import has_old_configuration
 

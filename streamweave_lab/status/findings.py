@@ -1,0 +1,114 @@
+"""Put the diagnosis in a run's Status into words, for the console, the %weave magic and the command line.
+
+The *bottleneck* is the node that sets the pace. A *standstill* means that event time does not advance, for example
+because a source or one of its splits (a file or partition) is silent. A *barrier* is the marker that carries a
+checkpoint, reload or drain through the graph; it waits behind the items in flight, which are the *work ahead* of it.
+"""
+
+from __future__ import annotations
+
+import re
+from math import ceil
+from typing import TYPE_CHECKING
+
+from streamweave_lab.showing import duration, how_many
+from streamweave_lab.status.diagnosis.in_flight import waiting_in
+from streamweave_lab.status.explain import explain
+from streamweave_lab.status.lag import is_behind, lag_sentence
+
+if TYPE_CHECKING:
+    from streamweave_lab.status.document import EventStatus, NodeStatus, Status, WorkAhead
+
+USUAL_TIMEOUT = 30.0
+"""The seconds that a drain has unless it is given a limit."""
+
+EDITED = "edited since the start"
+"""The label of a node whose code was defined again."""
+
+_RESERVE = 1.5
+"""A time limit that is offered is so many times the estimate, because speeds vary."""
+
+
+def findings(status: Status) -> list[str]:
+    """Return a sentence each for the bottleneck, a standstill, a barrier that waits and each lag, if there are any."""
+    waiting, standstill = waiting_in(status), status.standstill
+    found = (status.bottleneck, standstill and standstill.sentence, waiting and waiting.sentence)
+    return [sentence for sentence in (*found, *lag_findings(status)) if sentence]
+
+
+def lag_findings(status: Status) -> list[str]:
+    """Return a sentence for each source that is notably behind."""
+    return [lag_sentence(node) for node in status.nodes if is_behind(node)]
+
+
+def server_findings(status: Status) -> list[tuple[str, bool]]:
+    """Return a sentence for each node with a server, and whether that is away (unreachable). Those come first."""
+    found = []
+    for node in status.nodes:
+        if node.server is not None:
+            unknown = "" if node.state in ("ended", "failed") else ", which has not answered yet"
+            how = {True: ", which is reachable", False: ", which is away", None: unknown}[node.server.is_reachable]
+            verb = "reads from" if node.role == "source" else "writes to"
+            found.append((f"{node.name} {verb} {node.server.address}{how}", node.is_away))
+    return sorted(found, key=lambda each: not each[1])
+
+
+def guarantee_findings(status: Status) -> list[str]:
+    """Return each delivery guarantee with the sinks that have it; nothing unless the graph uses a server."""
+    sinks: dict[str, list[str]] = {}
+    if not any(node.server for node in status.nodes):
+        return []
+    for node in status.nodes:
+        if node.role == "sink" and node.delivery is not None:
+            sinks.setdefault(str(node.delivery), []).append(node.name)
+    return [f"{', '.join(names)}: {delivery}" for delivery, names in sinks.items()]
+
+
+def edit_findings(status: Status) -> dict[str, str]:
+    """Return for each node whose code was edited since the start a sentence that says what to do about it."""
+    if not any(node.edited for node in status.nodes):
+        return {}
+    return {node: f"{each.sentence}." for each in explain(status).of("edited") for node in each.facts["nodes"]}
+
+
+def marks(status: Status) -> dict[str, str]:
+    """Return the nodes that `findings` are about, each with the words that mark it, such as "bottleneck"."""
+    found: dict[str, str] = {}
+    if waiting := waiting_in(status):  # a barrier waits; `ahead` names the node that holds it up
+        found[waiting.ahead.node] = f"needs {duration(waiting.ahead.seconds)}"
+    if status.bottleneck_node is not None:
+        found[status.bottleneck_node] = "bottleneck"
+    if standstill := status.standstill:
+        silent = "silent" if standstill.split is None else "quiet split"
+        found[standstill.source] = silent if standstill.cause == "silent source" else standstill.cause
+    return found | {node.name: "server away" for node in status.nodes if node.is_away}
+
+
+def change_of(event: EventStatus) -> str | None:
+    """Return what an event has changed in the configuration, for a mark in a chart; None for other events."""
+    if event.event not in ("config.applied", "config.rolled_back"):
+        return None
+    _, _, details = event.message.partition(": ")  # it begins with the version and its epoch
+    details = re.sub(r"(^|; )tune\.", r"\1", details)
+    return details if event.event == "config.applied" else f"rollback, {details}"
+
+
+def slots_text(node: NodeStatus) -> str:
+    """Return how many items a concurrent node works on now, such as "4 of 100 slots"; "" for other nodes."""
+    return "" if node.slots is None else f"{node.slots_used or 0:,} of {how_many(node.slots, 'slot')}"
+
+
+def enough_seconds(ahead: WorkAhead) -> int:
+    """Return a round time limit within which this work should be done."""
+    return 10 * ceil(_RESERVE * ahead.seconds / 10)
+
+
+def drain_warning(status: Status, timeout: float) -> str | None:
+    """Return why a drain that begins now would drop items after `timeout` seconds; None if that is not expected."""
+    ahead = status.to_drain  # the work that a drain would have to wait for
+    if ahead is None or ahead.seconds <= timeout or status.state not in ("running", "paused"):
+        return None
+    return (
+        f"items will be dropped after {timeout:g} s: {ahead.node} needs about {duration(ahead.seconds)} "
+        f"for {how_many(ahead.items, 'item')}"
+    )

@@ -1,0 +1,226 @@
+"""Fill in the codes and facts that older releases did not write: in a Status, an event, or the end of a run.
+
+Older releases had only sentences where programs now find a cause, a code or a name. Whoever reads a document of another
+process, over HTTP or from a record, passes it through `completed`. A document of this release comes back unchanged.
+
+The texts below are what those releases wrote, and never change. No other module decides anything by such a text.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import Any, TypeVar, cast
+
+from streamweave_lab.errors import ProblemCode
+from streamweave_lab.status.condition import Condition, ReasonCause, reasons_of
+from streamweave_lab.status.diagnosis.standstill import SILENT_SECONDS, silent_source
+from streamweave_lab.status.document import CheckpointStatus, EndCause, EventStatus, ShardStatus, Status
+from streamweave_lab.status.run_end import RunEnd
+
+T = TypeVar("T")
+
+_REPLACED_PREFIX = re.compile(r"replaced by a newer run of '[^']*'; ")
+_SUPPRESSED_SUFFIX = re.compile(r" \(and (\d+) more since the last such event\)$")
+_HELD_BY = re.compile(r" dropped, held by (.+)$")
+_HELD_BY_CHECKPOINT = "its last checkpoint, which is still being written"
+_CANNOT_SEND_SUFFIX = " has items in hand that it cannot send"
+_FAILED_PREFIX = "failed: "
+
+_CAUSE_BY_REASON_START: dict[str, ReasonCause] = {
+    _FAILED_PREFIX: "failed",
+    "starting: ": "starting",
+    "draining: ": "draining",
+    "replaced by a newer run": "replaced",
+    "the event loop has not answered": "stalled_loop",
+    "nothing can move: ": "stuck",
+    "it has lost its place in its store": "lost_store",
+    "no news: ": "no_news",
+}
+"""How a reason begins, and its cause."""
+
+_CAUSE_BY_STOP_MESSAGE_START: dict[str, EndCause] = {
+    "all sources have ended": "finished",
+    "suspended; ": "suspended",
+    "stopped, not suspended": "not_suspended",
+    "stopped; ": "stopped",
+    "it had not begun": "not_begun",
+}
+"""How the message of "run.stopped" begins, and its cause."""
+
+_WORDS_BY_CODE: dict[ProblemCode, str] = {
+    "crashes": r"^its worker died soon after",
+    "interrupted": r"^KeyboardInterrupt\(",
+    "disk_full": r"no space left|disk is full|quota exceeded|file too large|disk I/O error",
+    "store_lost": r" has lost this store",
+    "damaged": r" is damaged",
+    "locked": r" is locked",
+    "away": r"cannot be reached| connection\b|not answered",
+    "not_writable": r"permission|not permitted|read-?only",
+}
+"""The words in the text of a problem. The first that are found decide."""
+_UNSAVED_END = re.compile("its last checkpoint is not written|its end is not in a checkpoint")
+
+_FACTS_IN_REASON = {
+    "outage": r"^(?:shard \d+: )?(?!shard \d+: |the run waits: )(?P<node>.+?) waits: ",
+    "stalled_loop": r": node (?P<node>.+) blocks it$",
+    "hanging_item": r"(?P<item_clause>; its item is .*)",
+}
+_FACTS_IN_EVENT = {
+    "loop.stalled": r"^(?:node (?P<subject>.+)|.+) blocked the event loop for (?P<seconds>\d+\.\d) s",
+    "worker.joined": r"^worker (?P<subject>\S+)",
+    "worker.lost": r"^worker (?P<subject>\S+)",
+    "config.applied": r": (?P<subject>.*)",
+    "config.rolled_back": r": (?P<subject>.*)",
+}
+"""By the cause of a reason, and by the name of an event: a pattern whose groups are named after the facts."""
+_CODE_IN_EVENT = {
+    "run.changed": ("new code: |new nodes: |removed: ", "new_code"),
+    "run.started": (" is damaged", "damaged"),
+    "run.windows_closed": ("instead of draining", "drain"),
+    "run.drained": ("its last checkpoint is not written", "unsaved"),
+}
+"""By the name of an event: the words in its message, and the code that they stand for."""
+
+
+def completed(value: T) -> T:
+    """Return a Status, an event or a RunEnd that was just decoded, with the fields that its release did not write."""
+    if isinstance(value, Status) and "reason_facts" not in value.model_fields_set:
+        return cast(T, _with_facts(with_diagnosis(with_causes(value))))
+    if isinstance(value, EventStatus) and "code" not in value.model_fields_set:
+        facts = _groups(_FACTS_IN_EVENT.get(value.event, ""), value.message)
+        facts["code"] = event_code(value.event, value.error or value.message)
+        return cast(T, EventStatus.model_validate(vars(value) | facts))
+    if isinstance(value, RunEnd) and value.problem_code is None:
+        has_problem = value.how in ("failed", "refused") or _UNSAVED_END.search(value.summary)
+        return replace(value, problem_code=_code_in(value.summary)) if has_problem else value
+    return value
+
+
+def event_code(event: str, message: str) -> str | None:
+    """Return the code of an event that has none, such as one in the log of an older release."""
+    if event in ("node.failed", "run.failed", "run.refused"):
+        return _code_in(message)
+    words, code = _CODE_IN_EVENT.get(event, ("", None))
+    return code if re.search(words, message) else None
+
+
+def is_not_writable(message: str) -> bool:
+    """Return whether a message names a lack of permission. Users' copies of an older runbook call this."""
+    return bool(re.search(_WORDS_BY_CODE["not_writable"], message, re.IGNORECASE))
+
+
+def _code_in(problem: str) -> str:
+    return next((code for code, words in _WORDS_BY_CODE.items() if re.search(words, problem, re.IGNORECASE)), "other")
+
+
+def _groups(pattern: str, text: str) -> dict[str, Any]:
+    match = re.search(pattern, text, re.DOTALL)
+    return match.groupdict() if match else {}
+
+
+def _with_facts(status: Status) -> Status:
+    """Return the Status with the facts of its reasons and events, and the codes of its problems."""
+    blocker = _groups(r"^node (?P<blocking_node>.+)", status.loop.blocked_by or "")
+    return status.model_copy(
+        update={
+            "reason_facts": tuple(map(_facts_of_reason, reasons_of(status))),
+            "events": tuple(map(completed, status.events)),
+            "loop": status.loop.model_copy(update=blocker),
+            "checkpoint": status.checkpoint and _with_problem_code(status.checkpoint),
+            "shards": tuple(map(_with_problem_code, status.shards)),
+            "previous_run": completed(status.previous_run),
+        }
+    )
+
+
+def _facts_of_reason(reason: Condition) -> dict[str, str]:
+    facts = _groups(_FACTS_IN_REASON.get(reason.cause, ""), reason.text)
+    return facts | {"code": _code_in(reason.text)} if reason.cause == "outage" else facts
+
+
+def _with_problem_code(part: CheckpointStatus | ShardStatus) -> CheckpointStatus | ShardStatus:
+    return part.model_copy(update={"problem_code": part.problem and _code_in(part.problem)})
+
+
+def with_causes(status: Status) -> Status:
+    """Return the Status of an older release with the causes of its reasons and events, and other details."""
+    if "causes" in status.model_fields_set:
+        return status
+    new_fields: dict[str, Any] = {
+        "events": tuple(_with_event_fields(event, status) for event in status.events),
+        "causes": tuple(_cause_of_reason(reason, status) for reason in status.reasons),
+    }
+    if status.bottleneck is not None:
+        # The sentence about the bottleneck names the full edge: "… room on parse.out -> sink.in, …".
+        names = (f"{edge.source} -> {edge.target}" for edge in status.edges)
+        new_fields["bottleneck_edge"] = next(
+            (name for name in names if f" room on {name}, " in status.bottleneck), None
+        )
+    if status.pause is not None:
+        # The nodes that could not send their items when the run was paused. Each has a reason with its name.
+        held = tuple(
+            reason.removesuffix(_CANNOT_SEND_SUFFIX)
+            for reason in status.reasons
+            if reason.endswith(_CANNOT_SEND_SUFFIX)
+        )
+        new_fields["pause"] = status.pause.model_copy(update={"held": held})
+    if status.drain is not None:
+        new_fields["drain"] = status.drain.model_copy(update={"held_by": _nodes_that_held_up_drain(status)})
+    return status.model_copy(update=new_fields)
+
+
+def with_diagnosis(status: Status) -> Status:
+    """Return the Status of an older release with the name of its bottleneck, and the source that is silent."""
+    if "bottleneck_node" in status.model_fields_set:
+        return status
+    new_fields: dict[str, Any] = {}
+    if status.bottleneck_edge is not None:
+        target_port = status.bottleneck_edge.rpartition(" -> ")[2]  # "sink.in" of "parse.out -> sink.in"
+        new_fields["bottleneck_node"] = target_port.rpartition(".")[0]
+    # The frontier is how far the run has come in event time. A source that stays silent holds it back: a standstill.
+    slowest_source = next((node for node in status.nodes if node.name == status.frontier_held_by), None)
+    if (
+        slowest_source is not None
+        and slowest_source.state == "idle"
+        and (slowest_source.quiet_seconds or 0.0) >= SILENT_SECONDS
+    ):
+        new_fields["standstill"] = silent_source(slowest_source.name, slowest_source.newest)
+    return status.model_copy(update=new_fields)
+
+
+def _cause_of_reason(reason: str, status: Status) -> ReasonCause:
+    for start, cause in _CAUSE_BY_REASON_START.items():
+        if reason.startswith(start):
+            return cause
+    if status.state == "paused" and reason != status.state:  # it says what keeps the pause from being complete
+        return "pause"
+    return "state"  # the reason only names the run's state, such as "stopped"
+
+
+def _with_event_fields(event: EventStatus, status: Status) -> EventStatus:
+    """Return the event with `cause`, `error` or `suppressed`, where its kind has them."""
+    new_fields: dict[str, Any] = {}
+    if event.event == "run.stopped":
+        message = _REPLACED_PREFIX.sub("", event.message)
+        new_fields["cause"] = next(
+            (cause for start, cause in _CAUSE_BY_STOP_MESSAGE_START.items() if message.startswith(start)), None
+        )
+    elif event.event == "run.failed" and status.reasons:
+        new_fields["error"] = status.reasons[0].removeprefix(_FAILED_PREFIX)
+    elif event.event in ("node.failed", "node.item_refused", "node.item_skipped"):
+        message = _SUPPRESSED_SUFFIX.sub("", event.message)
+        # Of many similar events, only some were kept, and their message counted the others.
+        if match := _SUPPRESSED_SUFFIX.search(event.message):
+            new_fields["suppressed"] = int(match[1])
+        new_fields |= {"message": message, "error": message.removeprefix(f"{event.node}: ")}
+    return event.model_copy(update=new_fields) if new_fields else event
+
+
+def _nodes_that_held_up_drain(status: Status) -> tuple[str, ...]:
+    """Return the nodes that kept a drain (finishing the items in flight) from ending in time, if it timed out."""
+    message = next((event.message for event in status.events if event.event == "run.drain_timed_out"), "")
+    match = _HELD_BY.search(message)
+    if match is None or match[1] == _HELD_BY_CHECKPOINT:
+        return ()
+    return tuple(match[1].split(", "))
