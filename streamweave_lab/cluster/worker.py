@@ -35,7 +35,6 @@ from streamweave_lab.engine.profiling.sources import SENT
 from streamweave_lab.errors import IllegalMoveError, user_failure
 from streamweave_lab.showing import show_error
 from streamweave_lab.status.document import EventStatus
-from streamweave_lab.status.shards.combined import RECEIVE, SEND
 
 _COORDINATOR_EVENTS = ("run.", "config.", "checkpoint.", "node.failed")
 """The coordinator reports events that begin so, once for the whole graph. Only shards report run.changed."""
@@ -81,7 +80,7 @@ class _HostedJob:
             logging.getLogger("distributed.worker").warning("%s: %s", self.job.plan.graph.name, event.message)
         if event.event.startswith(_COORDINATOR_EVENTS) and event.event != "run.changed":
             return
-        if (event.node or "").endswith((SEND, RECEIVE)):  # the hidden nodes at the ends of edges between shards
+        if event.node and event.node not in self.job.plan.graph.nodes:  # a hidden end of an edge between shards
             return
         last_number = 0
         if self.events:

@@ -19,14 +19,13 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.readings.frame_numbers import NODE_STATES, Numbers, or_nan
 from streamweave_lab.showing import show
-from streamweave_lab.status.diagnosis.hot_shards import hot_shard_warnings
+from streamweave_lab.status.diagnosis.conditions import sentences_on
 from streamweave_lab.status.diagnosis.in_flight import NOTABLE_SECONDS, Waiting, waiting_in
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.ending import ending
 from streamweave_lab.status.findings import change_of, enough_seconds
 from streamweave_lab.status.lag import longest_wait
 from streamweave_lab.status.progress import progress_of
-from streamweave_lab.status.shards.problems import shard_troubles
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -125,8 +124,7 @@ def summary_message(summary: Summary) -> dict[str, Any]:
     ended = ending(status)
     shards = None
     if status.shards:
-        troubles = [sentence for _, sentence, _ in shard_troubles(status, quorum=True)] + hot_shard_warnings(status)
-        shards = {"text": shards_text(status), "troubles": troubles}
+        shards = {"text": shards_text(status), "troubles": sentences_on(status, "quorum", "shards", "hot")}
     # Below, `x and …` gives None where the run has no x.
     return {
         "state": status.state,

@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from streamweave_lab.runbooks.incident import Incident
 from streamweave_lab.runbooks.waiting import WAIT_SECONDS
 from streamweave_lab.status.diagnosis.bottleneck import EdgeUse, NodeUse, find_bottleneck
-from streamweave_lab.status.diagnosis.causes import name_of
 from streamweave_lab.status.document import NodeStatus, Status
 from streamweave_lab.status.lag import is_behind
 
@@ -71,9 +70,9 @@ class Trend:
         """
         edges = [
             EdgeUse(
-                name=name_of(edge),
-                sender=_node_of(edge.source),
-                receiver=_node_of(edge.target),
+                name=edge.name,
+                sender=edge.sender,
+                receiver=edge.receiver,
                 waited=self._share(edge.blocked_seconds - old.blocked_seconds),
                 queued=min(old.queued, edge.queued),
                 capacity=edge.capacity,
@@ -152,8 +151,3 @@ def _item_count(node: NodeStatus) -> int:
 def _loss_count(node: NodeStatus) -> int:
     """Return the sum of a node's counters of losses and restarts. It matters only whether that grows."""
     return node.late + (node.partly_late or 0) + node.dropped + node.restarts
-
-
-def _node_of(port: str) -> str:
-    """Return the node of a port such as "parse.out"."""
-    return port.rpartition(".")[0]

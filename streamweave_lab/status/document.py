@@ -271,6 +271,16 @@ class EdgeStatus(_Document):
         """Such as "parse.out -> delays.in"."""
         return f"{self.source} -> {self.target}"
 
+    @property
+    def sender(self) -> str:
+        """The node of `source`."""
+        return self.source.rpartition(".")[0]
+
+    @property
+    def receiver(self) -> str:
+        """The node of `target`."""
+        return self.target.rpartition(".")[0]
+
 
 class ConfigStatus(_Document):
     """The active configuration. Secrets appear as `**********`."""

@@ -14,30 +14,27 @@ import json
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from html import escape
-from itertools import zip_longest
 from typing import Any
 
 from streamweave_lab.graph.code.edits import STILL_OLD
 from streamweave_lab.showing import how_many, printable, show
 from streamweave_lab.status.advice import Advice, advice_in
-from streamweave_lab.status.condition import ReasonCause
+from streamweave_lab.status.condition import Condition
 from streamweave_lab.status.diagnosis.causes import (
     Explanation,
     blocked_edges,
     bottleneck,
     edge_facts,
     frontier,
-    name_of,
-    trouble_of,
 )
+from streamweave_lab.status.diagnosis.conditions import conditions_of
 from streamweave_lab.status.diagnosis.hot_shards import hot_shard_explanations
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
-from streamweave_lab.status.document import NodeStatus, Status, slow_barrier
+from streamweave_lab.status.document import NodeStatus, PauseStatus, Status, slow_barrier
 from streamweave_lab.status.ending import error_of
-from streamweave_lab.status.lag import falls_behind, is_behind, lag_order, lag_sentence
+from streamweave_lab.status.lag import lag_order
 from streamweave_lab.status.lateness.advice import all_lateness
 from streamweave_lab.status.losses import total_of, with_advice
-from streamweave_lab.status.shards.problems import shard_troubles
 
 QUESTIONS = {
     "format": "How are files read?",
@@ -57,6 +54,7 @@ QUESTIONS = {
     "blocked": "Which line blocks the event loop?",
     "previous": "How did the run before end?",
 }
+_CAUSE_BY_REASON = {"outage": "outage", "hanging_item": "hanging item", "quorum": "lost quorum", "replaced": "replaced"}
 
 
 @dataclass(frozen=True)
@@ -117,7 +115,10 @@ def explain(status: Status) -> Explained:
         *_explain_losses(status),
         *_explain_late(status),
         *_explain_advice(offers, "late"),
-        *_explain_trouble(status),
+        *(
+            Explanation("trouble", each.text, {"cause": each.cause} | each.facts)
+            for each in conditions_of(status, "node", "shards")
+        ),
         *_explain_checkpoint(status),
         *_explain_edited(status),
         *_explain_spread(status),
@@ -173,9 +174,9 @@ def _explain_previous_run(status: Status) -> Iterator[Explanation]:
 
 def _explain_lags(status: Status) -> Iterator[Explanation]:
     """Return how far each source is behind, if that is notable, and what it waits for."""
-    for node in filter(is_behind, status.nodes):
+    for cause, text, about in conditions_of(status, "lag"):
+        node = status.node(about["node"])
         lags = sorted(node.splits.lags if node.splits else (), key=lag_order)  # the furthest behind first
-        text = lag_sentence(node)
         if len(lags) > 1:
             text += f"; the split {show(lags[0].name)} is furthest behind"
         if node.is_away:
@@ -185,7 +186,7 @@ def _explain_lags(status: Status) -> Iterator[Explanation]:
         elif status.bottleneck_node is not None:
             text += f"; {status.bottleneck_node} sets the pace"
         facts = {
-            "cause": "growing lag" if falls_behind(node) else "lag",
+            "cause": cause,
             "source": node.name,
             "backlog": node.backlog,
             "seconds": node.backlog_seconds,
@@ -222,46 +223,38 @@ def _explain_ready(status: Status) -> Iterator[Explanation]:
         text = f"{status.graph} is ready: it is running, its event loop answers, and items can move"
         yield Explanation("ready", text, {"cause": "none", "state": status.state})
         return
-    # Each reason is a sentence, and its cause is a code for it. An older release sends reasons without causes.
-    causes = status.causes[: len(status.reasons)]
-    for reason, cause in zip_longest(status.reasons, causes):
-        if cause != "pause":  # `_explain_pause` answers that
-            yield _explain_reason(status, cause, reason)
+    for reason in conditions_of(status, "ready"):
+        if reason.cause != "pause":  # `_explain_pause` answers that
+            yield _explain_reason(status, reason)
     if not status.reasons:
         yield Explanation("ready", "it does not say why", {"cause": "other"})
 
 
-def _explain_reason(status: Status, cause: ReasonCause | None, reason: str) -> Explanation:
+def _explain_reason(status: Status, reason: Condition) -> Explanation:
     """Explain one of the reasons why the run is not ready."""
-    match cause:
+    match reason.cause:
         case "state" | "failed" | "draining":
             return _explain_state(status)
         case "starting":
-            return Explanation("ready", reason, {"cause": "starting", "reasons": list(status.reasons)})
+            return Explanation("ready", reason.text, {"cause": "starting", "reasons": list(status.reasons)})
         case "stalled_loop":
             by = status.loop.blocked_by or "something"
             facts = {"cause": "stalled loop", "blocked_by": by, "seconds": status.loop.stalled_seconds}
             return Explanation("ready", f"the event loop does not answer: {by} blocks it", facts)
         case "stuck":
             edges = {name: edge_facts(status, name) for name in blocked_edges(status)}
-            return Explanation("ready", reason, {"cause": "blocked edge", "edges": edges})
+            return Explanation("ready", reason.text, {"cause": "blocked edge", "edges": edges})
         case "no_news":
-            text = f"{reason}; the rest is as of the last Status"
+            text = f"{reason.text}; the rest is as of the last Status"
             return Explanation("ready", text, {"cause": "no connection", "seconds": status.stale_seconds})
-        case "outage":
-            return Explanation("ready", reason, {"cause": "outage"})
-        case "hanging_item":
-            return Explanation("ready", reason, {"cause": "hanging item"})
-        case "quorum":
-            return Explanation("ready", reason, {"cause": "lost quorum"})
-    return Explanation("ready", reason, {"cause": "replaced" if cause == "replaced" else "other"})
+    return Explanation("ready", reason.text, {"cause": _CAUSE_BY_REASON.get(reason.cause, "other")})
 
 
 def _explain_state(status: Status) -> Explanation:
     """Explain why a run in this state is not ready."""
     facts: dict[str, Any] = {"cause": status.state, "reasons": list(status.reasons)}
     if status.state == "failed":
-        dropped = {name_of(edge): edge.dropped for edge in status.edges if edge.dropped}
+        dropped = {edge.name: edge.dropped for edge in status.edges if edge.dropped}
         node = next((node.name for node in status.nodes if node.state == "failed"), None)
         facts |= {"cause": "failed node", "node": node, "dropped": dropped}
         return Explanation("ready", f"the run has failed: {error_of(status)}", facts)
@@ -270,7 +263,7 @@ def _explain_state(status: Status) -> Explanation:
         return Explanation("ready", "the run is paused; resume or step it to continue", facts)
     if status.state == "draining" and status.drain is not None:
         held = {node.name: node.held for node in status.nodes if node.held}
-        queued = {name_of(edge): edge.queued for edge in status.edges if edge.queued}
+        queued = {edge.name: edge.queued for edge in status.edges if edge.queued}
         facts |= {"cause": "drain", "phase": status.drain.phase, "seconds": status.drain.seconds}
         facts |= {"held": held, "queued": queued}
         detail = ""
@@ -289,32 +282,13 @@ def _explain_state(status: Status) -> Explanation:
     return Explanation("ready", sentence_by_state.get(status.state, f"the run is {status.state}"), facts)
 
 
-def _explain_trouble(status: Status) -> Iterator[Explanation]:
-    """Return a sentence for each node that waits for its server, its restart or an item; and what shards lack."""
-    for node in status.nodes:
-        if (trouble := trouble_of(node)) is not None:
-            cause, text, facts = trouble
-            yield Explanation("trouble", f"{node.name} {text}", {"cause": cause, "node": node.name} | facts)
-    for cause, text, facts in shard_troubles(status):
-        yield Explanation("trouble", text, {"cause": cause} | facts)
-
-
 def _explain_checkpoint(status: Status) -> Iterator[Explanation]:
     """Return a sentence if the last checkpoint failed, and one if a barrier takes long."""
-    checkpoint = status.checkpoint
-    if checkpoint is not None and checkpoint.problem is not None:
+    for cause, problem, facts in conditions_of(status, "checkpoint"):
         newest = (
-            "there is no earlier one"
-            if checkpoint.last_id is None
-            else f"checkpoint {checkpoint.last_id} is the newest"
+            "there is no earlier one" if facts["last_id"] is None else f"checkpoint {facts['last_id']} is the newest"
         )
-        facts = {
-            "cause": "failed checkpoint",
-            "failed": checkpoint.failed,
-            "last_id": checkpoint.last_id,
-            "last_at": checkpoint.last_at,
-        }
-        yield Explanation("checkpoint", f"the last one failed, {newest}: {checkpoint.problem}", facts)
+        yield Explanation("checkpoint", f"the last one failed, {newest}: {problem}", {"cause": cause} | facts)
     barrier_text = slow_barrier(status)  # None unless the barrier under way, `status.awaited`, takes long
     # Prefer a sentence with an estimate of the wait. For a drain, the question "ready" has that already.
     if status.state != "draining" and (waiting := waiting_in(status)) is not None:
@@ -329,24 +303,23 @@ def _explain_pause(status: Status) -> Iterator[Explanation]:
     """Return what the pause has cost each source, if the run is paused."""
     if status.state != "paused" or status.pause is None:
         return
-    costs = [each for node in status.nodes if node.role == "source" for each in _pause_cost_of(status, node)]
+    costs = [each for node in status.nodes if node.role == "source" for each in _pause_cost_of(status.pause, node)]
     yield from costs
     if not costs:
         yield Explanation("pause", "the pause has cost nothing so far: no source is waiting", {"cause": "none"})
 
 
-def _pause_cost_of(status: Status, node: NodeStatus) -> Iterator[Explanation]:
+def _pause_cost_of(pause: PauseStatus, node: NodeStatus) -> Iterator[Explanation]:
     """Return what the pause has cost one source."""
-    assert status.pause is not None  # noqa: S101 - the caller has checked it
     name = node.name
-    backlog_growth = status.pause.grown.get(node.name)
+    backlog_growth = pause.grown.get(node.name)
     facts: dict[str, Any] = {
         "source": name,
         "state": node.state,
         "position": node.position,
         "backlog": node.backlog,
         "grown": backlog_growth,
-        "seconds": status.pause.seconds,
+        "seconds": pause.seconds,
     }
     backlog_text = None
     if node.backlog is not None:
@@ -354,7 +327,7 @@ def _pause_cost_of(status: Status, node: NodeStatus) -> Iterator[Explanation]:
     if backlog_growth:
         text = f"{name} falls behind: {backlog_text} outside, {backlog_growth:,} more than when the pause began"
         yield Explanation("pause", text, {"cause": "falling behind"} | facts)
-    elif name in status.pause.held:
+    elif name in pause.held:
         yield Explanation("pause", f"{name} holds items that it cannot send", {"cause": "held source"} | facts)
     elif node.state == "blocked":
         text = f"{name} has items but no room for them: it was blocked before the pause"

@@ -12,9 +12,8 @@ from math import ceil
 from typing import TYPE_CHECKING
 
 from streamweave_lab.showing import duration, how_many
-from streamweave_lab.status.diagnosis.in_flight import waiting_in
+from streamweave_lab.status.diagnosis.conditions import conditions_of, sentences_on
 from streamweave_lab.status.explain import explain
-from streamweave_lab.status.lag import is_behind, lag_sentence
 
 if TYPE_CHECKING:
     from streamweave_lab.status.document import EventStatus, NodeStatus, Status, WorkAhead
@@ -31,14 +30,7 @@ _RESERVE = 1.5
 
 def findings(status: Status) -> list[str]:
     """Return a sentence each for the bottleneck, a standstill, a barrier that waits and each lag, if there are any."""
-    waiting, standstill = waiting_in(status), status.standstill
-    found = (status.bottleneck, standstill and standstill.sentence, waiting and waiting.sentence)
-    return [sentence for sentence in (*found, *lag_findings(status)) if sentence]
-
-
-def lag_findings(status: Status) -> list[str]:
-    """Return a sentence for each source that is notably behind."""
-    return [lag_sentence(node) for node in status.nodes if is_behind(node)]
+    return sentences_on(status, "bottleneck", "standstill", "waiting", "lag")
 
 
 def server_findings(status: Status) -> list[tuple[str, bool]]:
@@ -73,14 +65,13 @@ def edit_findings(status: Status) -> dict[str, str]:
 
 def marks(status: Status) -> dict[str, str]:
     """Return the nodes that `findings` are about, each with the words that mark it, such as "bottleneck"."""
-    found: dict[str, str] = {}
-    if waiting := waiting_in(status):  # a barrier waits; `ahead` names the node that holds it up
-        found[waiting.ahead.node] = f"needs {duration(waiting.ahead.seconds)}"
-    if status.bottleneck_node is not None:
-        found[status.bottleneck_node] = "bottleneck"
-    if standstill := status.standstill:
-        silent = "silent" if standstill.split is None else "quiet split"
-        found[standstill.source] = silent if standstill.cause == "silent source" else standstill.cause
+    found = {
+        each.facts["node"]: f"needs {duration(each.facts['seconds'])}" for each in conditions_of(status, "waiting")
+    }
+    found |= {each.facts["node"]: "bottleneck" for each in conditions_of(status, "bottleneck")}
+    for cause, _, facts in conditions_of(status, "standstill"):
+        silent = "silent" if facts["split"] is None else "quiet split"
+        found[facts["node"]] = silent if cause == "silent source" else cause
     return found | {node.name: "server away" for node in status.nodes if node.is_away}
 
 

@@ -117,10 +117,8 @@ def stages_in(status: Status) -> Iterator[Stage]:
     sent_by_port = {f"{node.name}.{port}": items for node in status.nodes for port, items in node.items_out.items()}
     edges_by_receiver: dict[str, list[tuple[str, int, int]]] = {}
     for edge in status.edges:
-        sender = edge.source.rpartition(".")[0]  # the ends of an edge are named "node.port"
-        receiver = edge.target.rpartition(".")[0]
-        edges_by_receiver.setdefault(receiver, []).append(
-            (sender, sent_by_port.get(edge.source, edge.sent), edge.received)
+        edges_by_receiver.setdefault(edge.receiver, []).append(
+            (edge.sender, sent_by_port.get(edge.source, edge.sent), edge.received)
         )
     longest_work: dict[str, float] = {}  # by node: the most seconds that it or a step before it has worked
     for node in status.nodes:

@@ -14,7 +14,7 @@ from streamweave_lab.cluster.plan.keys import group_of
 from streamweave_lab.config.secrets import Secrets
 from streamweave_lab.engine.events.item_texts import ItemTexts
 from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.status.diagnosis.hot_shards import hot_shard_warnings
+from streamweave_lab.status.diagnosis.conditions import sentences_on
 from tests.slips.operating import WorkerInThisProcess
 
 
@@ -52,7 +52,7 @@ def test_the_shard_its_share_its_key_and_the_remedy_are_named():
         "add a second part to the key",
     ):
         assert part in said.sentence
-    assert hot_shard_warnings(sw.Status.model_validate_json(run.status().model_dump_json())) == [said.sentence]
+    assert sentences_on(sw.Status.model_validate_json(run.status().model_dump_json()), "hot") == [said.sentence]
 
 
 def test_the_coordinator_of_workers_finds_it_too(monkeypatch):
@@ -99,7 +99,7 @@ def test_few_keys_are_called_few_and_are_no_warning_in_the_console():
     (said,) = run.explain().of("spread")
     assert said.facts["cause"] == "few keys"
     assert "only 3 keys for 16 shards" in said.sentence
-    assert hot_shard_warnings(run.status()) == []
+    assert sentences_on(run.status(), "hot") == []
 
 
 def test_a_key_that_has_become_hot_lately_is_found():

@@ -5,9 +5,10 @@ from collections.abc import Callable
 import pytest
 
 from streamweave_lab import Status
+from streamweave_lab.status.diagnosis.conditions import conditions_of
 from streamweave_lab.status.document import ShardState, shards_text
 from streamweave_lab.status.explain import explain
-from streamweave_lab.status.shards.problems import quorum_reasons, shard_troubles
+from streamweave_lab.status.shards.problems import quorum_reasons
 from tests.messages import Wording, wording
 from tests.status.example import on_cluster
 
@@ -40,7 +41,7 @@ def test_a_lost_quorum_is_a_reason_with_a_cause(
 
 def troubles(status: Status) -> dict[str, str]:
     """cause -> sentence"""
-    return {cause: said for cause, said, _ in shard_troubles(status, quorum=True)}
+    return {cause: said for cause, said, _ in conditions_of(status, "quorum", "shards")}
 
 
 def test_each_trouble_of_shards_says_what_to_do(document: Document) -> None:

@@ -25,13 +25,13 @@ from streamweave_lab.cli.output import on_terminal, put_document, put_json, say
 from streamweave_lab.cli.shard_table import framed_shards
 from streamweave_lab.showing import printable, printable_line
 from streamweave_lab.status.advice import advice_in
+from streamweave_lab.status.diagnosis.conditions import sentences_on
 from streamweave_lab.status.document import shards_text
 from streamweave_lab.status.explain import explain as explain_status
 from streamweave_lab.status.findings import findings, marks, slots_text
 from streamweave_lab.status.losses import (
     with_advice,
 )
-from streamweave_lab.status.shards.problems import shard_troubles
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -173,12 +173,11 @@ def _headlines(status: Status) -> Iterator[str]:
         yield with_advice(losses)
     if status.shards:
         yield shards_text(status)
-        yield from (sentence for _, sentence, _ in shard_troubles(status))
+        yield from sentences_on(status, "shards")
     if status.checkpoint is not None:
         last = status.checkpoint.last_id
         yield f"newest checkpoint: {last}" if last else "no checkpoint yet"
-        if status.checkpoint.problem:
-            yield status.checkpoint.problem
+        yield from sentences_on(status, "checkpoint")
 
 
 def _row(node: NodeStatus, state: str) -> list[str]:

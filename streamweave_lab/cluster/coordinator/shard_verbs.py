@@ -26,7 +26,6 @@ from streamweave_lab.engine.questions.base import NodeQuestion, Question
 from streamweave_lab.engine.questions.tap import Tapped, TappedPort, ports_to_tap, tap_ports
 from streamweave_lab.engine.reports import Checkpointed
 from streamweave_lab.engine.step import Stepped, StepTarget
-from streamweave_lab.status.diagnosis.causes import name_of
 from streamweave_lab.status.document import Status
 
 T = TypeVar("T")
@@ -91,7 +90,7 @@ async def step(cluster: Coordinator, items: int | None, until: float | None, tim
         after = await _fresh_status(cluster)
         rounds -= 1
     pairs = zip(before.edges, after.edges, strict=True)
-    flowed = {name_of(now): now.received - then.received for then, now in pairs if now.received > then.received}
+    flowed = {now.name: now.received - then.received for then, now in pairs if now.received > then.received}
     return Stepped(sources.total(), after.frontier, dict(sources), flowed, ended_by)
 
 

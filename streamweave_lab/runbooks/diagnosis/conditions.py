@@ -20,12 +20,12 @@ from streamweave_lab.runbooks.diagnosis.causes import Cause
 from streamweave_lab.runbooks.recovery import lacks_space
 from streamweave_lab.showing import duration
 from streamweave_lab.status.diagnosis.causes import bottleneck, trouble_of
-from streamweave_lab.status.diagnosis.hot_shards import hot_shard_warnings
+from streamweave_lab.status.diagnosis.conditions import conditions_of as _of
+from streamweave_lab.status.diagnosis.conditions import sentences_on
 from streamweave_lab.status.diagnosis.in_flight import waiting_in
 from streamweave_lab.status.document import NodeStatus, Status, slow_barrier
 from streamweave_lab.status.ending import ENDED
 from streamweave_lab.status.lag import falls_behind, is_behind, lag_sentence
-from streamweave_lab.status.shards.problems import shard_troubles
 
 _CAUSE_BY_NODE_TROUBLE = {"server away": Cause.SERVER_AWAY, "hanging item": Cause.HANGING_ITEM}
 _CAUSE_BY_STANDSTILL = {"time in the future": Cause.FUTURE_TIME, "same time": Cause.SAME_TIME}
@@ -113,7 +113,7 @@ def _node_conditions(status: Status) -> Iterator[Condition]:
         trouble = trouble_of(node)
         kind, description = ("", "") if trouble is None else (trouble.cause, trouble.text)
         if kind in _CAUSE_BY_NODE_TROUBLE:
-            yield Condition(_CAUSE_BY_NODE_TROUBLE[kind], node.name, (f"{node.name} {description}",))
+            yield Condition(_CAUSE_BY_NODE_TROUBLE[kind], node.name, (description,))
         elif node.splits is not None and node.splits.is_away:
             yield Condition(Cause.SERVER_AWAY, node.name, (f"{node.name} cannot reach the system that it reads",))
 
@@ -147,7 +147,7 @@ def _shard_conditions(status: Status) -> Iterator[Condition]:
         return
     if shards.scheduler_is_lost(status) and (event := shards.newest_event(status, "scheduler.lost")):
         yield Condition(Cause.SCHEDULER_LOST, None, (event.message,))
-    for name, sentence, facts in shard_troubles(status, quorum=True):  # including a lost quorum
+    for name, sentence, facts in _of(status, "quorum", "shards"):  # including a lost quorum
         affected = set(facts.get("shards", ()))
         workers = tuple(sorted({shard.worker for shard in status.shards if shard.shard in affected}))
         if name == "configuration skew":
@@ -242,7 +242,7 @@ def _slow_node_condition(status: Status, slow: NodeStatus, sources: list[NodeSta
     """Return the condition for a bottleneck. With only finite inputs it is a hint: some node always sets that pace."""
     cost = f"it needs {slow.seconds_each:.3g} s for an item" if slow.seconds_each else ""
     lags = [lag_sentence(source) for source in sources if is_behind(source)]
-    sentences = (bottleneck(status).sentence, cost, *lags, *hot_shard_warnings(status))
+    sentences = (bottleneck(status).sentence, cost, *lags, *sentences_on(status, "hot"))
     return Condition(
         Cause.SLOW_NODE,
         slow.name,

@@ -114,7 +114,7 @@ def _sources_before(status: Status, node: NodeStatus) -> list[NodeStatus]:
     """Return the running sources whose items reach a node."""
     senders: dict[str, list[str]] = {}
     for edge in status.edges:
-        senders.setdefault(edge.target.rpartition(".")[0], []).append(edge.source.rpartition(".")[0])
+        senders.setdefault(edge.receiver, []).append(edge.sender)
     reached = {node.name}
     for each in reversed(status.nodes):  # they are in topological order
         if each.name in reached:
@@ -291,7 +291,7 @@ class Throughput:
             share = f"{failed:,} of {how_many(max(calls, failed), 'call')}"
             return Finding("worse", f"{share} have failed, so the other side may not take so many; {figures}", after)
         if (trouble := trouble_of(node)) is not None:
-            return Finding("did not help", f"{figures}; it {trouble.text}", after)
+            return Finding("did not help", f"{figures}; {trouble.text}", after)
         gain = after / self.before
         other = None if last.bottleneck_node == name else last.bottleneck_node
         has_room = (node.load or 0.0) < _FULL

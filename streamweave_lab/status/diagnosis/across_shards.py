@@ -74,9 +74,9 @@ def diagnosis_of(
     ]
     edge_uses = [
         EdgeUse(
-            name=f"{edge.source} -> {edge.target}",
-            sender=split_port(edge.source)[0],
-            receiver=split_port(edge.target)[0],
+            name=edge.name,
+            sender=edge.sender,
+            receiver=edge.receiver,
             waited=edge.waited or 0.0,
             queued=edge.queued,
             capacity=edge.capacity,
@@ -161,9 +161,8 @@ def _workloads(nodes: Sequence[NodeStatus], edges: Sequence[EdgeStatus]) -> Iter
     outgoing: dict[str, list[tuple[str, str]]] = {}  # by sender: the port and the receiver of each edge
     for edge in edges:
         sender, port = split_port(edge.source)
-        receiver, _ = split_port(edge.target)
-        queued[receiver] += edge.queued
-        outgoing.setdefault(sender, []).append((port, receiver))
+        queued[edge.receiver] += edge.queued
+        outgoing.setdefault(sender, []).append((port, edge.receiver))
     for node in nodes:
         calls_in_flight = node.unfinished if node.slots else 0
         done = sum(node.items_in.values()) - calls_in_flight

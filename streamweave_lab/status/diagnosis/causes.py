@@ -37,32 +37,29 @@ HANGS_SECONDS = 30.0
 
 
 def trouble_of(node: NodeStatus) -> Condition | None:
-    """Return what is wrong with a node, in words that follow its name; None if it is well."""
+    """Return what is wrong with a node; None if it is well."""
     if node.state in ("ended", "failed"):
         return None
     if node.server is not None and node.is_away:
         return Condition(
-            "server away", f"cannot reach its server {node.server.address}", {"server": node.server.address}
+            "server away",
+            f"{node.name} cannot reach its server {node.server.address}",
+            {"node": node.name, "server": node.server.address},
         )
     if node.resting_seconds is not None:  # the time until its restart
-        facts = {"seconds": node.resting_seconds, "restarts": node.restarts}
-        return Condition("resting node", "has failed and will be restarted", facts)
+        facts = {"node": node.name, "seconds": node.resting_seconds, "restarts": node.restarts}
+        return Condition("resting node", f"{node.name} has failed and will be restarted", facts)
     limit = node.hangs_after or HANGS_SECONDS
     if node.oldest_seconds is not None and node.oldest_seconds >= limit:  # the age of its oldest open call
         in_flight = f" (1 of {node.held:,} in flight)" if node.held > 1 else ""
-        text = f"has waited more than {limit:.0f} s for the result of an item{in_flight}"
-        return Condition("hanging item", text, {"seconds": node.oldest_seconds, "held": node.held})
+        text = f"{node.name} has waited more than {limit:.0f} s for the result of an item{in_flight}"
+        return Condition("hanging item", text, {"node": node.name, "seconds": node.oldest_seconds, "held": node.held})
     return None
-
-
-def name_of(edge: EdgeStatus) -> str:
-    """Return the name of an edge, such as "parse.out -> delays.in"."""
-    return f"{edge.source} -> {edge.target}"
 
 
 def blocked_edges(status: Status) -> list[str]:
     """Return the full edges on which a sender is waiting for room."""
-    return [name_of(edge) for edge in status.edges if edge.blocked and edge.queued >= edge.capacity]
+    return [edge.name for edge in status.edges if edge.blocked and edge.queued >= edge.capacity]
 
 
 def stuck(status: Status) -> bool:
@@ -81,16 +78,7 @@ def edge_facts(status: Status, name: str) -> dict[str, Any]:
 
 
 def _edge(status: Status, name: str) -> EdgeStatus:
-    return next(edge for edge in status.edges if name_of(edge) == name)
-
-
-def _node_of(port: str) -> str:
-    return port.rpartition(".")[0]  # the name of a node may contain dots
-
-
-def _queued_before(status: Status, node: NodeStatus) -> dict[str, int]:
-    """Return the items that wait for a node, by edge."""
-    return {name_of(e): e.queued for e in status.edges if e.queued and _node_of(e.target) == node.name}
+    return next(edge for edge in status.edges if edge.name == name)
 
 
 # --- The bottleneck ---
@@ -112,12 +100,12 @@ def bottleneck(status: Status) -> Explanation:
     text = status.bottleneck
     facts = {"cause": "slow node", "node": node.name, **_load_facts(status, node)}
     if (name := status.bottleneck_edge) is not None:
-        facts |= {"edge": name, "waiting": _node_of(_edge(status, name).source), **edge_facts(status, name)}
+        facts |= {"edge": name, "waiting": _edge(status, name).sender, **edge_facts(status, name)}
         if node.held and facts["queued"] >= facts["capacity"]:
             text += f"; {node.name} itself holds {node.held:,}"
     if (trouble := trouble_of(node)) is not None:
         if not node.is_away:  # the sentence of the Status says that already
-            text += f"; {node.name} {trouble.text}"
+            text += f"; {trouble.text}"
         facts |= {"trouble": trouble.cause, "seconds": trouble.facts.get("seconds")}
     return Explanation("bottleneck", text, facts)
 
@@ -148,10 +136,10 @@ def frontier(status: Status) -> Explanation:
     facts: dict[str, Any] = {"frontier": status.frontier, "held_by": status.frontier_held_by, "lag": status.lag}
     cause, because, more_facts = _held_back_by(status)
     if (split := status.frontier_split) is not None:
-        facts |= {"split": split.split, "split_of": split.source, "split_state": split.state}
-        # Whichever node has the items now, the frontier will not pass this split.
-        if split.sentence not in because:
+        # Whichever node has the items now, the frontier will not pass this split. Name it unless the cause has.
+        if (more_facts.get("source"), more_facts.get("split")) != (split.source, split.split):
             because += f"; {split.sentence}"
+        more_facts |= {"split": split.split, "split_of": split.source, "split_state": split.state}
     at = "there is no frontier yet" if status.frontier is None else f"the frontier is at {instant(status.frontier)}"
     return Explanation("frontier", f"{at}: {because}", {"cause": cause} | facts | more_facts)
 
@@ -183,7 +171,7 @@ def _held_back_by(status: Status) -> Condition:
         holder = status.node(status.frontier_split.source)
     # The holder waits for its restart, or for its server.
     if (holder.resting_seconds is not None or holder.is_away) and (trouble := trouble_of(holder)) is not None:
-        return Condition(trouble.cause, f"{holder.name} {trouble.text}", {"node": holder.name} | trouble.facts)
+        return trouble
     if holder.state == "blocked" and (blocked := _explain_blocked(status, holder)):
         return blocked
     return _explain_source(status, holder) if holder.role == "source" else _explain_step(status, holder)
@@ -217,7 +205,7 @@ def _explain_source(status: Status, node: NodeStatus) -> Condition:
     }
     standstill = status.standstill if status.standstill and status.standstill.source == node.name else None
     if node.is_away and (trouble := trouble_of(node)) is not None:
-        return Condition(trouble.cause, f"{node.name} {trouble.text}", facts | trouble.facts)
+        return Condition(trouble.cause, trouble.text, facts | trouble.facts)
     # `newest` is the latest event time that it has sent. Splits that cannot be reached are explained further down.
     if node.newest is None and not (node.splits and node.splits.is_away):
         return Condition("missing watermark", f"{node.name} has not sent an item yet", facts)
@@ -226,6 +214,8 @@ def _explain_source(status: Status, node: NodeStatus) -> Condition:
         text = standstill.sentence
         if ahead and standstill.cause == "silent source" and node.splits is None:
             text += f"; with idle_after= the run would continue with {', '.join(ahead)} alone"
+        if standstill.split is not None:
+            facts["split"] = standstill.split
         return Condition(standstill.cause, text, facts | {"ahead": ahead})
     if node.stands_for is not None:
         text = (
@@ -234,7 +224,7 @@ def _explain_source(status: Status, node: NodeStatus) -> Condition:
         )
         return Condition("source at work", text, facts | {"ahead": ahead, "stands_for": node.stands_for})
     if (split := status.frontier_split) is not None and split.source == node.name:
-        return Condition("source at work", split.sentence, facts | {"ahead": ahead})
+        return Condition("source at work", split.sentence, facts | {"ahead": ahead, "split": split.split})
     text = f"{node.name} is furthest behind, and sends items" if ahead else f"it follows {node.name}, which sends items"
     return Condition("source at work", text, facts | {"ahead": ahead})
 
@@ -245,14 +235,14 @@ def _is_ahead(other: NodeStatus, node: NodeStatus) -> bool:
 
 def _explain_step(status: Status, node: NodeStatus) -> Condition:
     """Explain why a step or sink holds the frontier back."""
-    queued = _queued_before(status, node)
+    queued = {edge.name: edge.queued for edge in status.edges if edge.queued and edge.receiver == node.name}
     waiting = how_many(sum(queued.values()), "item")
     facts = {"node": node.name, "state": node.state, "held": node.held, "queued": queued}
     if node.held:
         queue_clause = f"; {waiting} waiting before it" if queued else ""
         held_items = how_many(node.held, "item")
         if (trouble := trouble_of(node)) is not None:
-            return Condition(trouble.cause, f"{node.name} {trouble.text}{queue_clause}", facts | trouble.facts)
+            return Condition(trouble.cause, f"{trouble.text}{queue_clause}", facts | trouble.facts)
         if node.state == "busy":
             return Condition("item in flight", f"{node.name} has {held_items} in flight{queue_clause}", facts)
         text = f"{node.name} holds {held_items} until the frontier of its input passes them{queue_clause}"
@@ -273,8 +263,8 @@ def _explain_blocked(status: Status, node: NodeStatus) -> Condition | None:
             return None
         text = f"{node.name} waits because {_why_slow(status.node(slowest))}"
         return Condition("blocked edge", text, {"node": node.name, "edge": status.bottleneck_edge, "slow": slowest})
-    name = name_of(edge)
-    slow = status.node(_node_of(edge.target))
+    name = edge.name
+    slow = status.node(edge.receiver)
     facts = {"node": node.name, "edge": name, **edge_facts(status, name), "slow": slow.name, "held": slow.held}
     why = _why_slow(slow)
     text = f"{node.name} is blocked: {name} is full ({edge.queued:,} of {edge.capacity:,}) because {why}"
@@ -283,13 +273,13 @@ def _explain_blocked(status: Status, node: NodeStatus) -> Condition | None:
 
 def _why_slow(node: NodeStatus) -> str:
     trouble = trouble_of(node)
-    return f"{node.name} {trouble.text if trouble else 'is slow'}"
+    return trouble.text if trouble else f"{node.name} is slow"
 
 
 def _last_full_edge(status: Status, node: str) -> EdgeStatus | None:
     """Follow blocked nodes downstream, and return the last edge on which one of them waits. It need not be full."""
     last: EdgeStatus | None = None
-    while edge := next((e for e in status.edges if e.blocked and _node_of(e.source) == node), None):
+    while edge := next((e for e in status.edges if e.blocked and e.sender == node), None):
         last = edge
-        node = _node_of(edge.target)
+        node = edge.receiver
     return last

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from streamweave_lab.showing import how_many
+from streamweave_lab.status.condition import Condition
 from streamweave_lab.status.diagnosis.causes import Explanation
 from streamweave_lab.status.document import HotShard, Status
 
@@ -30,9 +31,13 @@ def hot_shard_explanations(status: Status) -> Iterator[Explanation]:
         yield Explanation(question="spread", sentence=_sentence(hot), facts=facts)
 
 
-def hot_shard_warnings(status: Status) -> list[str]:
-    """Return the sentences about hot shards that are shown as warnings, without the user asking."""
-    return [_sentence(hot) for hot in status.hot_shards if hot.few_keys is None or hot.share > _WARNING_SHARE]
+def hot_shard_warnings(status: Status) -> list[Condition]:
+    """Return the hot shards that are shown as warnings, without the user asking."""
+    return [
+        Condition("hot shard", _sentence(hot), {"node": hot.node})
+        for hot in status.hot_shards
+        if hot.few_keys is None or hot.share > _WARNING_SHARE
+    ]
 
 
 def _sentence(hot: HotShard) -> str:

@@ -9,10 +9,10 @@ long.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from streamweave_lab.showing import duration, how_many
-from streamweave_lab.status.document import BARRIER_NAMES, AwaitedStatus, DrainStatus, WorkAhead
+from streamweave_lab.status.document import BARRIER_NAMES, Status, WorkAhead
 
 NOTABLE_SECONDS = 2.0
 """Barriers usually pass within this time. A longer wait is shown."""
@@ -61,25 +61,6 @@ def gain_of(port: str, sent: int, done: int) -> float:
     return 1.0 if port == "out" else 0.0  # without counts, assume that each item leaves by the main port
 
 
-class _Barriers(Protocol):
-    """The part of a Status that is about barriers.
-
-    `causes` say why the run is not ready. `drain` is the drain under way, and `to_drain` the work that a drain must
-    wait for.
-    """
-
-    @property
-    def state(self) -> str: ...
-    @property
-    def causes(self) -> tuple[str, ...]: ...
-    @property
-    def drain(self) -> DrainStatus | None: ...
-    @property
-    def awaited(self) -> AwaitedStatus | None: ...
-    @property
-    def to_drain(self) -> WorkAhead | None: ...
-
-
 class Waiting(NamedTuple):
     """A barrier that takes long."""
 
@@ -89,7 +70,7 @@ class Waiting(NamedTuple):
     """Whether it is a drain that will reach its timeout first, and then drop the remaining items."""
 
 
-def waiting_in(status: _Barriers) -> Waiting | None:
+def waiting_in(status: Status) -> Waiting | None:
     """Return where a drain, suspend, checkpoint or new configuration waits, if that takes more than two seconds."""
     drain = status.drain
     if status.state == "draining" and drain is not None and status.to_drain is not None:

@@ -64,7 +64,7 @@ def _concerns(status: Status, node: NodeStatus, name: str) -> bool:
     """Return whether `name` is the node itself, one of its sources, or a receiver of its late items."""
     if node.name == name or (node.lateness is not None and name in node.lateness.lags):
         return True
-    return any(edge.source == f"{node.name}.late" and edge.target.rpartition(".")[0] == name for edge in status.edges)
+    return any(edge.source == f"{node.name}.late" and edge.receiver == name for edge in status.edges)
 
 
 def _advice(node: str, figures: LateFigures) -> Lateness:

@@ -32,15 +32,14 @@ def health_text(cluster: ClusterStatus) -> str:
     return f"{healthy}, and at least {cluster.quorum_required:,} must be"
 
 
-def shard_troubles(status: Status, *, quorum: bool = False) -> tuple[Condition, ...]:
+def shard_troubles(status: Status) -> tuple[Condition, ...]:
     """Return what is wrong with the shards of a run that has not ended, and what to do about it.
 
-    A lost quorum is included only with `quorum`, because it is also among the reasons why the run is not ready.
+    A lost quorum is left out, because it is among the reasons why the run is not ready.
     """
     if status.cluster is None or status.state in ENDED:
         return ()
-    lost = _lost_quorum(status, status.cluster) if quorum else ()
-    return (*lost, *_missing_shards(status), *_old_configuration(status, status.cluster))
+    return (*_missing_shards(status), *_old_configuration(status, status.cluster))
 
 
 def has_old_configuration(shard: ShardStatus, shards: Iterable[ShardStatus]) -> bool:
@@ -52,7 +51,10 @@ def _newest_version(shards: Iterable[ShardStatus]) -> int:
     return max((shard.config_version or 0 for shard in shards), default=0)
 
 
-def _lost_quorum(status: Status, cluster: ClusterStatus) -> Iterator[Condition]:
+def lost_quorum(status: Status) -> Iterator[Condition]:
+    """Yield that a run which has not ended has lost its quorum, and where to look next."""
+    if (cluster := status.cluster) is None or status.state in ENDED:
+        return
     for lost in quorum_reasons(cluster):
         # If shards are missing, their own condition follows and says what to do. Else point to the unhealthy "others".
         advice = "" if any(_missing_shards(status)) else "; the newest events say why the others are not"
@@ -62,9 +64,11 @@ def _lost_quorum(status: Status, cluster: ClusterStatus) -> Iterator[Condition]:
 
 def _missing_shards(status: Status) -> Iterator[Condition]:
     """Yield a condition for each known reason why shards wait to restart, and one for all other missing shards."""
-    for problem in dict.fromkeys(shard.problem for shard in status.shards if shard.problem):
+    for problem, code in dict.fromkeys((shard.problem, shard.problem_code) for shard in status.shards if shard.problem):
         waiting = [shard.shard for shard in status.shards if shard.problem == problem]
-        yield Condition("waiting shard", f"{_shard_list(waiting)} will start again: {problem}", {"shards": waiting})
+        yield Condition(
+            "waiting shard", f"{_shard_list(waiting)} will start again: {problem}", {"shards": waiting, "code": code}
+        )
     missing = [shard.shard for shard in status.shards if shard.state == "missing" and not shard.problem]
     if missing:
         are, them = ("is", "it") if len(missing) == 1 else ("are", "them")

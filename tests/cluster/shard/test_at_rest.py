@@ -103,7 +103,7 @@ class Worker:
         for number, shard in self.host.shards.items():
             roster.shards[number] = KnownShard(number)
             roster.take(number, Member("here"), shard.answer())
-        return "; ".join(reason for reason, _ in roster.why_not_ready(roster.health(["here"])))
+        return "; ".join(each.text for each in roster.why_not_ready(roster.health(["here"])))
 
     async def confirmed(self, times: int = 3) -> None:
         """Wait until the store has heard of every shard so many times."""

@@ -15,19 +15,18 @@ from rich.text import Text
 
 from streamweave_lab.cli.commands.top.cells import time_of_day
 from streamweave_lab.showing import duration, how_many, instant, printable_line
-from streamweave_lab.status.diagnosis.in_flight import waiting_in
+from streamweave_lab.status.diagnosis.conditions import conditions_of, sentences_on
 from streamweave_lab.status.document import (
     Status,
     shards_text,
     why_not_ready,
 )
 from streamweave_lab.status.ending import ENDED
-from streamweave_lab.status.findings import guarantee_findings, lag_findings, server_findings
+from streamweave_lab.status.findings import guarantee_findings, server_findings
 from streamweave_lab.status.losses import (
     with_advice,
 )
 from streamweave_lab.status.progress import percent_done, progress_of, progress_text
-from streamweave_lab.status.shards.problems import shard_troubles
 
 UNLIMITED = 10_000
 """Stands for "no limit" as a number of lines or entries, for output that need not fit on a screen."""
@@ -93,15 +92,11 @@ def _readiness_lines(status: Status) -> list[Text]:
 def _diagnosis_lines(status: Status) -> list[Text]:
     """Say what slows the run down or stops it."""
     lines = []
-    if waiting := waiting_in(status):  # a drain or another request waits for the items ahead of it
-        if waiting.will_drop:  # on a line of its own, because a narrow screen cuts off the end of the sentence
-            lines.append(_labelled("warning", "the drain will run out of time and drop items", "bold red"))
-        lines.append(_labelled("waiting", printable_line(waiting.sentence), CAUSE_STYLE))
-    if status.bottleneck:
-        lines.append(_labelled("bottleneck", printable_line(status.bottleneck), CAUSE_STYLE))
-    lines += [_labelled("lag", printable_line(text), CAUSE_STYLE) for text in lag_findings(status)[:MAX_ENTRIES]]
-    if status.standstill:  # the event time of a source does not advance
-        lines.append(_labelled("standstill", printable_line(status.standstill.sentence), CAUSE_STYLE))
+    for topic in ("waiting", "bottleneck", "lag", "standstill"):
+        for each in conditions_of(status, topic)[:MAX_ENTRIES]:
+            if each.facts.get("drops"):  # on a line of its own, because a narrow screen cuts off the end of a sentence
+                lines.append(_labelled("warning", "the drain will run out of time and drop items", "bold red"))
+            lines.append(_labelled(topic, printable_line(each.text), CAUSE_STYLE))
     standstill_names_split = status.standstill and status.standstill.split
     if status.frontier_split and not standstill_names_split:  # the split that holds the frontier back
         lines.append(_labelled("split", printable_line(status.frontier_split.sentence)))
@@ -161,7 +156,7 @@ def _shard_lines(status: Status) -> list[Text]:
     """Count shards and workers, and say what is wrong with them."""
     if not status.shards:
         return []
-    troubles = [_labelled("", text, "red") for _kind, text, _facts in shard_troubles(status)]
+    troubles = [_labelled("", text, "red") for text in sentences_on(status, "shards")]
     return [_labelled("shards", shards_text(status)), *troubles]
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
+from streamweave_lab.status.document import NodeStatus, Status
 
 
 @dataclass(frozen=True)
@@ -53,23 +53,17 @@ class RatedStatus:
         return _between(self.status, now)
 
 
-def edge_name(edge: EdgeStatus) -> str:
-    """Return the name of an edge, such as "parse.out -> delays.in"."""
-    return f"{edge.source} -> {edge.target}"
-
-
 def _between(before: Status | None, now: Status) -> RatedStatus:
     """Return `now` with its rates since `before`, or since the start of the run if that is None."""
     seconds = now.uptime - (before.uptime if before else 0.0)
     if seconds <= 0:
         return RatedStatus(now)
     earlier_nodes = {node.name: node for node in before.nodes} if before else {}
-    earlier_blocked_seconds = {edge_name(edge): edge.blocked_seconds for edge in before.edges} if before else {}
+    earlier_blocked_seconds = {edge.name: edge.blocked_seconds for edge in before.edges} if before else {}
     nodes = {node.name: _rates(earlier_nodes.get(node.name), node, seconds) for node in now.nodes}
     edges = {}
     for edge in now.edges:
-        name = edge_name(edge)
-        edges[name] = _share(edge.blocked_seconds - earlier_blocked_seconds.get(name, 0.0), seconds)
+        edges[edge.name] = _share(edge.blocked_seconds - earlier_blocked_seconds.get(edge.name, 0.0), seconds)
     return RatedStatus(now, nodes, edges)
 
 
@@ -93,6 +87,3 @@ def _totals(node: NodeStatus) -> tuple[float, float, float, float]:
 def _share(part: float, seconds: float) -> float:
     """Return `part` of `seconds` as a share, limited to the range from 0 to 1."""
     return min(1.0, max(0.0, part / seconds))
-
-
-__all__ = ["NodeRates", "RatedStatus", "edge_name"]

@@ -20,7 +20,7 @@ from rich.text import Text
 
 from streamweave_lab.cli.commands.top.cells import fill_bar, percent, rate, time_bar, time_of_day
 from streamweave_lab.cli.commands.top.header import CAUSE_STYLE, UNLIMITED, header
-from streamweave_lab.cli.commands.top.rates import RatedStatus, edge_name
+from streamweave_lab.cli.commands.top.rates import RatedStatus
 from streamweave_lab.cli.shard_table import LEFT_HEADINGS, RIGHT_HEADINGS, shard_cells
 from streamweave_lab.showing import duration, how_many, printable_line
 from streamweave_lab.status.document import (
@@ -165,7 +165,7 @@ def edges_table(rated: RatedStatus, width: int, lines: int) -> Table:
     shown, left_out = most_urgent(rated.status.edges, lines - 1, lambda edge: _edge_urgency(rated, edge))
     for edge in shown:
         fill = _fill(edge)
-        blocked_share = rated.edges.get(edge_name(edge), 0.0)
+        blocked_share = rated.edges.get(edge.name, 0.0)
         table.add_row(
             Text(printable_line(f"{edge.source} → {edge.target}")),
             fill_bar(fill, bar_width, _fill_style(fill)),
@@ -173,7 +173,7 @@ def edges_table(rated: RatedStatus, width: int, lines: int) -> Table:
             f"{edge.capacity:,}",
             percent(blocked_share),
             Text(f"{edge.dropped:,} dropped" if edge.dropped else "", "red"),
-            style=CAUSE_STYLE if edge_name(edge) == rated.status.bottleneck_edge else None,
+            style=CAUSE_STYLE if edge.name == rated.status.bottleneck_edge else None,
         )
     return _with_more_row(table, left_out, "edge")
 
@@ -258,8 +258,8 @@ def _node_urgency(rated: RatedStatus, node: NodeStatus, marked: Container[str]) 
 
 
 def _edge_urgency(rated: RatedStatus, edge: EdgeStatus) -> tuple[float, ...]:
-    is_bottleneck = edge_name(edge) == rated.status.bottleneck_edge
-    blocked_share = rated.edges.get(edge_name(edge), 0.0)
+    is_bottleneck = edge.name == rated.status.bottleneck_edge
+    blocked_share = rated.edges.get(edge.name, 0.0)
     return is_bottleneck, edge.blocked, edge.dropped > 0, blocked_share, _fill(edge)
 
 

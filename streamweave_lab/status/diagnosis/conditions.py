@@ -1,0 +1,75 @@
+"""The one list of what is wrong with a run, or holds it up, at the moment of a Status.
+
+`explain()`, the console, `top`, `status` and `diagnose` select from it by topic, so they agree. The probes need only
+the topic "ready". Codes and numbers of the Status decide which conditions there are. Its sentences are only passed on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Literal
+
+from streamweave_lab.status.condition import Condition, reasons_of
+from streamweave_lab.status.diagnosis.causes import trouble_of
+from streamweave_lab.status.diagnosis.hot_shards import hot_shard_warnings
+from streamweave_lab.status.diagnosis.in_flight import waiting_in
+from streamweave_lab.status.document import Status
+from streamweave_lab.status.lag import falls_behind, is_behind, lag_sentence
+from streamweave_lab.status.shards.problems import lost_quorum, shard_troubles
+
+Topic = Literal["ready", "node", "checkpoint", "quorum", "shards", "hot", "waiting", "bottleneck", "standstill", "lag"]
+
+
+def conditions_of(status: Status, *topics: Topic) -> list[Condition]:
+    """Return the conditions on these topics, in their order. Without topics, return all."""
+    return [each for topic in topics or _RULES for each in _RULES[topic](status)]
+
+
+def sentences_on(status: Status, *topics: Topic) -> list[str]:
+    """Return the sentences of the conditions on these topics."""
+    return [each.text for each in conditions_of(status, *topics)]
+
+
+def _failed_checkpoint(status: Status) -> Iterator[Condition]:
+    if status.checkpoint is not None and status.checkpoint.problem is not None:
+        facts = status.checkpoint.model_dump(include={"failed", "last_id", "last_at"})
+        yield Condition(
+            "failed checkpoint", status.checkpoint.problem, facts | {"code": status.checkpoint.problem_code}
+        )
+
+
+def _waiting_barrier(status: Status) -> Iterator[Condition]:
+    """Yield that a drain, a checkpoint or a change waits for long behind the items of a node."""
+    if waiting := waiting_in(status):
+        yield Condition("awaited barrier", waiting.sentence, waiting.ahead.model_dump() | {"drops": waiting.will_drop})
+
+
+def _bottleneck(status: Status) -> Iterator[Condition]:
+    if status.bottleneck:
+        yield Condition("slow node", status.bottleneck, {"node": status.bottleneck_node})
+
+
+def _standstill(status: Status) -> Iterator[Condition]:
+    """Yield the source whose event time does not advance."""
+    if standstill := status.standstill:
+        yield Condition(standstill.cause, standstill.sentence, {"node": standstill.source, "split": standstill.split})
+
+
+def _lags(status: Status) -> Iterator[Condition]:
+    """Yield the sources for which notably many items wait outside the graph."""
+    for node in filter(is_behind, status.nodes):
+        yield Condition("growing lag" if falls_behind(node) else "lag", lag_sentence(node), {"node": node.name})
+
+
+_RULES: dict[Topic, Callable[[Status], Iterable[Condition]]] = {
+    "ready": reasons_of,
+    "node": lambda status: filter(None, map(trouble_of, status.nodes)),
+    "checkpoint": _failed_checkpoint,
+    "quorum": lost_quorum,
+    "shards": shard_troubles,
+    "hot": hot_shard_warnings,
+    "waiting": _waiting_barrier,
+    "bottleneck": _bottleneck,
+    "standstill": _standstill,
+    "lag": _lags,
+}
