@@ -258,7 +258,7 @@ class CheckpointScheduler:
         resume = self._run.resume_from
         return None if resume is None else resume.way_back
 
-    async def _note_return(self, way_back: WayBack, first: Checkpointed, code: str | None) -> None:
+    async def _note_return(self, way_back: WayBack, first: Checkpointed) -> None:
         """Note in the store that the run has gone back to a savepoint, so that states from after it are refused."""
         _check_gone_back(way_back, first, self._problem_code)
         writer = self._writer
