@@ -64,7 +64,8 @@ def idle_step(program: Program, dice: Random, seen: Seen) -> None:
     if fields := _fields(seen.items(edge[0])):
         field = f"col({dice.choice(fields)!r})"
         steps += [("sw.Filter", f"{field}.is_null() | ~{field}.is_null()")]
-        if edge[0] not in seen.in_columns:  # columns may lack the fields that nobody reads
+        has_nan = re.search(r"\b(nan|NaT|NA)\b", repr(seen.items(edge[0])))  # a Select makes None of those
+        if edge[0] not in seen.in_columns and not has_nan:  # columns may lack the fields that nobody reads
             steps += [("sw.Select", ", ".join(map(repr, fields)))] * 2
     _insert(program, edge, program.add("idle", *dice.choice(steps)))
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from copy import copy
 from dataclasses import replace
+from decimal import Decimal
 from enum import Enum
 from pathlib import Path
 from random import Random
@@ -27,6 +28,7 @@ class Outcome(Enum):
 
     SAME = "the same"
     ROUNDED = "floats differ in their last digits"
+    ZERO = "the sum of no values is 0 or 0.0, by the values that its shard has had before"
     UNSEEN = "CSV cells are converted at another place, and no function or sink can tell"
     MERGED = "a node uses the order of a merge"
     WARNED = "CSV types differ, with a warning"
@@ -68,8 +70,7 @@ class Comparison(NamedTuple):
 
     def verdict(self, kind: str) -> Verdict:
         """Return the worst difference; of several, the one that is nearest to the sources."""
-        found = [(Outcome.SAME, ""), *self._of_items(), *self._of_diagnosis(kind)]
-        outcome, reason = max(found, key=lambda each: [*Outcome].index(each[0]))
+        outcome, reason = _worst([*self._of_items(), *self._of_diagnosis(kind)])
         if not outcome.passes and kind in NEW_NODES and self._warns_of_types():
             outcome = Outcome.WARNED
         return Verdict(outcome, reason, self.changed)
@@ -115,11 +116,16 @@ class Comparison(NamedTuple):
             unread = _fields_with(object, old) ^ _fields_with(object, new)
             old, new = _without(unread, old), _without(unread, new)
         outcome, reason = compare(old, new, is_ordered=is_ordered)
+        if outcome is Outcome.ZERO and (is_ordered or node_of(port) not in self._behind_sums()):
+            outcome = Outcome.ITEMS
         if outcome is Outcome.ITEMS and self.program.reads_csv and not self._is_shown(port):
             converted = _fields_with(str, old) ^ _fields_with(str, new)
             if compare(_without(converted, old), _without(converted, new), is_ordered=is_ordered)[0].passes:
                 return Outcome.UNSEEN, reason
         return outcome, reason
+
+    def _behind_sums(self) -> set[str]:
+        return self.program.from_on(node for node, call in self.program.nodes.items() if "sw.sum" in call.arguments)
 
     def _is_shown(self, port: str) -> bool:
         """Return whether a user can look at the items of a port in both programs."""
@@ -144,12 +150,13 @@ def compare(old: list[Any], new: list[Any], *, is_ordered: bool) -> tuple[Outcom
         return Outcome.SAME, ""
     pairs = zip(sorted(old, key=_roughly), sorted(new, key=_roughly), strict=True)
     unequal = [each for pair in pairs for each in _unequal_parts(*pair)]
-    for place, one, other in unequal:
-        if not _is_close(one, other):
-            return Outcome.ITEMS, f"{place} {one!r} became {other!r}".strip()
-    if is_ordered and not all(_is_close(one, other) for _, one, other in _unequal_parts((*old,), (*new,))):
-        return Outcome.ITEMS, "the order has changed"
-    return (Outcome.ROUNDED, "{} {!r} became {!r}".format(*unequal[0])) if unequal else (Outcome.SAME, "")
+    if is_ordered and not _worst(_unequal_parts((*old,), (*new,)))[0].passes:
+        unequal.append((Outcome.ITEMS, "the order has changed"))
+    return _worst(unequal)
+
+
+def _worst(differences: Iterable[tuple[Outcome, str]]) -> tuple[Outcome, str]:
+    return max(differences, key=lambda each: [*Outcome].index(each[0]), default=(Outcome.SAME, ""))
 
 
 def _roughly(value: Any) -> str:
@@ -160,7 +167,7 @@ def _roughly(value: Any) -> str:
     return f"{round(value, 7) + 0:.11g}" if isinstance(value, float) else str(value)
 
 
-def _unequal_parts(one: Any, other: Any, place: str = "") -> Iterator[tuple[str, Any, Any]]:
+def _unequal_parts(one: Any, other: Any, place: str = "") -> Iterator[tuple[Outcome, str]]:
     if repr(one) == repr(other):
         return
     if type(one) is type(other) is dict and [*one] == [*other]:
@@ -170,9 +177,12 @@ def _unequal_parts(one: Any, other: Any, place: str = "") -> Iterator[tuple[str,
         for parts in zip(one, other, strict=True):
             yield from _unequal_parts(*parts, place)
     else:
-        yield place, one, other
+        yield _outcome_of(one, other), f"{place} {one!r} became {other!r}".strip()
 
 
-def _is_close(one: Any, other: Any) -> bool:
+def _outcome_of(one: Any, other: Any) -> Outcome:
     are_floats = type(one) is type(other) is float
-    return are_floats and math.isclose(one, other, rel_tol=RELATIVE_ERROR, abs_tol=ABSOLUTE_ERROR)
+    if are_floats and math.isclose(one, other, rel_tol=RELATIVE_ERROR, abs_tol=ABSOLUTE_ERROR):
+        return Outcome.ROUNDED
+    are_numbers = {type(one), type(other)} <= {int, float, Decimal}
+    return Outcome.ZERO if are_numbers and one == other == 0 else Outcome.ITEMS
