@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any
+from typing import Any, cast
 
 from streamweave_lab.cluster.coordinator.flow_limits import credits_by_edge
 from streamweave_lab.cluster.coordinator.split_progress import reaches_of
@@ -305,7 +305,7 @@ class VirtualShards:
                 progress_at_commit = progress
                 # A Send whose receivers need no more items should stop its sources. Without items, it would not notice.
                 for runner in run.core.runners:
-                    if isinstance(runner.node, Send) and runner.node._is_unneeded():
+                    if runner.node.hears_marks and cast(Send, runner.node)._is_unneeded():
                         runner.wake_now()
 
     def _is_over(self) -> bool:

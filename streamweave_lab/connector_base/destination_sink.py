@@ -14,7 +14,7 @@ on other shards than before, a `Handover` first finishes the work of the sink's 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from copy import copy
 from os import PathLike
 from threading import get_ident
@@ -28,6 +28,7 @@ from streamweave_lab.connector_base.driver.handover import MOVED, Handover
 from streamweave_lab.connector_base.undoable import Undoable
 from streamweave_lab.errors import user_failure
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.placement import Placement
 from streamweave_lab.state.committing import Committing
@@ -208,13 +209,9 @@ class DestinationSink(Sink[Any], Committing):
     def _cut_back(self, lengths: Mapping[str, Any]) -> None:
         """Cut files back to the lengths that an old release has saved in a savepoint. This may be repeated."""
 
-    def _replaces_by(self) -> tuple[str, ...]:
-        """Return the key columns, if a row replaces an earlier one with the same key."""
-        return ()
-
     def _removes_rows(self) -> bool:
         """Return whether a resume on one loop removes the rows from after its checkpoint."""
-        return self._can_undo and not self._replaces_by()
+        return self._can_undo and not facts_of(self).replaces_by
 
     def _can_write_anew(self) -> bool:
         """Return whether rows can be numbered from 0 again.
@@ -238,6 +235,11 @@ class DestinationSink(Sink[Any], Committing):
     def _may_pass(self, error: BaseException) -> bool:
         """Return whether an error is temporary, so that the run should try again."""
         return self._driver.may_pass(error)
+
+
+def destination_sinks(nodes: Iterable[object]) -> list[DestinationSink]:
+    """Return those of these nodes that write to a destination."""
+    return [node for node in nodes if isinstance(node, DestinationSink)]
 
 
 __all__ = ["DestinationSink"]

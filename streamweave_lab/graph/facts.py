@@ -14,11 +14,11 @@ from functools import partialmethod, singledispatchmethod
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple
 
-from streamweave_lab.graph.code.origins import is_package_module
+from streamweave_lab.graph.code.origins import MODULE_PREFIX, is_package_module
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.later_names import LOOKED_FOR
-from streamweave_lab.graph.own_names import as_defined, declares
+from streamweave_lab.graph.own_names import as_defined
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -70,6 +70,8 @@ class Facts(NamedTuple):
     """Whether it may send more items than it takes."""
     depends_on_order: bool = True
     """Whether what it does with an item may depend on the items before it."""
+    is_quick: bool = False
+    """Whether it is known to take any number of items at once, so that its speed never limits the sources."""
 
     # --- Results. ---
 
@@ -78,7 +80,7 @@ class Facts(NamedTuple):
     resends: bool = False
     """Whether a result may replace an earlier one of its key."""
     matches_keys: bool = False
-    """Whether keys of equal value are one key whatever their types, as in a join."""
+    """Whether keys of equal value are one key whatever their types. Such a node is a `JoiningNode`."""
     lineage: Literal["item", "kept items", "joined windows", "windows", "running", "key", "unknown"] = "unknown"
     """Of which items a result is made. `engine/tracing/lineage.py` has the rule for each kind."""
 
@@ -139,7 +141,7 @@ class Facts(NamedTuple):
 
 _UNKNOWN_ITEMS = {
     name: Facts._field_defaults[name]
-    for name in ("reads", "sends", "adds", "picks", "columns", "multiplies", "depends_on_order")
+    for name in ("reads", "sends", "adds", "picks", "columns", "multiplies", "depends_on_order", "is_quick")
 }
 HOOKS_WITHOUT_ITEMS = frozenset(
     ("opened", "configure", "closed", "check_outside", "kind", "tell", "table", "plot", "to_pandas", "to_polars")
@@ -164,16 +166,17 @@ def declared_facts(node: Node) -> Facts:
 
 
 def overridden_hooks(node: Node) -> set[str]:
-    """Return the methods that a user has replaced, below the class that declares the node's facts."""
+    """Return the methods that a user has replaced, on a node itself or below the class that declares its facts."""
     subclasses = _users_subclasses(node)
     bases = [kind for kind in type(node).__mro__ if kind not in subclasses]
-    return {
+    in_classes = {
         name
         for kind in subclasses
         for name, member in as_defined(kind).items()
-        if _is_code(member) and not name.startswith("__") and declares(kind, name)
+        if _is_code(member) and not name.startswith("__")
         if name in LOOKED_FOR or any(name in vars(base) for base in bases)
     }
+    return in_classes | {name for name in ("on_batch", "work", "poll") if callable(vars(node).get(name))}
 
 
 def has_own_code(node: Node) -> bool:
@@ -185,7 +188,13 @@ def _users_subclasses(node: Node) -> list[type]:
     classes = type(node).__mro__
     declaring = next(kind for kind in classes if "__streamweave_facts__" in vars(kind))
     known = (*declaring.__mro__, Generic)
-    return [kind for kind in classes if kind not in known and not is_package_module(kind.__module__)]
+    return [kind for kind in classes if kind not in known and not _is_built_in(kind.__module__)]
+
+
+def _is_built_in(module: str) -> bool:
+    """Return whether a module is the package's, and does not use it as a user's program would."""
+    is_program = module.removeprefix(MODULE_PREFIX).startswith(("examples.", "runbooks.", "testing."))
+    return is_package_module(module) and not is_program
 
 
 def _is_code(member: object) -> bool:

@@ -9,9 +9,10 @@ engine tries again with smaller batches or with rows. This module imports neithe
 from __future__ import annotations
 
 from math import ceil
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.facts import facts_of
 
 _FEW_ROWS = 256
 """A batch of at most this size is not divided further."""
@@ -60,21 +61,16 @@ class GivesColumns(OnColumns):
 
 
 class TakesColumns(OnColumns):
-    """A step that can take columns. Its `on_batch` still gets only lists."""
+    """A step that can take columns. Its `on_batch` still gets only lists.
 
-    _sends_columns = False
-    """Whether its port `out` then has columns too."""
+    If its facts say that it passes fields on, its port `out` then has columns too.
+    """
 
     def _fields_needed(self) -> frozenset[str] | str:
         """Return the set of fields that this step reads. If it needs rows, return the reason instead, as a clause."""
-        raise NotImplementedError
-
-    def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
-        """Return which input fields this step needs in order to send the output fields `later`.
-
-        A field that the step adds itself needs no input field.
-        """
-        return later
+        facts = facts_of(cast(Any, self))
+        fields = frozenset(name for read in facts.reads for name in read.fields or ())
+        return "it has a function instead of sw.col" if facts.functions else fields
 
     def _take_columns(self, columns: Any, times: Any) -> None:
         """Do with columns exactly what `on_batch` does with their rows. Raises: NeedsRows."""

@@ -17,6 +17,7 @@ from streamweave_lab.durations import Duration, Seconds, seconds_from_zero, seco
 from streamweave_lab.errors import GraphError, user_failure
 from streamweave_lab.graph.batch import Failure
 from streamweave_lab.graph.code.origins import MODULE_PREFIX
+from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.graph.fields.picking import is_named
 from streamweave_lab.graph.fields.times import time_function
 from streamweave_lab.graph.node import Node
@@ -275,7 +276,7 @@ def ahead_of(source: Source[Any]) -> float | None:
         ahead = seconds_if_duration(source, "ahead", ahead)
     if _is_number(ahead) and ahead >= 0 and source.time is not None:
         return float(ahead)
-    if not source.checks_ahead and not type(source).__module__.startswith(_BUILT_IN_MODULES):
+    if not source.checks_ahead and (has_own_code(source) or type(source).ahead is not None):
         return None  # a user's subclass means something else by this name
     if source.time is None:
         raise GraphError(f"{source!r}: ahead= needs event times; add time=")

@@ -12,7 +12,7 @@ The functions at the end catch the same mistake, and generators, in key function
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -60,9 +60,6 @@ class FunctionNode(Node, TakesSettings):
     def _function_reads(self, use: Use = Use.VALUE) -> tuple[Read, ...]:
         """Return what the function reads, for the node's facts. A configuration may tell it to read any field."""
         return (Read(self._logic, use),) if self.config_type is None else (Read(self._f, use), ANY_FIELD)
-
-    def _live_expressions(self) -> Iterable[object]:
-        return (vars(self).get("_logic"),)  # a user's subclass need not have set a function
 
     def _bind_settings(self, values: Values) -> None:
         self._set_logic(bound_function(self._logic, values))

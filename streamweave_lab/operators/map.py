@@ -134,7 +134,7 @@ class Map(Step[I_contra, O_co], FunctionNode):
             multiplies=False,
             depends_on_order=False,
             lineage="item",
-            counters={"workers_lost": lambda: self.workers_lost} if self.workers else {},
+            counters={"workers_lost": lambda: self.workers_lost if self.workers else None},
         )
 
     @property
@@ -230,8 +230,6 @@ class Filter(Step[T, T], FunctionNode, TakesColumns):
 
     keeps_times = True
     one_value = True
-    _sends_columns = True  # a batch that arrives as columns also leaves as columns
-
     spread = "anywhere"
 
     @overload
@@ -252,11 +250,6 @@ class Filter(Step[T, T], FunctionNode, TakesColumns):
             lineage="item",
             traits=("filters",),
         )
-
-    def _fields_needed(self) -> frozenset[str] | str:
-        """Return the fields that the condition reads, or the reason why this node cannot work on whole columns."""
-        expression = expression_of(self._logic)
-        return "it has a function instead of sw.col" if expression is None else frozenset(expression.fields)
 
     def _take_columns(self, columns: Any, times: Any) -> None:
         """Filter a batch that has arrived as columns, without making rows of it."""

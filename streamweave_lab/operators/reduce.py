@@ -16,7 +16,7 @@ by benchmarks, so they repeat code where a call would cost time.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from copy import copy, deepcopy
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Self, overload
@@ -57,7 +57,7 @@ from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.folds.reads import may_keep_items, reads_of
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.folds.several import combined, refuse_uncalled
-from streamweave_lab.operators.windows.folds.with_settings import bound_fold, readers_of
+from streamweave_lab.operators.windows.folds.with_settings import bound_fold
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
@@ -160,7 +160,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         self._initial = initial
 
     def __streamweave_facts__(self) -> Facts:
-        reads = reads_of(self._fold) if self._fold else self._function_reads()
+        reads = self._function_reads() if self.config_type else reads_of(self._fold or self._f)
         return Facts(
             reads=(Read(self._key, Use.KEY), *reads),
             sends="values" if self._fold and not may_keep_items(self._fold) else "unknown",
@@ -173,9 +173,6 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         """Return the user's function with `config` as its last argument."""
         f = self._f
         return lambda value, item: f(value, item, config)
-
-    def _live_expressions(self) -> Iterable[object]:
-        return readers_of(self._fold)
 
     def _bind_settings(self, values: Values) -> None:
         assert self._fold is not None  # noqa: S101 - only folds have settings

@@ -7,7 +7,7 @@ reject a coroutine as a result, because it would count as true although nobody h
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from inspect import Parameter
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Generic, overload
@@ -79,9 +79,6 @@ class Route(Node, Inlet[T], TakesSettings, Generic[T]):
     def functions(self) -> tuple[Callable[[Any], Any], ...]:
         """The predicates, in the order in which they are called."""
         return tuple(self._predicates.values())
-
-    def _live_expressions(self) -> Iterable[object]:
-        return self._predicates.values()
 
     def _bind_settings(self, values: Values) -> None:
         self._predicates = {port: bound_function(predicate, values) for port, predicate in self._predicates.items()}
@@ -200,9 +197,6 @@ class Iterate(Step[T, T], FunctionNode):
         return Facts(
             reads=(Read(self._logic), Read(self._until)), multiplies=False, depends_on_order=False, lineage="item"
         )
-
-    def _live_expressions(self) -> Iterable[object]:
-        return self._logic, self._until
 
     def _bind_settings(self, values: Values) -> None:
         super()._bind_settings(values)

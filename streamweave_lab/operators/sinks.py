@@ -71,7 +71,7 @@ class Collect(Sink[T], Tabular, HasTables, Divisible, Generic[T]):
         return self._items
 
     def __streamweave_facts__(self) -> Facts:
-        return Facts(reads=(), keeps="all", contents=lambda: self._items)
+        return Facts(reads=(), is_quick=True, keeps="all", contents=lambda: self._items)
 
     def opened(self) -> None:
         """Start without items."""
@@ -213,7 +213,7 @@ class Count(Sink[object], Tabular, Divisible):
         return self._count
 
     def __streamweave_facts__(self) -> Facts:
-        return Facts(reads=(), keeps="count", contents=lambda: self._count)
+        return Facts(reads=(), is_quick=True, keeps="count", contents=lambda: self._count)
 
     def opened(self) -> None:
         """Start at 0."""
@@ -293,7 +293,7 @@ class ForEach(Sink[I_contra], FunctionNode):
         self.concurrency = concurrency
 
     def __streamweave_facts__(self) -> Facts:
-        return Facts(reads=self._function_reads(), depends_on_order=False)
+        return Facts(reads=self._function_reads(), multiplies=False, depends_on_order=False)
 
     def on_batch(self, port: str, batch: Batch) -> None:
         """Call the function for each item."""

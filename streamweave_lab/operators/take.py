@@ -264,9 +264,7 @@ class Deduplicate(Step[T, T], ExpiringNode, HoldingNode):
             recent = {key: time for key, time in self._last.items() if time > cutoff}
             self._last = self._key_table.keep_only(recent)
 
-    def frontier_out(self, frontier: float) -> float:
-        """Return the frontier, because no items are held back."""
-        return frontier
+    frontier_out = Step.frontier_out  # no items are held back
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved state its meaning."""

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from os import PathLike
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.config.asked_class import class_of_nodes
@@ -28,12 +28,11 @@ from streamweave_lab.config.model import Config, NoSettings, overridden_in
 from streamweave_lab.config.sources import only_in_files
 from streamweave_lab.connectors.files.read.file_source import FileSource
 from streamweave_lab.connectors.files.read.records.source import RecordSource
-from streamweave_lab.connectors.files.write.file_sink import FileSink
-from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
 from streamweave_lab.engine.reconfigure.fitting import config_class_of, misfits, with_node_names
 from streamweave_lab.engine.resuming.resume import ResumeChoice, resume_choice
 from streamweave_lab.engine.starting.given_store import given_store
 from streamweave_lab.errors import ConfigError, NotRunningError, StateError, user_failure
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import configure_node
 from streamweave_lab.showing import show_error
 from streamweave_lab.state.find_store import StoreOrPlace
@@ -324,11 +323,11 @@ def _node_problems(node: Node, *, anew: bool) -> Iterator[str]:
     if isinstance(node, FileSource | RecordSource):
         for file in node.files:
             yield from _read_problems(file)
-    elif isinstance(node, FileSink | SQLiteTable):
-        unusable = tuple(writable(node.path))
+    elif written := facts_of(node).file:
+        unusable = tuple(writable(written))
         yield from unusable
         if anew and not unusable:
-            existing_output_problem = node.in_the_way()
+            existing_output_problem = cast(Any, node).in_the_way()
             if existing_output_problem:
                 yield existing_output_problem
     try:

@@ -229,6 +229,8 @@ class NodeStatus(_Document):
     """Of a source whose lag was raised: the seconds of event time until its watermark moves again."""
     supervision: str | None = None
     """Its policy in the graph's `supervise`, such as "restart"; None if its failure fails the run."""
+    traits: tuple[str, ...] = ()
+    """What it declares about itself: "filters", "makes windows", "replays" or "holds by clock"."""
 
     @property
     def is_away(self) -> bool:

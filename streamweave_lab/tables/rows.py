@@ -23,12 +23,11 @@ from typing import Any, NamedTuple, TypedDict
 
 from msgspec import convert
 
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.items.redaction import redact_error, redact_item, show_item
 from streamweave_lab.operators.contents.facts import Shown
 from streamweave_lab.operators.contents.slices import slices_of
 from streamweave_lab.operators.contents.state_views import StateView, count_rows, rows_of
-from streamweave_lab.operators.reduce import TopK
-from streamweave_lab.operators.sinks import Collect, Count, Latest
 from streamweave_lab.operators.values.dataframes import shows_state_views
 from streamweave_lab.operators.values.tabular import ROWS, Origin
 from streamweave_lab.showing import show
@@ -181,10 +180,11 @@ def _misfit(records: list[Values], query: Query) -> str:
 
 def row_count(node: Any) -> int:
     """Return how many rows a node has. A node that is still opening has none."""
-    if isinstance(node, Collect | Latest):
-        return len(node._items or ())
-    if isinstance(node, TopK):
-        return sum(len(items) for _key, (_scores, items) in _rankings(node, backwards=False))
+    facts = facts_of(node)
+    if facts.keeps in ("all", "latest"):
+        return len(facts.contents() or ())
+    if facts.keeps == "best":
+        return sum(len(items) for _key, (_scores, items) in _pairs(facts.contents() or {}, backwards=False))
     if shows_state_views(node):
         return count_rows(node)
     return 1  # a Count
@@ -197,22 +197,18 @@ def entries_of(node: Any, *, backwards: bool = False, start: int = 0) -> Iterato
         return (_keyed_entry(shown, *row) for row in islice(rows_of(node, backwards=backwards), start, None))
     in_order: Any = reversed if backwards else iter
     entries: Iterable[Entry]
-    if isinstance(node, Collect):
-        items = node._items or []
+    facts = facts_of(node)
+    if facts.keeps == "all":
+        items = facts.contents() or []
         entries = ((index, None, items[index], None) for index in in_order(range(len(items))))
-    elif isinstance(node, Latest):
-        entries = ((key, key, item, None) for key, item in _pairs(node._items or {}, backwards))
-    elif isinstance(node, TopK):
-        rankings = _rankings(node, backwards=backwards)
+    elif facts.keeps == "latest":
+        entries = ((key, key, item, None) for key, item in _pairs(facts.contents() or {}, backwards))
+    elif facts.keeps == "best":
+        rankings = _pairs(facts.contents() or {}, backwards)
         entries = (entry for key, best in rankings for entry in in_order(_ranked_entries(key, *best)))
     else:
-        entries = [(None, None, node._count or 0, None)]
+        entries = [(None, None, facts.contents() or 0, None)]
     return islice(entries, start, None)
-
-
-def _rankings(node: Any, *, backwards: bool) -> Iterator[tuple[Any, Any]]:
-    """Return each key of a TopK with its (scores, items), in both of which the best is last."""
-    return _pairs(vars(node).get("_best", {}), backwards)
 
 
 def _pairs(by_key: dict[Any, Any], backwards: bool) -> Iterator[tuple[Any, Any]]:
@@ -242,7 +238,7 @@ def _ranked_entries(key: Any, scores: tuple[Any, ...], items: tuple[Any, ...]) -
 
 def reader_of(node: Any, origin: Origin) -> Callable[[Entry], Values]:
     """Return the function that gives the values of a row, as far as the graph's `redact` allows."""
-    if isinstance(node, Count):
+    if facts_of(node).keeps == "count":
         return lambda entry: {"count": entry[_ITEM]}
     if shows_state_views(node):
         return itemgetter(_ITEM)

@@ -19,9 +19,9 @@ from types import coroutine
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import configure_node
 from streamweave_lab.graph.source import END, AsyncSource, Source, Wait
 from streamweave_lab.operators.values.copies import copy_state
@@ -75,7 +75,7 @@ def check_source(
     Returns: the items. Raises: AssertionError that says which promise the source breaks.
     """
     longest_poll = seconds_if_duration("check_source", "longest_poll", longest_poll)
-    if isinstance(source := make_source(), SplitSource):
+    if facts_of(source := make_source()).is_live:
         return _check_splits(make_source, config, most, longest_poll, resumable=resumable)
     reference = _Reading(source, config, most, longest_poll)
     with closing(reference):

@@ -77,7 +77,7 @@ def test_a_window_says_which_argument_needs_rows(window: Any, reason: str) -> No
         (rows(time=lambda row: row["at"]), "time= is not the name of one column"),
         (rows(speed=60), "speed= and every="),
         (rows(FRAME.to_dict("records")), "single items, not a table"),
-        (type("Mine", (sw.Replay,), {})("rows", FRAME, time="at", zone="UTC"), "a subclass"),
+        (type("Mine", (sw.Replay,), {"poll": sw.Replay.poll})("rows", FRAME, time="at", zone="UTC"), "a subclass"),
     ],
 )
 def test_a_source_says_why_it_gives_rows(source: Any, reason: str) -> None:

@@ -14,6 +14,7 @@ from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, Credit
 from streamweave_lab.cluster.plan.shard_graph import exchange_name
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan
 from streamweave_lab.graph.drawing.shape import split_port
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.status.document import EdgeStatus, NodeStatus, Status
 
 _WORK_SECONDS = 1.5
@@ -42,7 +43,7 @@ def credits_by_edge(plan: SpreadPlan, status: Status) -> dict[str, Credit]:
     for node in reversed(status.nodes):
         edges = output_edges.get(node.name, [])
         loads[node.name] = (node.load or 0.0) + sum(loads[_node_of(edge.target)] for edge in edges)
-        item_limits[node.name] = _item_limit(node, edges, item_limits)
+        item_limits[node.name] = _item_limit(plan, node, edges, item_limits)
     sender_counts = _count_sending_shards(plan, status)
     credit_by_edge = {}
     for each in plan.exchanged:  # the edges between shards
@@ -62,14 +63,16 @@ def _node_of(port: str) -> str:
     return node
 
 
-def _item_limit(node: NodeStatus, output_edges: list[EdgeStatus], later_limits: dict[str, float]) -> float:
+def _item_limit(
+    plan: SpreadPlan, node: NodeStatus, output_edges: list[EdgeStatus], later_limits: dict[str, float]
+) -> float:
     """Return how many items a node and all nodes after it work off in `_WORK_SECONDS`; 0 if that is not known yet.
 
     `later_limits` has the same number for each later node, by name.
     """
     items_done = sum(node.items_in.values()) - node.unfinished
     if items_done <= 0 or node.seconds_each is None:
-        return inf if node.kind in ("Count", "Collect") else 0.0  # these two are fast without being measured
+        return inf if facts_of(plan.graph[node.name]).is_quick else 0.0
     own_limit = _WORK_SECONDS / node.seconds_each if node.seconds_each else inf
     limit = min(own_limit, _GROWTH_IF_MEASURED * items_done)
     for edge in output_edges:

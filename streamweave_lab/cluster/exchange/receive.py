@@ -238,6 +238,6 @@ class Receive(Source[Any]):
 def wake_receives(core: Core) -> None:
     """Have the Receives of a shard polled, because blocks may have come."""
     for source in core.sources:
-        if isinstance(source.source, Receive) and source.wait_until is not None:  # its last poll returned Wait
+        if source.source.gives_marks and source.wait_until is not None:  # its last poll returned Wait
             source.ask_again()
             core.mark_changed(source.bit)  # schedules this runner

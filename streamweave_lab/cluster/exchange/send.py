@@ -21,7 +21,7 @@ from streamweave_lab.cluster.exchange.flow import FEWEST_ITEMS, MOST_IN_FLIGHT, 
 from streamweave_lab.cluster.exchange.outgoing import NOTHING_SENT, Outgoing
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.node import Sink
-from streamweave_lab.graph.upstream import Upstream
+from streamweave_lab.graph.walks import Upstream
 from streamweave_lab.operators.values.exact_time import grid_of
 from streamweave_lab.operators.windows.late_rule import LateRule
 

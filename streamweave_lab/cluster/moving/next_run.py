@@ -14,11 +14,11 @@ from streamweave_lab.cluster.moving.saved import has_keys, layout_of
 from streamweave_lab.cluster.plan.keys import shard_finder
 from streamweave_lab.cluster.plan.shard_graph import exchange_name
 from streamweave_lab.cluster.plan.spread import SpreadPlan
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.operators.combining.matching.keys import comparable
-from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.status.shards.combined import RECEIVE
 
@@ -73,7 +73,7 @@ class NextRun:
             key_of = self.plan.divided.get(node.name)  # the key by which the node's items are divided, if any
         if key_of is None or len(shards) == 1:
             return Deal(shards, lambda _: shards[0])
-        if isinstance(node, JoiningNode):
+        if facts_of(node).matches_keys:
             key_of = comparable  # equal keys of different types must meet on one shard
         find_shards = shard_finder(key_of, self.shards)
         return Deal(shards, lambda value: find_shards([value])[0])

@@ -32,13 +32,13 @@ from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.capture import migrated
 from streamweave_lab.engine.core.snapshots.kept_counts import summed_counts
-from streamweave_lab.engine.resuming.going_back import sources_before
 from streamweave_lab.errors import StateError, user_failure
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.clocked.delay import PostponingStep
+from streamweave_lab.graph.walks import sources_before
 from streamweave_lab.operators.keyed.dealing import Deal, Divisible
 from streamweave_lab.operators.keyed.rekeying import is_keyed_state, keys_in
 from streamweave_lab.operators.values.copies import copy_state
@@ -67,7 +67,7 @@ def _may_be_on_wrong_shards(node: Node, saved: SavedRun, next_run: NextRun) -> b
     is_migrated = any(each.version != node.state_version for each in saved.snapshots_of(node.name).values())
     if is_migrated and has_keys(node) and len(next_run.shards_of(node.name)) > 1:
         return True  # `migrate` may change keys
-    if isinstance(node, PostponingStep) and next_run.plan is not None and node.name in next_run.plan.divided:
+    if facts_of(node).postpones and next_run.plan is not None and node.name in next_run.plan.divided:
         # The node holds items back, and in the next run its output counts as divided among the shards by a key. The
         # held items may not be, if the node before it that divides them is new.
         return saved.layout != next_run.layout
@@ -206,7 +206,9 @@ def _divide_states(node: Node, states: dict[int, Any], saved: SavedRun, next_run
             old_shards = saved.shards_of(node.name) if saved.layout else ()  # to a sink, one loop is no shard
             next_shards = next_run.shards_of(node.name) if next_run.layout else ()
             # A source that "goes back" can send its items again after a crash.
-            cannot_replay = [source.name for source in sources_before(next_run.graph, node) if not source._goes_back()]
+            cannot_replay = [
+                source.name for source in sources_before(next_run.graph, node.name) if not source._goes_back()
+            ]
             # The sink's next copies get states with which they continue the output of its old ones.
             return handed_over(node, states, before=old_shards, after=next_shards, unreplayable_sources=cannot_replay)
         assert isinstance(node, Divisible)  # noqa: S101 - others were refused

@@ -22,8 +22,8 @@ from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.made_with import MARK, marks_of
 from streamweave_lab.graph.code.definitions import fingerprint_of_function
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.combining.matching.node import JoiningNode
 
 KEYS_BY_VALUE = "{}: keys by value"
 """The layout entry of a join. Earlier releases, which lack it, put 0.1 and Decimal("0.1") on different shards."""
@@ -82,7 +82,7 @@ def layout_of(plan: SpreadPlan) -> dict[str, list[int]]:
         layout[repr(exchanged.edge)] = []
     divided_nodes = [node for node in plan.graph if len(plan.places[node.name]) > 1]
     for node in divided_nodes:
-        if isinstance(node, JoiningNode):
+        if facts_of(node).matches_keys:
             layout[KEYS_BY_VALUE.format(node.name)] = []
     for node in divided_nodes:
         if has_keys(node):

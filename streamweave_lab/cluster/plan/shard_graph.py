@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 from copy import copy
 from functools import partial
-from typing import NamedTuple
+from typing import Any, NamedTuple, cast
 
 from streamweave_lab.cluster.coordinator.split_progress import reach_of_others
 from streamweave_lab.cluster.exchange import Blocks, Outgoing, Receive, Route, Send
@@ -21,12 +21,13 @@ from streamweave_lab.cluster.plan.hot_keys import SampledKeys
 from streamweave_lab.cluster.plan.spread import EdgePlan, SpreadPlan, are_in_splits
 from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.connector_base.splits.progress import ShardProgress
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.placement import Placement, placed
 from streamweave_lab.graph.port import DEFAULT_CAPACITY, Edge
 from streamweave_lab.graph.source import Source
-from streamweave_lab.graph.upstream import upstream_of
+from streamweave_lab.graph.walks import upstream_of
 from streamweave_lab.operators.combining.matching.node import JoiningNode
 from streamweave_lab.operators.values.exact_time import granularity
 from streamweave_lab.operators.windows.late_rule import late_rule_of
@@ -91,7 +92,7 @@ def graph_of_shard(
             if marks == "equal" and granularities[target] is None:
                 marks = "shared"  # without windows nothing can be late, so no item need wait for a watermark
             receive = receives[f"{name}.receive"] = Receive(name, blocks, senders, shard, outgoing.run, marks)
-            if isinstance(plan.graph[target], JoiningNode):
+            if facts_of(plan.graph[target]).matches_keys:
                 receive.join_input = edge.target
             edges.append(Edge(receive.out, edge.target, edge.capacity))
     graph = copy(plan.graph)
@@ -116,9 +117,9 @@ def _make_send(
     # `shards_of(items)` gives the receiving shard of each item by its key, and samples keys to find frequent ones.
     shards_of = None if exchange.key is None else SampledKeys(target, exchange.key, plan.shards, route.shard)
     send = Send(exchange_name(edge), outgoing, receivers, shards_of, granularity, route)
-    if exchange.key is not None and isinstance(join := plan.graph[target], JoiningNode):
+    if exchange.key is not None and facts_of(plan.graph[target]).matches_keys:
         # All shards of a join learn the shape of an input from a few example items, even if they get none of it.
-        send.find_examples = join._example_finder(edge.target.name)
+        send.find_examples = cast(JoiningNode, plan.graph[target])._example_finder(edge.target.name)
     if rule := late_rule_of(plan.graph[target]):  # says when an item is too late for the receiver, such as a window
         send.measure_lateness(rule, upstream_of(plan.graph, target))
     return send
@@ -152,9 +153,11 @@ def _nodes_on(plan: SpreadPlan, shard: int, epoch: int, outgoing: Outgoing) -> d
             if isinstance(node, Source) and (after := getattr(plan.graph[name], "_advances_after", None)):
                 node._advances_after = after  # set by `advance_when_silent`; a newly made part lacks it
             nodes[name] = node = placed(node, Placement(shard, places, epoch))
-            if isinstance(node, InSplits) and are_in_splits(plan.parts.get(name)):
+            if are_in_splits(plan.parts.get(name)):
                 # The source's splits (files, partitions) are divided among shards, which keep in step in event time.
-                node._other_shards = partial(_progress_of_other_shards, outgoing, name, shard, len(places))
+                cast("InSplits[Any]", node)._other_shards = partial(
+                    _progress_of_other_shards, outgoing, name, shard, len(places)
+                )
     return nodes
 
 

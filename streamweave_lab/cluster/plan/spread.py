@@ -25,17 +25,17 @@ from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.connector_base.splits.in_splits import InSplits
 from streamweave_lab.engine.queue import Queue
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.code.origins import is_package_module
 from streamweave_lab.graph.drawing.shape import GraphShape, shape_of
 from streamweave_lab.graph.drawing.svg import EdgeLook, GraphLook, NodeLook, draw_html_image, draw_svg
+from streamweave_lab.graph.facts import facts_of, has_own_code
 from streamweave_lab.graph.fields.picking import is_same_pick
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.own_names import declares
 from streamweave_lab.graph.port import Edge
 from streamweave_lab.graph.source import Source
-from streamweave_lab.installation import PACKAGE
-from streamweave_lab.operators import Debounce, Deduplicate, Delay, Filter, Route, Sample, Throttle
-from streamweave_lab.operators.combining.matching.node import JoiningNode, shard_key
+from streamweave_lab.operators.combining.matching.node import shard_key
 from streamweave_lab.showing import how_many, show
 
 How = Literal["local", "by key", "together"]
@@ -43,15 +43,11 @@ How = Literal["local", "by key", "together"]
 DEFAULT_SHARDS = 16
 """More than there usually are workers, so that a worker that is added can take over some."""
 
-_PACKAGE_PREFIX = f"{PACKAGE}."
 _STATE_HOOKS = ("snapshot", "opened", "on_item", "on_batch", "work", "advanced", "woken", "finished")
 """Methods of a node. A subclass that defines one of these may keep something between items."""
 
 _WHOLE_NODE_HOOKS = ("snapshot", "advanced", "woken", "finished")
 """These are called for the whole node, and not for one key."""
-
-_PASS_THROUGH_NODES = (Filter, Route, Deduplicate, Throttle, Debounce, Delay, Sample)
-"""Nodes that send the very items that they receive, which therefore stay divided by their keys."""
 
 
 @dataclass(frozen=True)
@@ -207,7 +203,7 @@ def _why_on_one_shard(node: Node) -> str | None:
         return f'defines {hook}() and so may keep something; if it does not, set spread = "anywhere" in its class'
     if isinstance(node, DestinationSink):
         return "commits with the checkpoints, as the only writer; if it is too slow, aggregate items by key before it"
-    if not type(node).__module__.startswith(_PACKAGE_PREFIX):
+    if has_own_code(node):
         return (
             "may keep something without a key; give it a key by defining key_for(port), "
             'or set spread = "anywhere" if it keeps nothing between items'
@@ -226,7 +222,7 @@ def _hook_added_by_user(node: Node, declaration: str | None, hooks: tuple[str, .
     for owner in (node, *type(node).__mro__):
         if declaration and declares(owner, declaration):
             break
-        if not owner.__module__.startswith(_PACKAGE_PREFIX):
+        if not is_package_module(owner.__module__):
             for hook in hooks:
                 if hook in vars(owner):
                     return hook
@@ -269,7 +265,8 @@ class _Planner:
                 self._place_source(node)
             elif _is_stateless(node):
                 places = frozenset[int]().union(*(self._places[edge.source.node.name] for edge in edges))
-                hint = "; if it is slow, give it workers=" if node.kind == "Map" and len(places) < self._shards else ""
+                can_have_workers = "workers_lost" in facts_of(node).counters
+                hint = "; if it is slow, give it workers=" if can_have_workers and len(places) < self._shards else ""
                 self._place(node, places, f"runs where its items are{hint}")
                 self._inherit_dividing_key(node, edges)
             elif why := _why_on_one_shard(node):
@@ -293,7 +290,7 @@ class _Planner:
         if not edges or any(self._marks[name] == "own" or self._places[name] != places for name in local_senders):
             return "own"
         # `frontier_out` gives the watermark to send on. An override may hold it back for longer on some shards.
-        holds_nothing = type(node).frontier_out in (Node.frontier_out, Deduplicate.frontier_out)
+        holds_nothing = type(node).frontier_out is Node.frontier_out
         has_equal_input = len(edges) == 1 and self._marks[edges[0].source.node.name] == "equal"
         return "equal" if has_equal_input and holds_nothing else "shared"
 
@@ -321,7 +318,7 @@ class _Planner:
     def _place_by_key(self, node: Node, edges: list[Edge]) -> None:
         """Put a node on all shards. Its edges send items by key, unless these are divided by that key already."""
         keys = [node.key_for(edge.target.name) for edge in edges]
-        if isinstance(node, JoiningNode):
+        if facts_of(node).matches_keys:
             keys = [key and shard_key(key) for key in keys]  # keys that the join takes as equal must meet
         if self._shards > 1:
             for edge, key in zip(edges, keys, strict=True):
@@ -329,7 +326,7 @@ class _Planner:
                 if is_error_port or not is_same_pick(self._dividing_keys.get(edge.source.node.name), key):
                     self._exchanges[id(edge)] = EdgePlan(edge, "by key", key, self._marks[edge.source.node.name])
         self._place(node, self._everywhere, "keeps something for each key")
-        if type(node) in _PASS_THROUGH_NODES and keys[0] is not None:
+        if facts_of(node).sends == "items" and keys[0] is not None:  # the very items stay divided by their keys
             self._dividing_keys[node.name] = keys[0]
 
     def _place_together(self, node: Node, edges: list[Edge], why: str) -> None:
@@ -350,7 +347,7 @@ class _Planner:
             None if edge.source.name == "error" else self._dividing_keys.get(edge.source.node.name) for edge in edges
         ]
         if (
-            type(node) in _PASS_THROUGH_NODES
+            facts_of(node).sends == "items"
             and (key := keys[0]) is not None
             and all(is_same_pick(key, each) for each in keys)
         ):

@@ -26,13 +26,14 @@ from streamweave_lab.cluster.moving import SavedRun
 from streamweave_lab.cluster.plan.spread import SpreadPlan
 from streamweave_lab.cluster.resuming.finding import shards_saved_after
 from streamweave_lab.cluster.resuming.shard_state import newest_state_of_nodes
-from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.destination_sink import DestinationSink, destination_sinks
 from streamweave_lab.connector_base.driver.handover import cut_back_to, handed_over, taken_back, writers_in
 from streamweave_lab.connector_base.lineage import root_of
 from streamweave_lab.engine.resuming.going_back import Effect, sources_without_replay
 from streamweave_lab.engine.resuming.resume import decoded_snapshot
 from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.state.store import Store
@@ -48,7 +49,7 @@ def settle_later_output(
 
     `moved` is the `resumed` state after it was converted for the shards of `plan`, or for one loop if that is None.
     """
-    sinks = [node for node in graph if isinstance(node, DestinationSink) and node.name in resumed.head.layout]
+    sinks = [node for node in destination_sinks(graph) if node.name in resumed.head.layout]
     if not sinks:
         return moved, ()
     newest = newest_state_of_nodes(store, graph.name, [sink.name for sink in sinks])
@@ -118,7 +119,7 @@ def _decide_for_sink(
     states = _states_after_all_rows(sink, newest, newest_states, next_shards)
     if not states:
         return {}, f"keeps {rows}, and skips as many of the next ones, whatever they are"
-    if key := sink._replaces_by():  # the names of the key's columns
+    if key := facts_of(sink).replaces_by:  # the names of the key's columns
         return states, f"keeps {rows}, and replaces each when its key ({', '.join(key)}) comes again; the others stay"
     return states, f"keeps {rows}; those that come again are there twice"
 

@@ -12,7 +12,7 @@ import asyncio
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from threading import Event
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol, cast
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.cluster.exchange import Outgoing, Reading, Receive, Send
@@ -72,7 +72,7 @@ class ShardWriter(CheckpointWriter):
         """Rises with each takeover of the shard. The log refuses a commit with an older one."""
         self._outgoing = outgoing
         """Keeps the blocks that the shard has sent, numbered for each edge, until they are committed."""
-        self._edge_by_send = {node.name: node.edge for node in graph if isinstance(node, Send)}
+        self._edge_by_send = {node.name: cast(Send, node).edge for node in graph if node.hears_marks}
         # A Receive node is named "<edge>.receive".
         self._edge_by_receive = {node.name: node.name.rpartition(".")[0] for node in graph if isinstance(node, Receive)}
         self._loop = asyncio.get_running_loop()

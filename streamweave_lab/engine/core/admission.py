@@ -30,7 +30,7 @@ from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.async_source import AsyncSourceRunner
 from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.operators.sinks import Collect, Count
+from streamweave_lab.graph.walks import nodes_before
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.core.channel import Channel
@@ -65,8 +65,6 @@ _REVIEW_SECONDS_A_NODE = 0.002
 """In a large graph a credit holds this long times the number of nodes, because a review then takes milliseconds."""
 _TIMER_SECONDS = 0.5
 """Seconds until a review that a timer brings about."""
-_ALWAYS_QUICK = (Count, Collect)
-"""Sinks whose speed never limits the sources."""
 _SLACK = 8
 """So many items more than expected on an edge are not worth a review."""
 
@@ -150,7 +148,7 @@ class Admission:
         self._queue_seconds = SHARD_QUEUE_SECONDS if is_shard else QUEUE_SECONDS
         limited = _after_unsized_edges(core) if core.batch_size is None else set()
         self._receivers = [
-            _Receiver(runner, is_limited=runner.index in limited and type(runner.node) not in _ALWAYS_QUICK)
+            _Receiver(runner, is_limited=runner.index in limited and not runner.facts.is_quick)
             for runner in reversed(core.runners)
             if runner.ins
         ]
@@ -163,7 +161,8 @@ class Admission:
         """Whether any node can limit the sources."""
         self.after_calls = sum(core.runners[index].bit for index in limited & _after_calls(core))
         """A bit mask of the nodes on the loop that get items from async calls, which must go on while they work."""
-        self._before_slots = _before_slots(core)
+        with_slots = [runner.node.name for runner in core.runners if runner.slot_count]
+        self._before_slots = {node.name for node in nodes_before(core.graph, *with_slots)}
         self._review_seconds = max(_REVIEW_SECONDS, _REVIEW_SECONDS_A_NODE * len(core.runners))
         self._began = inf
         """When a review first saw that a source had sent items; inf before that."""
@@ -370,7 +369,7 @@ class Admission:
         latency = runner.latency(per_item)  # the seconds for which an item stays in the node
         overdue = -inf if latency is None else now - 2 * latency - _TIMER_SECONDS
         if latency is None:  # no result has shown yet how slow the later nodes are
-            is_cautious = runner.index in self._before_slots and now < receiver.began + _FIRST_CALLS_SECONDS
+            is_cautious = runner.node.name in self._before_slots and now < receiver.began + _FIRST_CALLS_SECONDS
             latency = 0.0 if self._is_starting or is_cautious else inf
         room = self._room_of_ports(runner, taken, outs, rooms, latency, now)
         if room.items == inf:
@@ -421,15 +420,6 @@ def _room_after_latency(room: Room, latency: float) -> float:
 def _is_stalled(channel: Channel, rooms: dict[Channel, Room]) -> bool:
     """Return whether this edge is full of items that wait for another input of some node."""
     return channel.queued >= channel.capacity and rooms[channel].is_stalled
-
-
-def _before_slots(core: _Core) -> set[int]:
-    """Return the indexes of the nodes whose items reach a node with slots."""
-    indexes: set[int] = set()
-    for runner in reversed(core.runners):
-        if runner.slot_count or runner.index in indexes:
-            indexes.update(channel.sender for channel in runner.ins)
-    return indexes
 
 
 def _after_calls(core: _Core) -> set[int]:

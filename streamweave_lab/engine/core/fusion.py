@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence, Sized
 from operator import length_hint
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, cast
 
 from streamweave_lab.engine.core.batch_size import TURN_SECONDS
 from streamweave_lab.engine.core.columns.plan import ColumnsChannel
@@ -25,6 +25,7 @@ from streamweave_lab.engine.core.interfaces import BLOCKED, IDLE, Turns
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.thread_stacks import stacks_of_threads
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.operators.map import Filter, Map
 from streamweave_lab.operators.route import Route
 
@@ -285,7 +286,7 @@ class Chain:
             c for runner in (self._head, *self._others) for c in runner.out_channels if c not in inner
         ]
         """The channels that leave the chain."""
-        self._decides = any(not isinstance(node, Map) for node in self._nodes)
+        self._decides = any(runner.facts.drops for runner in (self._head, *self._others))
         """Whether the loop has a Filter or a Route."""
         self._programs: dict[bool, Program] = {}
         """The compiled loop with event times (True) and without."""
@@ -295,11 +296,10 @@ class Chain:
         """Add a node and those after it. `path` leads to it, and has a Filter or Route if `decided`."""
         if runner not in self.members:
             self.members.append(runner)
-        member, node = self.members.index(runner), runner.node
-        assert isinstance(node, Map | Filter | Route)  # noqa: S101 - or it would not be a member
+        member, node = self.members.index(runner), cast(Any, runner.node)  # `_may_follow` has checked its class
         self._nodes.append(node)
         self._paths[member] = path
-        decides = not isinstance(node, Map)
+        decides = bool(runner.facts.drops)
         ports = [port for port in node.outputs if port != "error"]
         follow = [self._follow(runner, port, path, decided=decided or decides) for port in ports]
         return Link(member, len(node.functions), follow, decides)
@@ -341,13 +341,14 @@ def _may_follow(runner: NodeRunner, *, decided: bool) -> bool:
     how many items each member had.
     """
     node = runner.node
-    kinds = (Map,) if decided else (Map, Filter, Route)
-    if type(runner) is not NodeRunner or type(node) not in kinds or len(runner.ins) != 1:
+    if type(runner) is not NodeRunner or not isinstance(node, Map | Filter | Route) or len(runner.ins) != 1:
+        return False
+    if has_own_code(node) or (decided and runner.facts.drops):
         return False
     # The loop can neither take arrays instead of items, nor limit the time of a call.
     if isinstance(runner.ins[0], ColumnsChannel) or node._call_timeout is not None:
         return False
-    return not isinstance(node, Route) or len(node.functions) <= _MOST_MEMBERS
+    return len(node.functions) <= _MOST_MEMBERS
 
 
 __all__ = ["Chain", "chains"]

@@ -65,7 +65,7 @@ def create_runner(core: Turns, index: int, node: Node) -> NodeRunner:
     if make := getattr(type(node), "_engine_runner", None):
         return cast("NodeRunner", make(node, core, index))
     runner = runner_class(core, node)(core, index, node)
-    if type(node) is FlatMap:
+    if runner.facts.multiplies and not runner.facts.depends_on_order:  # as a FlatMap
         runner.cost = FlatMapCost(runner.items_in, runner.items_out)  # also limits a turn by its output
     return runner
 

@@ -12,7 +12,7 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from streamweave_lab.errors import user_failure
-from streamweave_lab.operators.clocked.throttle import Throttle
+from streamweave_lab.graph.walks import edges_after, nodes_before
 from streamweave_lab.operators.replay.replay import Replay
 from streamweave_lab.status.full_slots import Calls, FullSlots, NextLimit
 
@@ -57,12 +57,14 @@ class SlotWatch:
 
     def __init__(self, core: Turns, runner: NodeRunner) -> None:
         self._core = core
+        by_name = {each.node.name: each for each in core.runners}
         self._runner = runner
-        before = _runners_before(core, runner)
+        before = [by_name[node.name] for node in nodes_before(core.graph, runner.node.name)]
         sources = [each for each in before if not each.ins]
-        self._sources = [] if any(isinstance(each.node, Throttle) for each in before) else sources
+        self._sources = [] if any(each.facts.limits_rate for each in before) else sources
         """The sources whose backlog waits for this node. Before a Throttle it may wait for that."""
-        fed = _fed_by(core, sources)
+        walks = (edges_after(core.graph.edges, source.node.name, None, lambda *_: None) for source in sources)
+        fed = dict.fromkeys(by_name[edge.target.node.name] for walk in walks for edge, _ in walk)  # on any branch
         # A node that `hears_marks` sends to other shards, and a source that `gives_marks` receives from them.
         self._others = [each for each in fed if each is not runner and not each.node.hears_marks]
         self._is_fed_in_waves = any(getattr(source.node, "gives_marks", False) for source in sources)
@@ -213,26 +215,6 @@ class SlotWatch:
 def _note_delay(delays: list[float], clock: Clock, due: float) -> None:
     """Note how late a timer has come. As a method, this would let a timer keep an ended run alive."""
     delays.append(max(0.0, clock.now() - due))
-
-
-def _runners_before(core: Any, runner: NodeRunner) -> list[NodeRunner]:
-    """Return the runners of the nodes whose items reach a node. `core.runners` is in topological order."""
-    reached = {runner.index}
-    for each in reversed(core.runners):
-        if each.index in reached:
-            reached.update(channel.sender for channel in each.ins)
-    return [each for each in core.runners if each.index in reached and each is not runner]
-
-
-def _fed_by(core: Any, sources: list[NodeRunner]) -> list[NodeRunner]:
-    """Return the runners of the nodes that the items of these sources reach, on any branch."""
-    reached = {source.index for source in sources}
-    fed = []
-    for each in core.runners:
-        if any(channel.sender in reached for channel in each.ins):
-            reached.add(each.index)
-            fed.append(each)
-    return fed
 
 
 def _has_filled_up(leg: list[_Counts]) -> bool:

@@ -17,19 +17,9 @@ from streamweave_lab.engine.core.recent_counters import Reading
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.turns import Core
-from streamweave_lab.engine.queue import Queue
 from streamweave_lab.engine.readings.node_counts import read_count
 from streamweave_lab.graph.batch import Barrier, Batch
-from streamweave_lab.operators.clocked.batches import Batches
-from streamweave_lab.operators.clocked.delay import Delay, PostponingStep
-from streamweave_lab.operators.combining.combine_latest import CombineLatest
-from streamweave_lab.operators.combining.enrich import Enrich
-from streamweave_lab.operators.combining.merge import Merge
-from streamweave_lab.operators.windows.window import Window
 from streamweave_lab.status.diagnosis.in_flight import Workload, gain_of
-
-_SEND_ALL_AT_THE_END = (CombineLatest, Enrich, Merge, PostponingStep, Queue)
-"""When their input ends, these nodes send all items that they hold."""
 
 
 def workloads(core: Core, recent: Reading, not_reached: Container[int] | None) -> Iterator[Workload]:
@@ -59,7 +49,7 @@ def workloads(core: Core, recent: Reading, not_reached: Container[int] | None) -
             if isinstance(channel, Channel)  # the others are listeners, as of a tap
         ]
         # A drain also waits until a Delay has released its last item.
-        delay = runner.node._seconds_left() if is_drain and isinstance(runner.node, Delay) else 0.0
+        delay = runner.facts.seconds_left() if is_drain and runner.facts.seconds_left else 0.0
         yield Workload(runner.node.name, items, seconds_each(runner, recent, now), owed, receivers, delay)
 
 
@@ -101,15 +91,10 @@ def _seconds_each_in_full_batches(runner: NodeRunner) -> float:
 
 def items_owed(runner: NodeRunner, *, input_ends: bool) -> int:
     """Return how many items a node will send before a barrier without taking any, such as the results of windows."""
-    node = runner.node
-    if isinstance(node, Window):
-        return node._results_owed(ends=input_ends)
-    if not input_ends:
-        return 0
-    if isinstance(node, Batches):  # each open batch becomes one item; it has no `_open` before it has been opened
-        return len(getattr(node, "_open", ()))
-    if isinstance(node, _SEND_ALL_AT_THE_END):
-        return read_count(node, "holds") or 0
+    if runner.facts.owed is not None:
+        return runner.facts.owed(input_ends)
+    if input_ends and runner.facts.sends_held:
+        return read_count(runner.node, "holds") or 0
     return 0
 
 

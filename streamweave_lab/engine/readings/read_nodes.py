@@ -25,13 +25,11 @@ from streamweave_lab.engine.readings.summary import Summary
 from streamweave_lab.engine.readings.unvalidated import document
 from streamweave_lab.engine.replacing.notebook_edits import edited_nodes
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.quiet import quiet_limit
 from streamweave_lab.graph.source import Source
 from streamweave_lab.graph.supervision import guarantee_under
-from streamweave_lab.operators.map import Map
-from streamweave_lab.operators.reshaping.lookup import Lookup
-from streamweave_lab.operators.windows.window import Window
 from streamweave_lab.status.document import EdgeStatus, NodeState, NodeStatus
 from streamweave_lab.status.lag import longest_wait
 
@@ -83,6 +81,7 @@ class NodeReader:
         run, summary, now = self._run, self._summary, self._now
         node = runner.node
         seconds = self._seconds_by_activity(runner)
+        counters = {name: read() for name, read in runner.facts.counters.items()}
         splits = summary.splits.get(node.name)
         restart_at = run.core.restarts.due.get(runner.index)  # only for a node that waits to restart after a failure
         # An ended or not yet begun run has no diagnosis.
@@ -141,14 +140,14 @@ class NodeReader:
             position=position,
             backlog=backlog,
             total=total,
-            partly_late=_partly_late(runner),
-            unmatched=node._unmatched if isinstance(node, Lookup) else None,
+            partly_late=counters.get("partly_late") if runner.gauge is None else runner.gauge.partly_late_items,
+            unmatched=counters.get("unmatched"),
             guarantee=_guarantee(runner, run),
             quiet_seconds=quiet_seconds,
             quiet_limit=_quiet_limit(runner, run),
             resting_seconds=None if restart_at is None else max(0.0, restart_at - now),
             oldest_seconds=oldest_call_seconds,
-            workers_lost=node.workers_lost if isinstance(node, Map) and node.workers else None,
+            workers_lost=counters.get("workers_lost"),
             advice=None,
             refusals=run.events.examples.status(node.name, runner.error_kinds) if runner.error_kinds else (),
             detected_format=node.detected_format,
@@ -175,6 +174,7 @@ class NodeReader:
             still_seconds=still_seconds,
             stands_for=stands_for,
             supervision=_policy(runner, run),
+            traits=_traits(runner.facts),
         )
 
     def _state(self, runner: NodeRunner) -> NodeState:
@@ -210,11 +210,8 @@ def _items_held(runner: NodeRunner) -> int:
         return read_count(runner.node, "holds") or 0
 
 
-def _partly_late(runner: NodeRunner) -> int | None:
-    """Return how many items were too late for only some of their windows; None for a node without windows."""
-    if runner.gauge is not None:  # it measures how late items come
-        return runner.gauge.partly_late_items
-    return 0 if isinstance(runner.node, Window) else None
+def _traits(facts: Facts) -> tuple[str, ...]:
+    return (*facts.traits, "holds by clock") if facts.waits_for == "clock" else facts.traits
 
 
 def _quiet_limit(runner: NodeRunner, run: Execution) -> float | None:

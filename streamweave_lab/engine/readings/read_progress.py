@@ -19,14 +19,9 @@ from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.readings.node_counts import read_count
-from streamweave_lab.operators.clocked.delay import WaitingStep
-from streamweave_lab.operators.combining.merge import Merge, Zip
 from streamweave_lab.status.document import ProgressStatus
 from streamweave_lab.status.progress import ProgressMeter
 from streamweave_lab.status.work import Input, Stage, input_of
-
-_POSTPONING_NODES = (Merge, Zip, WaitingStep)
-"""These hold items on which the work is still to come. The items in a window or a join have been processed."""
 
 
 class _Edge(NamedTuple):
@@ -98,7 +93,7 @@ class ProgressReader:
             return runner.dropped_by.get("end", 0)
         if isinstance(runner, AsyncRunner):
             return runner.in_slots()  # the items of its calls that are under way
-        if isinstance(runner.node, _POSTPONING_NODES):
+        if runner.facts.postpones:
             return runner.node.holds
         return runner.taken  # the batch that it is processing at this moment
 
@@ -137,7 +132,7 @@ class ProgressReader:
             edges = [edge_by_channel[channel] for channel in runner.ins]
             if not edges:
                 continue
-            may_hold_unfinished = isinstance(runner, AsyncRunner) or isinstance(runner.node, _POSTPONING_NODES)
+            may_hold_unfinished = isinstance(runner, AsyncRunner) or runner.facts.postpones
             caught_up_stage = None
             if len(edges) == 1:  # 0 sent and 0 arrived: for the meter it only matters that the two are equal
                 caught_up_stage = Stage(runner.node.name, [(edges[0].sender, 0, 0)], unfinished=0, occupied=0.0)

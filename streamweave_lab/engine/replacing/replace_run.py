@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import re
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, wait
 from contextlib import suppress
@@ -26,7 +27,7 @@ from typing import Any, TypeVar
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.model import Config
-from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.destination_sink import destination_sinks
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.checkpoints.writer import Cut, StoreWriter
@@ -38,7 +39,7 @@ from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.replacing.early_results import EarlyResults
 from streamweave_lab.engine.resuming.describe_changes import say_under_the_cell
 from streamweave_lab.engine.resuming.resume import CheckpointOptions
-from streamweave_lab.errors import RunFailedError, StateError, StoreHeldError, user_failure
+from streamweave_lab.errors import RunFailedError, StateError, StoreHeldError, StreamweaveError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import show_text
 from streamweave_lab.state.file_errors import is_outage
@@ -234,8 +235,8 @@ class Replacing:
     def _check_new_sinks(self, run: LocalRun) -> None:
         """Ask the sinks that begin anew whether they would refuse the rows of the earlier run."""
         resumed_nodes = {} if self._trial_resume is None else self._trial_resume.kept
-        for sink in self.graph:
-            if isinstance(sink, DestinationSink) and sink.name not in resumed_nodes:
+        for sink in destination_sinks(self.graph):
+            if sink.name not in resumed_nodes:
                 if run.core.clock is SYSTEM_CLOCK:
                     answer = in_thread(sink._check_before_replacing, f"check of {sink.name}")
                 else:  # in virtual time, the check is made at once
@@ -366,4 +367,6 @@ def may_be_in_use(error: BaseException) -> bool:
     """Return whether the earlier run may hold what could not be opened, such as a port. Then it has to end first."""
     in_use_codes = (errno.EADDRINUSE, errno.EAGAIN, errno.EBUSY, errno.EACCES, errno.ETXTBSY)
     is_busy = isinstance(error, StoreHeldError) or is_locked_or_away(error)
-    return is_busy or getattr(error, "errno", None) in in_use_codes or "locked" in show_text(error)
+    # Only the errors of other code go by their text. Ours may quote the name of a node.
+    says_so = not isinstance(error, StreamweaveError) and re.search(r"\blocked\b", show_text(error)) is not None
+    return is_busy or getattr(error, "errno", None) in in_use_codes or says_so

@@ -11,8 +11,9 @@ from typing import Any
 
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.replacing.live_state import is_plain
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.operators.replay.replay import Replay
+from streamweave_lab.graph.source import Source
 
 _SAMPLE_ITEMS = 100
 
@@ -35,9 +36,7 @@ def other_items(earlier: Graph, graph: Graph, snapshots: Mapping[str, NodeSnapsh
 
 def _sequence_of(node: object) -> Any:
     """Return the items of a Replay if they can be indexed; None for an iterator, or for any other node."""
-    if not isinstance(node, Replay):
-        return None
-    items = node._items
+    items = facts_of(node).contents() if isinstance(node, Source) else None
     is_numpy_array = type(items).__name__ == "ndarray"  # by name, because NumPy is optional
     return items if isinstance(items, list | tuple | range) or is_numpy_array else None
 

@@ -8,7 +8,7 @@ The store notes each such return. So this module can also refuse a state from th
 whose rows the sinks may have removed. Nothing here changes the store.
 
 Nodes say what they can do. A source `_goes_far_back` if it can send even old items again. A `DestinationSink` (one that
-writes to a file, table or server) `_can_undo` if it keeps a journal of its writes, `_replaces_by` the columns of its
+writes to a file, table or server) `_can_undo` if it keeps a journal of its writes, `replaces_by` the columns of its
 key if it has one, and `_removes_rows` at a resume if it can undo and has no key.
 """
 
@@ -19,12 +19,13 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.destination_sink import DestinationSink, destination_sinks
 from streamweave_lab.errors import StateError
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
-from streamweave_lab.operators.sinks import Collect, Count, Latest
+from streamweave_lab.graph.walks import sources_before
 from streamweave_lab.state.savepoint_returns import given_up_by, returns_of
 from streamweave_lab.state.savepoints import RESTORED, has_savepoint
 from streamweave_lab.state.store import Checkpoint, Store
@@ -108,7 +109,7 @@ def restored_savepoint_name(store: Store, checkpoint: Checkpoint) -> str | None:
 
 def check_not_given_up(store: Store, graph: Graph, state: Checkpoint, label: str) -> None:
     """Raise StateError if a state counts on rows that a return to an earlier savepoint may have removed."""
-    sinks = [node.name for node in graph if isinstance(node, DestinationSink) and node._removes_rows()]
+    sinks = [node.name for node in destination_sinks(graph) if node._removes_rows()]
     if not sinks:
         return
     undone = given_up_by(returns_of(store, graph.name), state)
@@ -122,18 +123,9 @@ def check_not_given_up(store: Store, graph: Graph, state: Checkpoint, label: str
     )
 
 
-def sources_before(graph: Graph, sink: Node) -> list[Source[object]]:
-    """Return the sources whose items can reach a sink, in the order of the graph."""
-    upstream = {sink.name}
-    for name in reversed(graph.nodes):  # each node comes after all that send to it
-        if name in upstream:
-            upstream.update(edge.source.node.name for edge in graph.edges if edge.target.node.name == name)
-    return [node for node in graph if node.name in upstream and isinstance(node, Source)]
-
-
 def sources_without_replay(graph: Graph, sink: Node, saved_nodes: Collection[str]) -> list[str]:
     """Return the sources before a sink that will not send their items since an older state again."""
-    sources = sources_before(graph, sink)
+    sources = sources_before(graph, sink.name)
     return sorted(source.name for source in sources if source.name not in saved_nodes or not source._goes_far_back())
 
 
@@ -146,7 +138,7 @@ def _effects_on_sources_and_sinks(graph: Graph, saved_nodes: Collection[str], *,
             continue
         if sink.name not in saved_nodes:
             yield Effect(sink.name, "sink.going_back", f"{sink.name} is not in the savepoint, and begins anew")
-        elif isinstance(sink, Collect | Latest | Count):
+        elif facts_of(sink).keeps:
             yield Effect(
                 sink.name, "sink.going_back", f"{sink.name} holds what it held at the savepoint", is_harmless=True
             )
@@ -172,7 +164,7 @@ def _fate_of_output(sink: Node, stuck_sources: list[str], *, on_workers: bool) -
     rows = "the rows that it has written since the savepoint"
     if not isinstance(sink, DestinationSink):
         return "cannot take back what it has done since the savepoint, and gets those items again"
-    if key := sink._replaces_by():
+    if key := facts_of(sink).replaces_by:
         return f"keeps {rows}, and replaces each when its key ({', '.join(key)}) comes again; the others stay"
     could_remove = sink._can_undo and not on_workers  # for workers, the caller decides that and replaces this sentence
     if could_remove and not stuck_sources:

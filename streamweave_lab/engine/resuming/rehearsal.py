@@ -21,13 +21,13 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots import made_with
 from streamweave_lab.engine.core.snapshots.capture import migrated
 from streamweave_lab.engine.resuming.going_back import Effect, plan_way_back
-from streamweave_lab.engine.resuming.restore_trial import IN_MEMORY_SINKS, opened_copy
+from streamweave_lab.engine.resuming.restore_trial import opened_copy, writes_outside
 from streamweave_lab.engine.resuming.resume import changed_nodes, fitting_snapshots
 from streamweave_lab.engine.resuming.shadow import Shadow, run_shadow
 from streamweave_lab.engine.resuming.stored_state import WholeState
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.graph import Graph
-from streamweave_lab.graph.node import Node, Sink, configure_node
+from streamweave_lab.graph.node import Node, configure_node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
 from streamweave_lab.showing import how_many, show, show_error
@@ -157,7 +157,7 @@ def _try_round_trip(node: Node, snapshot: NodeSnapshot, config: Config | None) -
 def _touches_outside(node: Node) -> bool:
     if isinstance(node, Source) or node.awaits:  # awaited work is taken to call a service
         return True
-    return isinstance(node, Sink) and type(node) not in IN_MEMORY_SINKS
+    return writes_outside(node)
 
 
 def _state_after_restore(node: Node, state: Any, config: Config | None, clock_time: float) -> Any:

@@ -18,15 +18,12 @@ from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.capture import migrated, restore_logic, seek_source
 from streamweave_lab.engine.core.snapshots.own_state import throwaway_copy
 from streamweave_lab.errors import StateError, user_failure
+from streamweave_lab.graph.facts import facts_of, has_own_code
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, configure_node
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.function_base import FunctionNode
-from streamweave_lab.operators.sinks import Collect, Count, Latest
 from streamweave_lab.state.committing import Committing
-
-IN_MEMORY_SINKS = (Collect, Latest, Count)
-"""Sinks that keep their items within the run, and touch nothing outside."""
 
 
 def check_restorable(graph: Graph, snapshots: Mapping[str, NodeSnapshot]) -> None:
@@ -80,7 +77,12 @@ def _may_be_opened_twice(node: Node) -> bool:
         return False
     if isinstance(node, Source):
         return node._goes_back()  # whether it can send its items again, unlike a pipe or a queue
-    return type(node) in IN_MEMORY_SINKS or not isinstance(node, Sink)
+    return not writes_outside(node)
+
+
+def writes_outside(node: Node) -> bool:
+    """Return whether a node is a sink that may do more than keep its items within the run."""
+    return isinstance(node, Sink) and (facts_of(node).keeps is None or has_own_code(node))
 
 
 @contextmanager

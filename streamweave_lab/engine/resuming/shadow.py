@@ -14,7 +14,7 @@ import copy
 from collections import Counter
 from dataclasses import dataclass, field, replace
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.engine.core.interfaces import NO_ITEM, Fact, ItemsRefused, NodeSnapshot, RunFailed
@@ -110,7 +110,7 @@ def _summarize(graph: Graph, core: Core, facts: list[Fact], not_run: dict[str, s
         first_items[name] = tuple(graph.shown(f"{name}.{port}", item) for port, item in shown)
     return Shadow(
         came_in={runner.node.name: vars(runner.node).get("brought", 0) for runner in core.sources},
-        would_come_out={name: sink.counted for name, sink in sinks.items() if isinstance(sink, _StandIn)},
+        would_come_out={name: cast(_StandIn, sink).counted for name, sink in sinks.items()},
         first=first_items,
         refused=dict(refused),
         late={runner.node.name: runner.late_items for runner in core.runners if runner.late_items},

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from streamweave_lab.connector_base.destination_sink import DestinationSink
+from streamweave_lab.connector_base.destination_sink import destination_sinks
 from streamweave_lab.engine.core.runners.destination_sink import DestinationRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.engine.core.senders import with_senders
@@ -101,7 +101,7 @@ def fresh_start_warning(graph: Graph, earlier: Checkpoint | None) -> str:
     """Return a warning for a run that begins anew although its store has the checkpoint `earlier`, or ""."""
     if earlier is None:
         return ""
-    appending = [node.name for node in graph if isinstance(node, DestinationSink) and node._adds_rows()]
+    appending = [node.name for node in destination_sinks(graph) if node._adds_rows()]
     if not appending and earlier.reason in ("end", "drain"):
         return ""  # the earlier run was complete, and no sink adds to its rows
     twice = f", so {', '.join(appending)} may get rows twice" if appending else ""

@@ -36,7 +36,7 @@ def copy_of_node(node: Node, inputs: Mapping[str, Any]) -> Node:
 
 def _replay_for(source: Source[Any], items: Any) -> Node:
     """Return a source of `items` with the ports, the event times and the pace of `source`."""
-    pace = source._pace_argument if isinstance(source, Replay) else {}
+    pace = source._tunable_arguments()
     named = named_time_of(source.time)
     is_by_index = named is not None and names_of(named.expression) == ("index",)
     replay: Replay[Any] = Replay(source.name, items, time="index" if is_by_index else None)  # pandas' index

@@ -9,7 +9,7 @@ from typing import Literal
 
 from streamweave_lab.engine.tracing.lineage import Lineage, Made
 from streamweave_lab.engine.tracing.steps import Move, Recording, Span, Step, without_repeated_dates
-from streamweave_lab.operators import Window, WindowJoin
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.operators.values.exact_time import plus
 from streamweave_lab.operators.windows.sizes import Session, Sliding, Tumbling
 from streamweave_lab.showing import instant
@@ -30,7 +30,7 @@ def record_late(lineage: Lineage, kind: Literal["late", "partly late"], made: Ma
         if is_session and kind == "partly late":
             text += ": it is in a session, but may also belong to one that had closed"
             move = None
-        elif isinstance(lineage.node, Window | WindowJoin):
+        elif facts_of(lineage.node).lineage in ("windows", "joined windows"):
             window = "session" if is_session else "window"
             bounds = f"{instant(start)} to {instant(end)}"
             if kind == "late":

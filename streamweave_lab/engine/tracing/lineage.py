@@ -26,19 +26,18 @@ from streamweave_lab import operators as op
 from streamweave_lab.engine.tracing.steps import Recording, Span, Step
 from streamweave_lab.engine.tracing.users_code import (
     OwnAttributes,
-    built_in_classes,
     calls_function_with_memory,
-    overrides,
 )
+from streamweave_lab.graph.facts import HOOKS_WITHOUT_ITEMS, facts_of, has_own_code, overridden_hooks
 from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import Source
 from streamweave_lab.operators.reduce import no_key
 from streamweave_lab.operators.values.exact_time import last_instant, plus
 from streamweave_lab.operators.windows.sizes import Counting, ProcessingTime, Session
 
-_KEYED_HOOKS = {"on_item", "on_timer", "on_timeout", "on_key_expired"}
-_LIFE_HOOKS = {"opened", "configure", "closed", "snapshot", "restore", "migrate"}
+_KEYED_HOOKS = {"on_item", "on_timer", "on_timeout", "on_key_expired", *HOOKS_WITHOUT_ITEMS}
 
 
 @dataclass(eq=False, slots=True)
@@ -92,13 +91,15 @@ class Lineage:
 
 
 class _Wrapped(Lineage):
-    """A built-in node that keeps whole items. The wrappers come out again, alone or in a tuple, list or Ranking."""
+    """A node that keeps whole items. The wrappers come out again, alone or in a tuple, list or Ranking."""
 
     def __init__(self, node: Any, recording: Recording) -> None:
         super().__init__(node, recording)
         # The values are shared with the drawn node, so they are replaced and not changed.
-        _wrap(node, _reading, "_key", "_table_key", "_by")
-        if hasattr(node, "_key_arguments"):
+        facts = facts_of(node)
+        readers = {id(read.reader) for read in facts.reads if read.use is not Use.VALUE}  # the others make results
+        _wrap(node, _reading, *(name for name, value in vars(node).items() if id(value) in readers))
+        if facts.matches_keys:
             node._keys = {port: _reading(argument.read) for port, argument in node._key_arguments.items()}
             node._key_arguments = {
                 port: argument._replace(read=node._keys[port]) for port, argument in node._key_arguments.items()
@@ -290,7 +291,7 @@ class _AtMost(Lineage):
     def __init__(self, node: Any, recording: Recording) -> None:
         super().__init__(node, recording)
         self._memory: list[Step] = []
-        inherits_memory = _RULES.get(built_in_classes(node)[0], Lineage) not in (Lineage, type(self))
+        inherits_memory = _RULES[facts_of(node).lineage] not in (Lineage, _AtMost, type(self))
         self._has_memory = inherits_memory or calls_function_with_memory(node)
 
     def opened(self) -> None:
@@ -357,38 +358,28 @@ def _hashable(key: Any) -> Any:
     return object()
 
 
-_RULES: dict[type, type[Lineage]] = {
-    **dict.fromkeys((op.Map, op.FlatMap, op.Filter, op.Route, op.Iterate, op.Assign, op.Select, op.Lookup), Lineage),
-    **dict.fromkeys((op.Take, op.Sample, op.Deduplicate, op.Throttle), Lineage),  # they remember only to choose
-    **dict.fromkeys((op.Merge, op.Batches, op.Delay, op.Debounce, op.Retry, op.TopK), _Wrapped),
-    **dict.fromkeys((op.IntervalJoin, op.Enrich, op.Zip, op.CombineLatest), _Wrapped),
-    op.WindowJoin: _JoinedInWindows,
-    op.Window: _Windows,
-    op.Reduce: _Running,
-    op.KeyedStep: _AtMostOfKey,
+_RULES: dict[str, type[Lineage]] = {
+    "item": Lineage,  # if such a node remembers anything, then only to choose items
+    "kept items": _Wrapped,
+    "joined windows": _JoinedInWindows,
+    "windows": _Windows,
+    "running": _Running,
+    "key": _AtMostOfKey,
+    "unknown": _AtMost,
 }
-"""By exact class, so that a new built-in node inherits no rule."""
-_WHY_DROPPED: dict[type, str] = {
-    op.Filter: "filtered it out",
-    op.FlatMap: "made no item of it",
-    op.Take: "had its items already",
-    op.Sample: "did not choose it",
-    op.Deduplicate: "dropped it as a duplicate",
-    op.Debounce: "replaced it by a later item",
-    op.TopK: "did not rank it among the best",
-}
+"""By the kind of lineage that a node declares."""
 
 
 def lineage_of(node: Any, recording: Recording) -> Lineage:
     """Return the rule for a node that is not open yet."""
     if isinstance(node, Source | Sink):  # neither makes results of items, so their code need not be read
         return Lineage(node, recording)
-    kind = built_in_classes(node)[0]
-    rule = _RULES.get(kind, _AtMost)
+    rule = _RULES[facts_of(node).lineage]
     if rule is Lineage:  # the function of a subclass may be a method that keeps something
-        is_in_doubt = type(node) is not kind or calls_function_with_memory(node)
+        is_in_doubt = has_own_code(node) or calls_function_with_memory(node)
     else:
-        is_in_doubt = overrides(node, besides=_KEYED_HOOKS | _LIFE_HOOKS if rule is _AtMostOfKey else ())
+        # A user's hook might get a wrapper, or break the rule.
+        is_in_doubt = bool(overridden_hooks(node).difference(_KEYED_HOOKS if rule is _AtMostOfKey else ()))
     return _AtMost(node, recording) if is_in_doubt else rule(node, recording)
 
 
@@ -397,7 +388,7 @@ def unused_text(node: Any) -> tuple[str, str]:
     unused = f"{node.name} sent nothing that was made of it"
     if {"stopped", "failure"} & node._outbox.dropped_by.keys():
         return "unused", f"{unused}, and has lost items in a failure"
-    reason = _WHY_DROPPED.get(built_in_classes(node)[0])
-    if reason is None or node.holds or overrides(node):
+    reason = facts_of(node).drops
+    if not reason or node.holds or overridden_hooks(node):
         return "unused", unused
     return "dropped", f"{node.name} {reason}"

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.engine.tracing.copies import is_sink
 from streamweave_lab.errors import GraphError
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node
 from streamweave_lab.graph.source import AsyncSource, Source
@@ -47,7 +47,7 @@ def _why_not(node: Node) -> str:
     if isinstance(node, Source):
         way_out = f"give some items for it: inputs={{{node.name!r}: [...]}}"
         # Reading a broker or a server would take items from a run, or throw it out.
-        if isinstance(node, AsyncSource | SplitSource) or not node._goes_back() or _has_empty_seek(node):
+        if isinstance(node, AsyncSource) or facts_of(node).is_live or not node._goes_back() or _has_empty_seek(node):
             return f"{node!r} is live or can be read only once; {way_out}"
         if not getattr(getattr(node, "_files", None), "is_local", True):  # its thread would race with virtual time
             return f"{node!r} reads a URL; read a local copy, or {way_out}"

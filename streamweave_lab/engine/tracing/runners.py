@@ -25,7 +25,6 @@ from streamweave_lab.engine.tracing.steps import Move, Step
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
 from streamweave_lab.graph.node import Sink
 from streamweave_lab.graph.source import END, Wait
-from streamweave_lab.operators.combining.merge import Zip
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 from streamweave_lab.showing import printable_line
 
@@ -95,7 +94,7 @@ class Recorded(NodeRunner):
         name, place = self.node.name, f"{self.node.name}.{port}"
         is_unpaired = port in ("left_only", "right_only")
         # A Zip gives up on a partner only because the other input has ended.
-        cause = self.ending if is_unpaired and isinstance(self.node, Zip) else self.cause
+        cause = self.ending if is_unpaired and self.facts.waits_for == "partner" else self.cause
         for index, made in enumerate(origins):
             time = times[index] if times else None
             step = Step(name, place, made.item, time, made.parents, span=made.span, sent_at=cause)

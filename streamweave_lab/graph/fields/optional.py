@@ -9,19 +9,14 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import TYPE_CHECKING
 
-from streamweave_lab.graph.code.origins import MODULE_PREFIX
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.on_columns import GivesColumns
-from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.walks import edges_before
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.graph import Graph
     from streamweave_lab.graph.node import Node
-
-_OPERATOR_MODULES = f"{MODULE_PREFIX}operators."
-_FIXED_COLUMNS = frozenset({"Select"})
-_SENDING_ANY_ROWS = frozenset({"FlatMap", "Iterate", "Map", "MapAsync", "Reduce", "Retry", "Window"})
-"""The built-in nodes that may send what a function of the user's returns. Joins may too."""
-_JOINS = frozenset({"CombineLatest", "Enrich", "IntervalJoin", "WindowJoin", "Zip"})
+    from streamweave_lab.graph.port import Edge
 
 
 class Presence(IntEnum):
@@ -37,43 +32,26 @@ class Presence(IntEnum):
 
 def presence_of(graph: Graph, node: str, field: str) -> Presence:
     """Return what is known of a field in the rows that reach a node."""
-    overall = Presence.IN_ALL_OR_NONE
-    seen = {node}
-    waiting = [node]
-    while waiting:
-        receiver = waiting.pop()
-        for edge in graph.edges:
-            sender = edge.source.node.name
-            if edge.target.node.name != receiver or sender in seen:
-                continue
-            seen.add(sender)
-            # The port `late` passes items on unchanged.
-            presence = None if edge.source.name == "late" else _presence_in_output(graph[sender], field)
-            if presence is None:
-                waiting.append(sender)
-            else:
-                overall = max(overall, presence)
-    return overall
+    edges = edges_before(graph, node, follows=_has_fields_of_input)
+    origins = {edge.source.node.name for edge in edges if not _has_fields_of_input(edge)}
+    return max((_presence_in_output(graph[name], field) for name in origins), default=Presence.IN_ALL_OR_NONE)
 
 
-def _presence_in_output(node: Node, field: str) -> Presence | None:
-    """Return the presence of a field in the rows that a node sends; None if it passes on the fields that it gets."""
-    if isinstance(node, Source):
-        return _presence_in_source(node, field)
-    if not type(node).__module__.startswith(_OPERATOR_MODULES):  # not a built-in operator, so it may send anything
-        return Presence.UNKNOWN
-    # A Window or Reduce has a `_row_layout` if it sends rows with a fixed column for each aggregate.
-    if node.kind in _FIXED_COLUMNS or getattr(node, "_row_layout", None) is not None:
+def _has_fields_of_input(edge: Edge) -> bool:
+    """Return whether the items on an edge have the fields with which they came to its sender."""
+    facts = facts_of(edge.source.node)
+    keeps_fields = facts.sends in ("items", "rows", "groups") and facts.picks is None
+    return edge.source.name == "late" or (keeps_fields and len(edge.source.node.inputs) == 1)
+
+
+def _presence_in_output(node: Node, field: str) -> Presence:
+    """Return the presence of a field in the rows of a node that decides which fields they have."""
+    facts = facts_of(node)
+    is_table = isinstance(node, GivesColumns) and node._is_table()
+    if is_table or facts.picks is not None or facts.columns is not None:  # all its rows have the same columns
         return Presence.IN_ALL_OR_NONE
-    return Presence.UNKNOWN if node.kind in _SENDING_ANY_ROWS | _JOINS else None
-
-
-def _presence_in_source(source: Source[object], field: str) -> Presence:
-    if isinstance(source, GivesColumns) and source._is_table():  # all its rows have the same columns
-        return Presence.IN_ALL_OR_NONE
-    # A Replay keeps the items that it was given. If they are a list, they can be searched.
-    rows = getattr(source, "_items", None)
-    if source.kind != "Replay" or not isinstance(rows, list | tuple):
+    rows = facts.contents()  # if a source was given a list, that can be searched
+    if facts.sends != "items" or not isinstance(rows, list | tuple):
         return Presence.UNKNOWN
     for row in rows:
         if not isinstance(row, dict):

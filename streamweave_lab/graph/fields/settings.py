@@ -14,10 +14,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from decimal import Decimal
 from functools import reduce
-from typing import TYPE_CHECKING, Any, get_args
+from typing import TYPE_CHECKING, Any, cast, get_args
 
 from streamweave_lab.config.fields import leaves
 from streamweave_lab.errors import ConfigError
+from streamweave_lab.graph.facts import declared_facts
 from streamweave_lab.graph.fields.declarations import CONSTANT_TYPES, LISTS, Declaration, declared, why_no_constant
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.picking import expression_of
@@ -71,11 +72,7 @@ def setting(
 
 
 class TakesSettings:
-    """A base of built-in nodes whose expressions may have settings."""
-
-    def _live_expressions(self) -> Iterable[object]:
-        """Return what `_bind_settings` replaces: expressions, or their functions. Anything else is passed over."""
-        raise NotImplementedError
+    """A base of built-in nodes whose expressions, the `reads` of their facts, may have settings."""
 
     def _bind_settings(self, values: Values) -> None:
         """Use these values from the next item on. Set new attributes: the drawn node shares the old ones."""
@@ -84,7 +81,8 @@ class TakesSettings:
 
 def expressions_with_settings(node: object) -> list[Expression]:
     """Return the expressions of a node that get the values of settings."""
-    found = map(expression_of, node._live_expressions()) if isinstance(node, TakesSettings) else ()
+    reads = declared_facts(cast(Any, node)).reads if isinstance(node, TakesSettings) else ()
+    found = (expression_of(read.reader) for read in reads)
     return [expression for expression in found if expression is not None and expression._settings]
 
 

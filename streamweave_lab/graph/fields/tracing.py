@@ -1,12 +1,11 @@
-"""Find out how a graph uses the fields of its sources, by following their items through the built-in nodes.
+"""Find out how a graph uses the fields of its sources, by following their items through the nodes.
 
 A source of texts, such as a CSV file without types, needs this to decide which columns to convert to numbers. `Graph`
 calls `field_uses` when it is built. The result has a set of `Use` flags for each field, such as CALCULATED or TEXT.
 
-From each source the edges are followed downstream. A built-in node is examined through its attributes, which hold its
-*readers*: `sw.col` expressions (trees with a `symbol` and `operands`), folds (aggregates such as `sw.sum("x")`), and
-functions of the user's. Of a function, only the string constants are known, as a guess at the fields that it reads. The
-operators lie in a higher layer and cannot be imported here, so they are recognised by the names of their classes.
+From each source the edges are followed downstream. The facts of each node name its *readers*: `sw.col` expressions
+(trees with a `symbol` and `operands`), and functions of the user's. Of a function, only the string constants are known,
+as a guess at the fields that it reads.
 
 The `operands` of an expression are other expressions, with these exceptions: "field" has the name, "value" has the
 constant, and "is_in" and "cast" have the choices or the type's name as their second operand. `expression_of(reader)`
@@ -16,17 +15,16 @@ returns the expression behind a reader, or None for a function of the user's.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import fields, is_dataclass
 from datetime import date
 from itertools import islice
 from types import FunctionType
-from typing import TYPE_CHECKING, Any, get_args
+from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.errors import ConfigError, NoSuchFieldError
 from streamweave_lab.graph.code.instructions import with_inner
-from streamweave_lab.graph.code.origins import MODULE_PREFIX, is_package_module
+from streamweave_lab.graph.facts import Facts, facts_of
 from streamweave_lab.graph.fields.expressions import Expression
 from streamweave_lab.graph.fields.on_rows import ARITHMETIC, COMPARISONS
 from streamweave_lab.graph.fields.picking import expression_of, names_of
@@ -35,22 +33,14 @@ from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.fields.uses import FieldUses, GivesTexts, Use
 from streamweave_lab.graph.items.event_time import from_iso
 from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.walks import STOP, edges_after
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.node import Node
-    from streamweave_lab.graph.port import Edge
+    from streamweave_lab.graph.port import Edge, In
 
-_TABLE_NODES = ("Lookup", "Assign", "Select")
-_AGGREGATING = ("Window", "Reduce")
 _MAX_SEARCHED = 1000
 """How many entries of a container are examined at most. A larger one holds data."""
-_USE_IN_ATTRIBUTE = {"_by": Use.ORDERED, "_predicates": Use.TRUTH, "_key": Use.KEY, "_keys": Use.KEY}
-"""How a built-in node uses the value of a reader, by the attribute in which it keeps the reader."""
-_USE_IN_FOLD = {
-    "count": Use.TESTS_MISSING,
-    **dict.fromkeys(("sum", "mean", "std", "quantiles"), Use.CALCULATED),
-    **dict.fromkeys(("min", "max", "min_by", "max_by"), Use.ORDERED),
-}
 _USE_IN_CAST = {
     "str": Use.TEXT,
     "Decimal": Use.TEXT,  # a float would lose digits
@@ -59,14 +49,14 @@ _USE_IN_CAST = {
     "float": Use.CALCULATED,
 }
 
-_Route = tuple["Node", ...] | None
-"""The table nodes that an item has passed, which may have renamed or added fields.
+_Route = tuple[str, ...] | None
+"""The names of the nodes that have made new rows of an item, and so may have renamed or added fields.
 
 It is None once another node may have changed the item, so that names no longer lead back to the source.
 """
 
 
-def field_uses(nodes: Iterable[Node], edges: Sequence[Edge], settings: Values) -> dict[str, FieldUses]:
+def field_uses(nodes: Collection[Node], edges: Sequence[Edge], settings: Values) -> dict[str, FieldUses]:
     """Return the uses for each source of texts, by its name. The edges must have no cycle.
 
     `settings` has the values that each `sw.setting` stands for, as far as they are known.
@@ -74,10 +64,8 @@ def field_uses(nodes: Iterable[Node], edges: Sequence[Edge], settings: Values) -
     sources = [node for node in nodes if isinstance(node, Source)]
     if not any(isinstance(source, GivesTexts) for source in sources):
         return {}
-    edges_by_sender: dict[str, list[Edge]] = defaultdict(list)
-    for edge in edges:
-        edges_by_sender[edge.source.node.name].append(edge)
-    traces = [_Trace(source, edges_by_sender, settings) for source in sources]
+    facts = {node.name: facts_of(node) for node in nodes}
+    traces = [_Trace(source, edges, facts, settings) for source in sources]
     # If one side of a join has numbers or dates in its key, the other side must convert its texts to match them.
     typed_keys = [(trace, slot) for trace in traces for slot, name in trace.join_keys if trace.may_have_values(name)]
     for trace in traces:
@@ -90,7 +78,10 @@ def field_uses(nodes: Iterable[Node], edges: Sequence[Edge], settings: Values) -
 class _Trace:
     """What happens to the items of one source."""
 
-    def __init__(self, source: Source[Any], edges_by_sender: Mapping[str, list[Edge]], settings: Values) -> None:
+    def __init__(
+        self, source: Source[Any], edges: Sequence[Edge], facts: Mapping[str, Facts], settings: Values
+    ) -> None:
+        self._facts = facts
         self.source = source
         self._settings = settings
         self.by_name: dict[str, Use] = defaultdict(lambda: Use.NONE)
@@ -103,7 +94,7 @@ class _Trace:
         self._has_unknown_code = False
         """Whether the items reach code of the user's that may read any field."""
         self._is_table = False
-        """Whether the items reach a table node (see `_is_table_node`). All columns are then converted by default."""
+        """Whether the items reach a node that makes new rows. All columns are then converted by default."""
         self._shows_all = False
         """Whether whole rows reach a function or a sink."""
         if source.time is not None and named_time_of(source.time) is None:  # time= is a function of the user's
@@ -111,7 +102,9 @@ class _Trace:
                 self.by_name[name] |= Use.TEXT  # it parses these fields itself
             self._note_function(source.time)
             self._shows_all = True
-        self._follow(edges_by_sender)
+        senders = {edge.source.node.name for edge in edges}
+        for edge, route in edges_after(edges, source.name, (), self._route_on):
+            self._visit(edge.target, route, has_receivers=edge.target.node.name in senders)
 
     def uses(self) -> FieldUses:
         """Return the findings."""
@@ -128,74 +121,46 @@ class _Trace:
         keeps_text = self.source._keeps_text(name)  # None if that depends on the uses
         return self.uses().needs_values(name) if keeps_text is None else not keeps_text
 
-    def _follow(self, edges_by_sender: Mapping[str, list[Edge]]) -> None:
-        """Visit all nodes downstream of the source.
+    def _route_on(self, edge: Edge, route: _Route) -> Any:
+        """Return the route of the items on an edge, given that at its sender; STOP if no cell of the source is in them.
 
         The walk goes on when the route has become None, because a function there may still get the source's cells.
         """
-        waiting: list[tuple[Edge, _Route]] = [
-            (edge, ()) for edge in edges_by_sender[self.source.name] if edge.source.name != "error"
-        ]
-        seen = set()
-        while waiting:
-            edge, route = waiting.pop()
-            node, port = edge.target.node, edge.target.name
-            if (node, port, route) in seen:
-                continue
-            seen.add((node, port, route))
-            sends_only_named = self._visit(node, port, route)
-            passes_on = _passes_fields_on(node)
-            rows_travel_on = passes_on and bool(edges_by_sender[node.name])
-            if not sends_only_named and not rows_travel_on:  # the trace of the fields ends here, as at a sink
-                self._note_whole_rows(route)
-            next_route = route if passes_on else None
-            if next_route is not None and _is_table_node(node):
-                next_route = (*next_route, node)
-            for next_edge in edges_by_sender[node.name]:
-                if next_edge.source.name == "late":  # late items leave as they came
-                    waiting.append((next_edge, route))
-                elif next_edge.source.name != "error" and not sends_only_named:
-                    waiting.append((next_edge, next_route))
+        sender, port = edge.source.node.name, edge.source.name
+        facts = self._facts[sender]
+        if port == "error":
+            return STOP
+        if port == "late" or sender == self.source.name or facts.sends == "items":  # these leave as they came
+            return route
+        if _sends_only_named(facts):
+            return STOP
+        return (*route, sender) if facts.sends == "rows" and route is not None else None
 
-    def _visit(self, node: Node, port: str, route: _Route) -> bool:
-        """Note what a node reads. Return whether it sends on only the fields that it names."""
-        if not _is_ours(type(node)):
-            self._has_unknown_code = True
-            return False
-        readers = list(_readers_in(node))
-        functions = [reader for _, reader in readers if expression_of(reader) is None]
-        for function in functions:
+    def _visit(self, port: In[Any], route: _Route, *, has_receivers: bool) -> None:
+        """Note what a node reads from the items of one input port."""
+        facts = self._facts[port.node.name]
+        for function in facts.functions:
             self._note_function(function)
-            self._note_whole_rows(route)
-        if route is not None:
-            self._is_table |= _is_table_node(node)
-            self._note_names(node, port, readers, route)
-        if functions:
-            return False
-        folds = [fold for value in vars(node).values() for fold in _members(value) if _is_fold(fold)]
-        if node.kind in _AGGREGATING:
-            return bool(folds) and not any(map(_keeps_items, folds))
-        return node.kind == "Map"  # it has no function, so it sends only the value of an expression
-
-    def _note_whole_rows(self, route: _Route) -> None:
-        """Note that whole rows are seen here, unless a Select or another node has changed them on the way."""
-        if route is not None and not any(node.kind == "Select" for node in route):
-            self._shows_all = True
-
-    def _note_names(self, node: Node, port: str, readers: list[tuple[Use, object]], route: Sequence[Node]) -> None:
-        """Note the fields that the expressions of a node read from the items of one input port."""
-        if len(node.inputs) > 1:  # a join, which has a key for each side
-            key = node.key_for(port)
-            readers = [(Use.KEY, key)]
-            names = (_name_at_source(name, route) for name in names_of(key) or ())
-            self.join_keys += [((node.name, index), name) for index, name in enumerate(names) if name is not None]
-        if node.kind == "Lookup":
-            readers = list(_keys_of_lookup(node))
-        for use, reader in readers:
-            if (expression := expression_of(reader)) is not None:
+        if route is None:
+            return
+        self._is_table |= facts.sends == "rows"
+        rows_travel_on = facts.passes_fields and has_receivers
+        if facts.functions or not (_sends_only_named(facts) or rows_travel_on):  # whole rows are seen, as in a sink
+            self._shows_all |= all(self._facts[name].picks is None for name in route)
+        for reader, use, read_port in facts.reads:
+            if read_port in (None, port.name) and (expression := expression_of(reader)) is not None:
+                if facts.matches_keys and use is Use.KEY:
+                    names = enumerate(self._name_at_source(name, route) for name in names_of(reader) or ())
+                    self.join_keys += [((port.node.name, index), name) for index, name in names if name is not None]
                 with suppress(ConfigError):  # a start refuses such values
                     expression = bound(expression, self._settings)
                 self._note_expression(expression, use, route)
+
+    def _name_at_source(self, name: str | None, route: Sequence[str]) -> str | None:
+        """Return what the source calls a field that has come along this route; None if a node has made the field."""
+        for node in reversed(route):
+            name = None if name is None else self._facts[node].name_before(name)
+        return name
 
     def _note_function(self, function: object) -> None:
         """Note which fields a function of the user's may read."""
@@ -203,16 +168,16 @@ class _Trace:
         self._in_functions |= texts or set()
         self._has_unknown_code |= texts is None
 
-    def _note_expression(self, expression: Expression, use: Use, route: Sequence[Node]) -> None:
+    def _note_expression(self, expression: Expression, use: Use, route: Sequence[str]) -> None:
         """Note the fields of an expression whose own value is used in this way."""
         if expression.symbol == "field":
-            if (name := _name_at_source(expression.operands[0], route)) is not None:
+            if (name := self._name_at_source(expression.operands[0], route)) is not None:
                 self.by_name[name] |= use
             return
         parts = [each for each in expression.operands if isinstance(each, Expression)]
         has_two_fields = [each.symbol for each in parts] == ["field", "field"]
         if has_two_fields and expression.symbol in (*COMPARISONS, "+", "fill_null"):
-            one, other = (_name_at_source(each.operands[0], route) for each in parts)
+            one, other = (self._name_at_source(each.operands[0], route) for each in parts)
             if one is not None and other is not None:
                 self._pairs.append((one, other))
         for part in parts:
@@ -279,89 +244,9 @@ def _is_text(expression: Expression) -> bool:
 # --- Nodes ---
 
 
-def _readers_in(node: Node) -> Iterator[tuple[Use, object]]:
-    """Yield the expressions and the user's functions that a built-in node keeps, each with the use of its value."""
-    for attribute, value in vars(node).items():
-        use = Use.TRUTH if node.kind == "Filter" else _USE_IN_ATTRIBUTE.get(attribute, Use.VALUE)
-        for member in _members(value):
-            if _is_fold(member):
-                yield from _readers_in_fold(member)
-            elif expression_of(member) is not None or (callable(member) and not _is_ours(member)):
-                yield use, member
-
-
-def _readers_in_fold(fold: Any) -> Iterator[tuple[Use, object]]:
-    for part in (fold.parts or {}).values():  # a fold may combine several others
-        yield from _readers_in_fold(part)
-    # `fold.of` picks the value from an item. For these two it picks a pair, whose first part is the order.
-    if fold.name in ("first_by", "last_by") and (pair := expression_of(fold.of)) is not None:
-        yield Use.SKIPS_MISSING | Use.ORDERED, pair.operands[0]
-    if fold.of is not None:
-        yield Use.SKIPS_MISSING | _USE_IN_FOLD.get(fold.name, Use.NONE), fold.of
-    elif not _is_ours(fold.step):  # the user has written the fold, and its `step` gets whole items
-        yield Use.VALUE, fold.step
-
-
-def _keys_of_lookup(node: Any) -> Iterator[tuple[Use, object]]:
-    """Yield each field by which a Lookup finds rows. The field stays text if the table's keys are texts."""
-    examples = [key if isinstance(key, tuple) else (key,) for key in node._table.key_examples]
-    for index, name in enumerate(node._on):  # the names in its argument on=
-        is_text = bool(examples) and all(isinstance(key[index], str) for key in examples)
-        yield Use.TEXT if is_text else Use.CALCULATED, Expression("field", name)
-
-
-def _members(value: object) -> Iterable[Any]:
-    """Return the values inside an attribute of a node that may be readers; by default the attribute itself."""
-    if is_dataclass(value) and _is_ours(type(value)) and not _is_fold(value):  # such as the options of a Window
-        return [getattr(value, each.name) for each in fields(value)]
-    if isinstance(value, dict | tuple):
-        return islice(value.values() if isinstance(value, dict) else value, _MAX_SEARCHED)
-    return (value,)
-
-
-def _is_fold(value: object) -> bool:
-    return type(value).__name__ == "Fold" and _is_ours(type(value))
-
-
-def _keeps_items(fold: Any) -> bool:
-    """Return whether the result of a fold may contain whole items. A fold without a name is the user's."""
-    if fold.parts:
-        return any(map(_keeps_items, fold.parts.values()))
-    return fold.name in ("", "min_by", "max_by")
-
-
-def _is_ours(value: object) -> bool:
-    """Return whether a class or function is defined in this package."""
-    return is_package_module(str(getattr(value, "__module__", "")))
-
-
-def _is_table_node(node: Node) -> bool:
-    """Return whether a node treats items as rows of a table: Lookup, Assign, Select, or a join with `flat=True`."""
-    return type(node).__name__ in _TABLE_NODES or vars(node).get("_flat") is True
-
-
-def _passes_fields_on(node: Node) -> bool:
-    """Return whether a node is built in and sends items with the fields that it got, as Filter and Assign do."""
-    kind = type(node)
-    if not kind.__module__.startswith(f"{MODULE_PREFIX}operators.") or kind.__name__ == "Iterate":
-        return False
-    item_types = {each for base in getattr(kind, "__orig_bases__", ()) for each in get_args(base)}
-    return _is_table_node(node) or len(item_types) == 1  # it takes and sends the same type, as Step[T, T] does
-
-
-def _name_at_source(name: str, route: Sequence[Node]) -> str | None:
-    """Return what the source calls a field that has come along this route; None if a node has made the field."""
-    for node in reversed(route):
-        attributes = vars(node)
-        if node.kind == "Assign" and name in attributes["_expressions"]:  # the fields that it computes
-            return None
-        if node.kind == "Lookup" and name in attributes["_table"].added:  # the fields that it adds
-            return None
-        if node.kind == "Select":  # `_sources` has, for each field that it sends, the name in its input
-            if name not in attributes["_sources"]:
-                return None
-            name = attributes["_sources"][name]
-    return name
+def _sends_only_named(facts: Facts) -> bool:
+    """Return whether a node sends nothing but what it makes of the fields that it names."""
+    return facts.sends == "values" and not facts.functions
 
 
 def _texts_in(function: object) -> set[str] | None:
@@ -371,14 +256,15 @@ def _texts_in(function: object) -> set[str] | None:
     codes = list(with_inner(function.__code__))
     if any(name in ("items", "values") for code in codes for name in code.co_names):  # it loops over a row
         return None
-    constants = [each for code in codes for constant in code.co_consts for each in _members(constant)]
+    constants = [constant for code in codes for constant in code.co_consts]
+    constants += [each for group in constants if isinstance(group, tuple) for each in group[:_MAX_SEARCHED]]
     texts = {each for each in constants if isinstance(each, str) and each != function.__doc__}
     return texts if texts else None  # without any text, it must get its names from elsewhere
 
 
 def _first_value(source: Node, name: str) -> object:
-    """Return the first value of a field in a Replay of a list or a table; None if it is not known."""
-    items: Any = vars(source).get("_items")
+    """Return the first value of a field in the list or table that a source was given; None if it is not known."""
+    items = facts_of(source).contents()
     if not (isinstance(items, list | tuple) or hasattr(items, "rows_from")):  # only a table has `rows_from`
         return None
     read = Expression("field", name).function

@@ -13,7 +13,7 @@ from typing import Any
 
 from streamweave_lab.errors import MissingExtraError, NotRunningError
 from streamweave_lab.extras import needing
-from streamweave_lab.operators.sinks import Collect
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.operators.values.tabular import Origin
 from streamweave_lab.showing import how_many, show
 from streamweave_lab.tables.rows import MOST_ROWS, Page, Query, Row, misfit, read_page
@@ -69,7 +69,7 @@ def table_of(node: Any, *, sort: str | None, descending: bool, bars: str | None,
     if type(rows) is not int or not 1 <= rows <= MOST_ROWS:
         raise ValueError(f"the table of {node!r}: rows must be a whole number from 1 to {MOST_ROWS}, not {show(rows)}")
     # A node in another process says by `is_history` whether it is a Collect.
-    is_collect = isinstance(node, Collect) if origin.remote is None else origin.remote.is_history
+    is_collect = facts_of(node).keeps == "all" if origin.remote is None else origin.remote.is_history
     # A Collect only appends, so while it runs its first rows would never change.
     newest_first = sort is None and is_collect and not origin.ended
     query = Query(sort, bool(descending) or newest_first, bars, rows)

@@ -78,7 +78,6 @@ class Batches(WaitingStep[T, list[T]], HasTables, Divisible, WithStateViews):
         self._seconds = seconds or math.inf
         self._key = key
         self._list_size = items if key is None else None
-        """After how many input items a list is complete; None if that varies. The engine plans with it."""
 
     def __streamweave_facts__(self) -> Facts:
         return Facts(

@@ -37,6 +37,8 @@ class WaitingStep(Step[I_contra, O_co]):
     """A step whose items wait for the clock. They hold the frontier back. Once `hold` wait, the sender waits too."""
 
     choosy = True  # the engine asks `accepts` before each batch
+    _list_size: int | None = None
+    """After how many input items a result is complete; None if that varies. The engine plans with it."""
 
     def __init__(self, name: str, hold: int, *, timeout: Duration | None = None) -> None:
         super().__init__(name, timeout=timeout)

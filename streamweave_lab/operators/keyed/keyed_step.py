@@ -29,6 +29,7 @@ from streamweave_lab.durations import Duration, Seconds, as_seconds
 from streamweave_lab.errors import HoldFullError, NoEventTimeError, NotRunningError, StateError, user_failure
 from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import ignored_result_error
+from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names, picker
 from streamweave_lab.graph.items.copying import CONTAINER_TYPES, IMMUTABLE_TYPES, copy_containers
 from streamweave_lab.graph.node import Step
@@ -131,6 +132,9 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         self._set_key_expiry(expire_after)
         if self.in_order:
             self._advance_every(self.every, self.hold)
+
+    def __streamweave_facts__(self) -> Facts:
+        return Facts(lineage="key", waits_for="frontier")
 
     # Hooks that a subclass may define
 

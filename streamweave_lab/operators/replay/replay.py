@@ -32,7 +32,7 @@ from typing import TYPE_CHECKING, Any
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.durations import Duration, seconds_if_duration
 from streamweave_lab.errors import GraphError, StateError, UsedUpError, user_failure
-from streamweave_lab.graph.facts import Facts
+from streamweave_lab.graph.facts import Facts, has_own_code
 from streamweave_lab.graph.fields.picking import Names
 from streamweave_lab.graph.fields.times import Zone, time_function
 from streamweave_lab.graph.items.event_time import to_seconds
@@ -98,9 +98,12 @@ class Replay(Source[O_co], GivesColumns):
             """Make an AsyncSource if the items must be awaited, because the engine looks at the class."""
             items = args[1] if len(args) > 1 else kwargs.get("items")
             kind = cls
-            if cls is Replay and hasattr(items, "__aiter__"):
+            is_like_replay = cls.__init__ is Replay.__init__ and cls.poll is Replay.poll
+            if is_like_replay and hasattr(items, "__aiter__") and not issubclass(cls, AsyncSource):
                 is_paced = kwargs.get("speed") is not None or kwargs.get("every") is not None
                 kind = PacedAsyncReplay if is_paced else _AsyncReplay
+                if cls is not Replay:
+                    kind = type(cls.__name__, (cls, kind), {"__module__": cls.__module__, "kind": cls.__name__})
             return super().__new__(kind, *args, **kwargs)
 
     def __init__(
@@ -126,7 +129,7 @@ class Replay(Source[O_co], GivesColumns):
         self._items: Any = items if table is None else table
         # Not empty once a run has read an iterator. Each run has a shallow copy of this node, so all share the list.
         self._used: list[bool] = []
-        if time is None and type(self) is Replay:  # a subclass may set `time` later
+        if time is None and not has_own_code(self):  # a subclass may set `time` later
             # Each keyword says whether the user has given that option.
             warn_of_no_effect(self, "add time=", lag=self.lag != 0, ahead=ahead is not None)
         self.total = _length(items)

@@ -2,12 +2,12 @@
 
 The base class `RowStep` calls `_new_row` for each item, or `_new_columns` for a batch that arrives as whole columns.
 The second way is faster, but needs `sw.col` expressions, because a user's function takes one row. The engine asks
-`_fields_needed` and `_fields_before` to decide between the two, and to read only the columns that are used.
+`_fields_needed` and the node's facts to decide between the two, and to read only the columns that are used.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
@@ -80,9 +80,6 @@ class Assign(RowStep, TakesSettings):
             value = value.item()
         return Expression("value", value)
 
-    def _live_expressions(self) -> Iterable[object]:
-        return self._expressions.values()
-
     def _bind_settings(self, values: Values) -> None:
         self._expressions = {
             column: None if each is None else bound(each, values) for column, each in self._expressions.items()
@@ -106,10 +103,6 @@ class Assign(RowStep, TakesSettings):
             needed |= set(expression.fields) - assigned
             assigned.add(column)
         return frozenset(needed)
-
-    def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
-        """Return the input fields that pass through unchanged to become the fields `later` of the output."""
-        return later.difference(self._expressions)
 
     def _new_columns(self, columns: Any) -> Any:
         from streamweave_lab.columns.derived import assigned

@@ -24,7 +24,6 @@ class RowStep(Step[Any, dict[str, Any]], TakesColumns):
     """Sends a new dict for every item, with the item's event time."""
 
     keeps_times = True  # each row leaves at once, with the event time of its item
-    _sends_columns = True  # if it gets columns, it also sends columns
     spread = "anywhere"  # it keeps no state, so any worker may process any item
 
     def _new_row(self, item: Any) -> Row:

@@ -4,7 +4,7 @@ The table is indexed once, in a `LookupTable`: its `places` has the row's index 
 of the columns to add.
 
 The base class `RowStep` calls `_new_row` for each item, or `_new_columns` for a batch that arrives as whole columns.
-`_fields_needed` and `_fields_before` tell the engine which columns to read.
+The node's facts tell the engine which columns to read.
 
 The only state is the count of unmatched items. If the run has several shards (copies of the graph), `gathered` adds
 their counts up for the user, and `_dealt` moves them when the number of shards changes.
@@ -138,13 +138,6 @@ class Lookup(RowStep, Divisible):
                 f"of a file, or in the table"
             )
             self.tell("data.keys_never_match", message, "warning")
-
-    def _fields_needed(self) -> frozenset[str] | str:
-        return frozenset(self._on)
-
-    def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
-        """Return which of the fields that `later` nodes need must be in this node's input."""
-        return later.difference(self._table.added)
 
     def _new_columns(self, columns: Any) -> Any:
         if self._on_columns is None:

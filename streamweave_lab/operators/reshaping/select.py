@@ -1,7 +1,7 @@
 """Select: keeps some columns of each row, and renames them.
 
 The base class `RowStep` calls `_new_row` for each item, or `_new_columns` for a batch that arrives as whole columns,
-which is faster. The engine asks `_fields_needed` and `_fields_before` which columns a source has to read.
+which is faster. The node's facts tell the engine which columns a source has to read.
 """
 
 from __future__ import annotations
@@ -65,14 +65,6 @@ class Select(RowStep):
 
     def _new_row(self, item: Any) -> Row:
         return {column: read(item) for column, read in self._readers}
-
-    def _fields_needed(self) -> frozenset[str] | str:
-        """Return no fields: this node only passes columns on, and calculates with none."""
-        return frozenset()
-
-    def _fields_before(self, later: frozenset[str]) -> frozenset[str]:
-        """Return the input fields that become the fields `later` of the output."""
-        return frozenset(field for column, field in self._sources.items() if column in later)
 
     def _new_columns(self, columns: Any) -> Any:
         from streamweave_lab.columns.derived import selected

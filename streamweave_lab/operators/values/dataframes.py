@@ -19,19 +19,19 @@ from itertools import chain
 from math import nan
 from operator import itemgetter
 from types import NoneType
-from typing import Any
+from typing import Any, cast
 
 from streamweave_lab.errors import NotRunningError
 from streamweave_lab.extras import needing
 from streamweave_lab.graph.batch import Failure
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.graph.items.item_fields import fields_or_none
 from streamweave_lab.graph.items.plain_values import PLAIN_TYPES, to_cell_value
 from streamweave_lab.graph.items.redaction import Redact, show_item
 from streamweave_lab.operators.contents.facts import Shown
 from streamweave_lab.operators.contents.state_views import WithStateViews, rows_of
-from streamweave_lab.operators.reduce import Ranking, TopK, no_key
-from streamweave_lab.operators.sinks import Collect, Latest
+from streamweave_lab.operators.reduce import Ranking, no_key
 from streamweave_lab.operators.values.copies import copy_state
 from streamweave_lab.operators.windows.folds.folds import WindowResult
 from streamweave_lab.operators.windows.folds.result_rows import as_datetime
@@ -69,7 +69,7 @@ def arrow_table_of(node: Any) -> Any:
 
 def shows_state_views(node: Any) -> bool:
     """Return whether the table of a node has its keys with their values. Latest and TopK show their items instead."""
-    return isinstance(node, WithStateViews) and not isinstance(node, Latest | TopK)
+    return isinstance(node, WithStateViews) and not facts_of(cast(Any, node)).keeps
 
 
 # --- Items as columns ---
@@ -101,17 +101,18 @@ def columns_of(node: Any, asked: str, shown: Callable[[Any], Any] | None = None,
     def each_shown(items: Any) -> Any:
         return items if shown is None else [shown(item) for item in items]
 
-    if isinstance(node, Collect):
+    facts = facts_of(node)
+    if facts.keeps == "all":
         return columns_of_items(each_shown(node.items.copy()))
-    if isinstance(node, Latest):
+    if facts.keeps == "latest":
         latest = node.items.copy()
         key_column = list(latest) if keys and _needs_key(node._key) else None
         return columns_of_items(each_shown(list(latest.values())), key_column)
-    if isinstance(node, TopK):
-        if (best := getattr(node, "_best", None)) is None:
+    if facts.keeps == "best":
+        if (best := facts.contents()) is None:
             raise NotRunningError(node.name, asked)
         has_key = keys and _needs_key(node._key)
-        # `_best` has (scores, items) for each key.
+        # `best` has (scores, items) for each key.
         rankings = [
             Ranking(key if has_key else None, each_shown(worst_first[::-1]))
             for key, (_, worst_first) in best.copy().items()

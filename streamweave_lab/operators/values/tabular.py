@@ -12,9 +12,11 @@ from __future__ import annotations
 
 import sys
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, cast
 from weakref import ref
 
+from streamweave_lab.graph.facts import facts_of
+from streamweave_lab.graph.walks import nodes_before
 from streamweave_lab.views.display import chart_of, table_of
 
 if TYPE_CHECKING:
@@ -232,7 +234,7 @@ def from_run(
     is_up_to_date = not copied and origin is not None and origin.run() is run
     if not is_up_to_date:
         columns = _expected_columns(node, run.graph)
-        resent = _follows_resending(node, run.graph)
+        resent = any(facts_of(each).resends for each in nodes_before(run.graph, cast(Any, node).name))
         is_keyed_on_shards = len(parts) > 1 and hasattr(node, "_state_views")  # nodes with state by key have it
         shard_nodes = parts if is_keyed_on_shards else ()
         node._table_origin = Origin(
@@ -244,19 +246,4 @@ def from_run(
 def _expected_columns(node: Any, graph: Any) -> list[str]:
     """Return the columns of the aggregate rows that a Window or Reduce sends straight to `node`."""
     senders = [edge.source for edge in graph.edges if edge.target.node.name == node.name]
-    # A Window or Reduce with several aggregates has a `_row_layout`, which names the columns of its results.
-    layouts = [getattr(port.node, "_row_layout", None) for port in senders if port.name == "out"]
-    return [name for layout in layouts if layout for name in layout.names]
-
-
-def _follows_resending(node: Any, graph: Any) -> bool:
-    """Return whether a Window anywhere before `node` may send a result more than once."""
-    upstream = {node.name}
-    while True:
-        senders = {edge.source.node.name for edge in graph.edges if edge.target.node.name in upstream}
-        if senders <= upstream:
-            break
-        upstream |= senders
-    # Windows are recognised by their attribute, because the module of Window imports this one.
-    options = (getattr(graph[name], "_options", None) for name in upstream)
-    return any(getattr(each, "resends", False) for each in options)
+    return [name for port in senders if port.name == "out" for name in facts_of(port.node).columns or ()]

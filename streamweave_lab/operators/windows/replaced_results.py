@@ -10,16 +10,13 @@ pass the old version and drop the new one.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
-from streamweave_lab.graph.fields.picking import expression_of
+from streamweave_lab.graph.facts import Read, facts_of
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import Edge
-from streamweave_lab.operators.combining.merge import Merge
-from streamweave_lab.operators.map import Filter, FlatMap
-from streamweave_lab.operators.route import Route
-from streamweave_lab.operators.sinks import Collect, Latest
+from streamweave_lab.graph.walks import STOP, edges_after
 from streamweave_lab.operators.windows.sizes import Session
 from streamweave_lab.operators.windows.window_state import WindowOptions
 
@@ -28,7 +25,7 @@ _BOUNDS = frozenset({"start", "end"})
 
 def warning_about_replaced_results(window: Node, options: WindowOptions, edges: Sequence[Edge]) -> str | None:
     """Return a warning that names the nodes that would go wrong, and the remedy; None if there are none."""
-    problems = list(dict.fromkeys(_ResultPaths(options, edges).problems_after(window)))
+    problems = list(dict.fromkeys(_ResultPaths(window, options).problems_on(edges)))
     if not problems:
         return None
     causes, remedies = [], []
@@ -48,9 +45,9 @@ def warning_about_replaced_results(window: Node, options: WindowOptions, edges: 
 class _ResultPaths:
     """The results of one Window on their way through a graph."""
 
-    def __init__(self, options: WindowOptions, edges: Sequence[Edge]) -> None:
+    def __init__(self, window: Node, options: WindowOptions) -> None:
         self._options = options
-        self._edges = edges
+        self._window = window
         layout = options.layout  # the columns of flat rows; None if results have the fields key, start, end and value
         self._key_fields = frozenset(("key",) if layout is None else layout.keys)
         self._value_fields = frozenset(("value",) if layout is None else layout.names) - self._key_fields - _BOUNDS
@@ -60,47 +57,31 @@ class _ResultPaths:
         self._stable_fields = self._key_fields if self._has_sessions else self._key_fields | _BOUNDS
         """The fields that a result shares with those that it replaces."""
 
-    def problems_after(self, window: Node) -> Iterator[str]:
+    def problems_on(self, edges: Sequence[Edge]) -> Iterator[str]:
         """Yield what goes wrong in the nodes after the window, as parts of a sentence."""
-        # Each edge comes with the name of the last node before it that may drop a version; None if there is none.
-        waiting: list[tuple[Edge, str | None]] = [(edge, None) for edge in self._edges_from(window)]
-        visited = set()
-        while waiting:
-            edge, filter_name = waiting.pop(0)
-            node = edge.target.node
-            if (node.name, filter_name) in visited:
-                continue
-            visited.add((node.name, filter_name))
-            if _only_passes_on(node):
-                if self._may_drop_a_version(node):
-                    filter_name = node.name
-                waiting += [(later, filter_name) for later in self._edges_from(node)]
-            elif problem := self._problem_of(node, filter_name):
+        for edge, filter_name in edges_after(edges, self._window.name, None, self._filter_before):
+            if not _only_passes_on(edge.target.node) and (problem := self._problem_of(edge.target.node, filter_name)):
                 yield problem
 
-    def _edges_from(self, node: Node) -> list[Edge]:
-        """Return the edges by which results go on from a node; the ports for failed and late items do not count."""
-        return [edge for edge in self._edges if edge.source.node is node and edge.source.name not in ("error", "late")]
-
-    def _may_drop_a_version(self, node: Node) -> bool:
-        """Return whether a node may pass a result on, but not the one that replaces it."""
-        if isinstance(node, Filter):
-            conditions = [node._f]  # its predicate
-        elif isinstance(node, Route):
-            conditions = list(node._predicates.values())
-        else:
-            return isinstance(node, FlatMap)
+    def _filter_before(self, edge: Edge, filter_name: str | None) -> Any:
+        """Return the name of the last node before an edge that may drop a version, or None; STOP if none gets there."""
+        sender = edge.source.node
+        if edge.source.name in ("error", "late") or not (sender is self._window or _only_passes_on(sender)):
+            return STOP
+        facts = facts_of(sender)
         # A condition is safe only if it is known to read nothing that differs between versions.
-        return any(fields is None or not fields <= self._stable_fields for fields in map(_fields_of, conditions))
+        is_safe = all(read.fields is not None and read.fields <= self._stable_fields for read in facts.reads)
+        return sender.name if facts.drops and not is_safe else filter_name
 
     def _problem_of(self, node: Node, filter_name: str | None) -> str | None:
         """Return what goes wrong in a sink or a node with state, as part of a sentence; None if nothing does."""
-        if isinstance(node, Collect):
+        facts = facts_of(node)
+        if facts.keeps == "all":
             return f"{node.name} keeps every version in its items and to_pandas()"
         # `key` becomes the fields by which the node replaces items; None if a function hides them.
-        if isinstance(node, Latest):  # a sink that keeps the last item of each key, or without `_key` a single item
-            key = frozenset() if node._key is None else _fields_of(node._key)
-        elif (key := _key_of_table(node)) is None:
+        if facts.keeps == "latest":  # without a key, it keeps a single item
+            key = Read(node.key_for("in")).fields
+        elif not (key := frozenset(facts.replaces_by)):
             return f"{node.name} takes each version for a new item"
         if key is not None and key & self._value_fields:
             return f"{node.name} keeps every version, because its key has the value of a result"
@@ -116,16 +97,4 @@ class _ResultPaths:
 def _only_passes_on(node: Node) -> bool:
     """Return whether a node handles each item by itself and sends it on, as Map, Filter and Lookup do."""
     is_stateless = node.spread == "anywhere"  # only such a node may run on any shard
-    return isinstance(node, Merge) or (is_stateless and not isinstance(node, Sink))
-
-
-def _fields_of(pick: Callable[..., Any]) -> frozenset[str] | None:
-    """Return the fields that a key or a condition reads; None for a function."""
-    expression = expression_of(pick)
-    return None if expression is None else frozenset(expression.fields)
-
-
-def _key_of_table(node: Node) -> frozenset[str] | None:
-    """Return the columns by which a table of a database replaces rows; None for other nodes, and without a key."""
-    key = vars(node).get("key")  # such sinks keep the names of these columns as a tuple
-    return frozenset(key) if isinstance(node, Sink) and isinstance(key, tuple) and key else None
+    return not isinstance(node, Sink) and (is_stateless or not facts_of(node).depends_on_order)

@@ -45,7 +45,7 @@ from streamweave_lab.operators.windows.counting import CountingState
 from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.folds.reads import may_keep_items, reads_of
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, learned_by_all
-from streamweave_lab.operators.windows.folds.with_settings import bound_fold, readers_of
+from streamweave_lab.operators.windows.folds.with_settings import bound_fold
 from streamweave_lab.operators.windows.late_rule import LateRule
 from streamweave_lab.operators.windows.on_columns.needs import fields_needed
 from streamweave_lab.operators.windows.options import (
@@ -297,9 +297,8 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
 
     def __streamweave_facts__(self) -> Facts:
         how = self._options.how
-        reads = reads_of(how) if isinstance(how, Fold) else [Read(how)]
         return Facts(
-            reads=(Read(self._key, Use.KEY), *reads),
+            reads=(Read(self._key, Use.KEY), *reads_of(how)),
             sends="values" if isinstance(how, Fold) and not may_keep_items(how) else "unknown",
             columns=self._row_layout.names if self._row_layout else None,
             resends=self._options.resends,
@@ -309,9 +308,6 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
             counters={"partly_late": lambda: self.partly_late},
             traits=("makes windows",),
         )
-
-    def _live_expressions(self) -> Iterable[object]:
-        return readers_of(self._options.how)
 
     def _bind_settings(self, values: Values) -> None:
         self._options = replace(self._options, how=bound_fold(self._options.how, values))
@@ -337,7 +333,7 @@ class Window(Step[I_contra, O_co], TakesColumns, TakesSettings, WarnsAboutGraph,
         """Return a warning if later nodes would mishandle results that are sent again; else None."""
         if self._final is not None or not self._options.resends:
             return None
-        # Imported here, because that module imports sinks.
+        # Imported here, because few graphs need it.
         from streamweave_lab.operators.windows.replaced_results import warning_about_replaced_results
 
         return warning_about_replaced_results(self, self._options, edges)

@@ -20,10 +20,9 @@ from streamweave_lab.config.fields import Leaf, leaves, section
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.sources import variable_of
 from streamweave_lab.connector_base.server import Server
-from streamweave_lab.connectors.files.write.file_sink import FileSink
-from streamweave_lab.connectors.sql.sqlite.table import SQLiteTable
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.graph.cut_short import cut_short_by_drain, is_known_to_end
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.ops.deploy.config_file import ConfigFile
 from streamweave_lab.ops.deploy.shutdown import ShutdownTimes
@@ -179,7 +178,7 @@ def deployment_of(
         port=port,
         on_term=on_term,
         has_log_section=config_class is not None and _has_log_section(config_class),
-        sink_files={node.name: node.path for node in graph if isinstance(node, FileSink | SQLiteTable)},
+        sink_files={node.name: file for node in graph if (file := facts_of(node).file)},
     )
 
 

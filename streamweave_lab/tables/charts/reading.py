@@ -18,9 +18,8 @@ from threading import Event
 from typing import Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.items.redaction import show_item
-from streamweave_lab.operators.reduce import TopK
-from streamweave_lab.operators.sinks import Collect, Count
 from streamweave_lab.operators.values.tabular import Origin
 from streamweave_lab.tables.cells import Values, values_of
 from streamweave_lab.tables.charts.drawing import DrawingMaker
@@ -43,7 +42,7 @@ _PAUSE = 0.0005
 
 def plan_for(node: Any, origin: Origin, arguments: PlotArguments) -> Plan | None:
     """Return the plan for the first and last rows of a node, or None while it has none. Raises: MisfitError."""
-    if isinstance(node, Count):
+    if facts_of(node).keeps == "count":
         raise MisfitError("a Count keeps no items to draw; use a Collect, a Latest or a TopK")
     total = row_count(node)
     entries = list(islice(entries_of(node), _SAMPLE))
@@ -52,10 +51,10 @@ def plan_for(node: Any, origin: Origin, arguments: PlotArguments) -> Plan | None
     if not entries:
         return None
     scores = []
-    if isinstance(node, TopK):  # the identity of its rows is (key, score)
+    if facts_of(node).keeps == "best":  # the identity of its rows is (key, score)
         scores = [score for (_key, score), *_ in entries]
     return choose_plan(
-        arguments, list(map(reader_of(node, origin), entries)), history=isinstance(node, Collect), scores=scores
+        arguments, list(map(reader_of(node, origin), entries)), history=facts_of(node).keeps == "all", scores=scores
     )
 
 
@@ -68,9 +67,9 @@ class Reader:
     def __init__(self, node: Any, origin: Origin, arguments: PlotArguments) -> None:
         self._origin = origin
         self._arguments = arguments
-        self._only_grows = isinstance(node, Collect) and not origin.copied
+        self._only_grows = facts_of(node).keeps == "all" and not origin.copied
         """Whether the node is a Collect in this process, so that a pass can continue after the last one's items."""
-        self._has_corrections = isinstance(node, Collect) and origin.resent
+        self._has_corrections = facts_of(node).keeps == "all" and origin.resent
         """Whether a window before the node may send a newer result, which then replaces the older one's point."""
         self._plan: Plan | None = None
         self._rows_when_planned = 0
@@ -126,11 +125,11 @@ class Reader:
             # Begin anew. The numbering of the old labels may be reused, to save building it again.
             points = Points(plan, self._origin.secrets, maker.reusable_labels() if maker else None)
             maker = DrawingMaker(
-                points, self._origin.secrets.hide, bins=self._arguments.bins, ranked=isinstance(node, TopK)
+                points, self._origin.secrets.hide, bins=self._arguments.bins, ranked=facts_of(node).keeps == "best"
             )
         if not self.is_repeating:
             self.maker = maker  # the chart shows the points while they are read
-        size = _SHORT_STEP if self.is_repeating or not isinstance(node, Collect) else _STEP
+        size = _SHORT_STEP if self.is_repeating or facts_of(node).keeps != "all" else _STEP
         for step, (items, column) in enumerate(self._steps(node, entries, done=maker.points.rows, size=size)):
             if step:
                 maker.catch_up(shown=self.maker or maker)  # digests the points so far, so that drawing is quick
@@ -163,7 +162,7 @@ class Reader:
         """Yield `size` items at a time, with their redacted columns. Of a Collect, skip the first `done` items."""
         read = reader_of(node, self._origin)  # redacts an Entry, and splits it into columns
         is_unredacted = self._origin.redact is show_item
-        if isinstance(node, Collect):
+        if facts_of(node).keeps == "all":
             for begin in range(done, self.total, size):
                 items = node.items[begin : min(begin + size, self.total)]
                 rows = _rows(items) if is_unredacted else [read((None, None, each, None)) for each in items]

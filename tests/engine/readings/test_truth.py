@@ -174,6 +174,7 @@ def test_a_status_is_a_frozen_document_that_can_be_sent_as_json() -> None:
         "still_seconds": None,
         "stands_for": None,
         "supervision": None,
+        "traits": ["replays"],
         "workers_lost": None,
         "partly_late": None,
         "unmatched": None,

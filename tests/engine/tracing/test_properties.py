@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 import streamweave_lab as sw
-from streamweave_lab.engine.tracing import lineage
 from streamweave_lab.engine.tracing.trace import Trace
+from streamweave_lab.graph.facts import facts_of
 from tests.engine.tracing.marked_graphs import OTHERS, REPEATABLE, append, draw_graph, marks_in, row_of
 from tests.examples import few_or_many
 from tests.judge import ways
@@ -156,8 +156,10 @@ def descendants(kind: type) -> set[type]:
 def test_each_built_in_node_has_a_rule_and_is_in_the_random_graphs() -> None:
     offered = {each for name in sw.__all__ if isinstance(each := getattr(sw, name), type) and issubclass(each, sw.Node)}
     steps = offered - descendants(sw.Source) - descendants(sw.Sink) - {sw.Node, sw.Step, sw.MapAsync}
-    assert steps - lineage._RULES.keys() == set(), "without a rule in lineage.py, `why` can only say 'at most'"
-    drawn = {kind for draw in REPEATABLE + OTHERS for kind in type(draw("node", Random(0))).__mro__}
+    nodes = [draw("node", Random(0)) for draw in REPEATABLE + OTHERS]
+    unknown = [node for node in nodes if isinstance(node, tuple(steps)) and facts_of(node).lineage == "unknown"]
+    assert unknown == [], "without a declared lineage, `why` can only say 'at most'"
+    drawn = {kind for node in nodes for kind in type(node).__mro__}
     assert steps - drawn == set()
 
 

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from streamweave_lab.cluster.exchange import Send
 from streamweave_lab.connector_base.destination_sink import DestinationSink
 from streamweave_lab.engine.checkpoints.scheduler import CHECKPOINT_SECONDS
 from streamweave_lab.errors import user_failure
@@ -65,7 +64,7 @@ class ChangeDetector:
 def _progress_of(runner: NodeRunner) -> tuple[object, ...]:
     """Return the counters and flags that the engine keeps for a node. If none has changed, the node has not run."""
     # `alarms` counts the timers that have fired. Those of a Send only poll for room, which changes no state.
-    alarms = 0 if isinstance(runner.node, Send) else runner.alarms
+    alarms = 0 if runner.node.hears_marks else runner.alarms
     return (
         *runner.items_in.values(),
         *runner.items_out.values(),

@@ -20,7 +20,6 @@ from statistics import median
 from typing import TYPE_CHECKING
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.cluster.exchange import Send
 from streamweave_lab.cluster.shard.pacing.changes import ChangeDetector
 from streamweave_lab.cluster.shard.pacing.idle import CONFIRM_SECONDS, IdlePeriod, IdleShards
 from streamweave_lab.engine.core.interfaces import NO_ITEM
@@ -101,7 +100,7 @@ class _CommitLoop:
         self._changes = ChangeDetector(run)
         self._wakeup = asyncio.Event()
         """Set to end a sleep, because a commit may be due sooner."""
-        self._send_runners = [runner for runner in run.core.runners if isinstance(runner.node, Send)]
+        self._send_runners = [runner for runner in run.core.runners if runner.node.hears_marks]
         """The engine's runners of the nodes that send items to other shards."""
         self._processor_seconds = deque([0.0] * 5, maxlen=5)
         """The processor time of the last commits. The zeros keep one slow first commit from deciding the median."""

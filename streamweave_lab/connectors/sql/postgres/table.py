@@ -109,10 +109,6 @@ class PostgresTable(DestinationSink):
             with closing(self._make_destination()) as destination, destination.transaction() as db:
                 destination.check_mode(db)
 
-    def _replaces_by(self) -> tuple[str, ...]:
-        """Return the columns by which a row replaces an earlier one."""
-        return self.key
-
     def _adds_rows(self) -> bool:
         """Return whether a run that is not resumed adds its rows to those of an earlier one."""
         return self.mode == "append" and not self.key

@@ -127,10 +127,6 @@ class SQLiteTable(DestinationSink):
         if self.in_the_way() or (self.mode == "new" and has_uncommitted_rows(self.path, self.table)):
             raise StateError(f"{self!r}: {rows_message(self.path, self.table)}")
 
-    def _replaces_by(self) -> tuple[str, ...]:
-        """Return the columns by which a row replaces an earlier one."""
-        return self.key
-
     def _adds_rows(self) -> bool:
         """Return whether a run that is not resumed adds its rows to those of an earlier one."""
         return self.mode == "append" and not self.key

@@ -16,9 +16,11 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.engine.core.channel import Channel, Entry
 from streamweave_lab.graph.batch import Batch
+from streamweave_lab.graph.facts import facts_of, overridden_hooks
 from streamweave_lab.graph.fields.times import named_time_of
 from streamweave_lab.graph.on_columns import GivesColumns, OnColumns, TakesColumns, Wanted, as_rows
 from streamweave_lab.graph.source import Source
+from streamweave_lab.graph.walks import STOP, edges_after
 
 if TYPE_CHECKING:
     from streamweave_lab.graph.node import Node
@@ -53,6 +55,7 @@ class ColumnPlan:
     def __init__(self, nodes: Sequence[Node], edges: Sequence[Edge]) -> None:
         """`nodes` are in an order in which each comes after those that send to it."""
         self._nodes = {node.name: node for node in nodes}
+        self._edges = edges
         self._receivers: dict[str, list[Node]] = {node.name: [] for node in nodes}
         self._senders: dict[str, list[Node]] = {node.name: [] for node in nodes}
         for edge in edges:
@@ -64,6 +67,8 @@ class ColumnPlan:
         self.on_columns: set[str] = set()
         """The nodes that give or take columns."""
         self._notes: dict[str, str] = {}
+        self._row_notes: dict[str, str] = {}
+        """By node that gets or gives rows: the sentence that says where they began."""
         for node in nodes:
             if isinstance(node, Source):
                 self._plan_source(node)
@@ -99,7 +104,7 @@ class ColumnPlan:
         wanted = Wanted(fields, becomes_rows=bool(refusals))
         if why := _why_rows(source, wanted) or _missing_library():
             place = f"before {next(iter(takers))}" if source.gives_marks else "at the source"
-            self._notes[source.name] = f"Rows begin {place}: {why}."
+            self._row_notes[source.name] = self._notes[source.name] = f"Rows begin {place}: {why}."
         elif isinstance(source, GivesColumns):
             source._columns_wanted = wanted
             self.on_columns |= {source.name, *takers}
@@ -110,19 +115,17 @@ class ColumnPlan:
         The first has the fields that each node needs which could take the columns. The second has the reason of each
         node at which they would have to become rows.
         """
-        takers: dict[str, frozenset[str]] = {}
-        refusals: dict[str, str] = {}
-        senders = [source]
-        while senders:
-            for node in self._receivers[senders.pop().name]:
-                needed = _fields_needed(node)
-                if isinstance(needed, str):
-                    refusals[node.name] = needed
-                elif node.name not in takers:
-                    takers[node.name] = needed
-                    if _sends_columns(node):
-                        senders.append(node)
-        return takers, refusals
+        edges: list[tuple[Edge, Any]] = edges_after(self._edges, source.name, frozenset(), self._needed_behind)
+        needs = {edge.target.node.name: needed for edge, needed in edges}
+        takers = {name: needed for name, needed in needs.items() if not isinstance(needed, str)}
+        return takers, {name: needed for name, needed in needs.items() if isinstance(needed, str)}
+
+    def _needed_behind(self, edge: Edge, needed_by_sender: frozenset[str] | str) -> Any:
+        """Return the `_fields_needed` of the receiver of an edge; STOP if the edge cannot have columns."""
+        has_columns = (
+            not isinstance(needed_by_sender, str) and edge.source.name == "out" and _sends_columns(edge.source.node)
+        )
+        return _fields_needed(self._nodes[edge.target.node.name]) if has_columns else STOP
 
     def _fields_read(self, source: Node, takers: dict[str, frozenset[str]]) -> frozenset[str]:
         """Return the fields of a source that these nodes read, under the names that they have in the source."""
@@ -132,15 +135,14 @@ class ColumnPlan:
             return frozenset[str]().union(*(read.get(each.name, ()) for each in self._receivers[name]))
 
         for name, node in reversed(self._nodes.items()):
-            if name in takers and isinstance(node, TakesColumns):
-                later = read_after(name) if node._sends_columns else frozenset()
-                read[name] = takers[name] | node._fields_before(later)  # the inputs from which `later` are made
+            if name in takers:
+                passed_on = map(facts_of(node).name_before, read_after(name))
+                read[name] = takers[name].union(field for field in passed_on if field is not None)
         return read_after(source.name)
 
     def _note_steps(self) -> None:
         """Note where rows begin. That node gets the note, and the one before it, and later ones that accept columns."""
-        # By node that gets or gives rows: the sentence that says where they began.
-        row_notes = {name: note for name, note in self._notes.items() if note.startswith("Rows")}
+        row_notes = self._row_notes
         for name, node in self._nodes.items():
             if name in self.on_columns:
                 sentences = ["It works on columns."]
@@ -159,25 +161,21 @@ class ColumnPlan:
 
 def _sends_columns(node: Node) -> bool:
     """Return whether a node that is on columns also sends columns, as such a source always does."""
-    return not isinstance(node, TakesColumns) or node._sends_columns
-
-
-def _is_built_in(node: Node) -> bool:
-    return type(node).__module__.startswith("streamweave_lab.")
+    return not isinstance(node, TakesColumns) or facts_of(node).passes_fields
 
 
 def _fields_needed(node: Node) -> frozenset[str] | str:
     """Return the fields that a node reads from columns, or a text that says why it needs rows."""
     if not isinstance(node, TakesColumns):
         return _BETWEEN_SHARDS if node.hears_marks else f"{node.kind} takes only rows"
-    return node._fields_needed() if _is_built_in(node) else _SUBCLASS
+    return _SUBCLASS if overridden_hooks(node) else node._fields_needed()
 
 
 def _why_rows(source: Source[Any], wanted: Wanted) -> str | None:
     """Return why a source cannot give the wanted columns; None if it can."""
     if not isinstance(source, GivesColumns):
         return _BETWEEN_SHARDS if source.gives_marks else f"{source.kind} gives only rows"
-    if not _is_built_in(source):
+    if overridden_hooks(source):
         return _SUBCLASS
     named_time = named_time_of(source.time)
     # `time=` is a function, or a tuple of several names.

@@ -66,7 +66,7 @@ def _enlarge_outputs(runner: NodeRunner) -> None:
     Edges keep their capacity if the user has set it, or if whole batches become rows on them.
     """
     # Such a node, as a Window, takes columns but sends only its results, which are rows from the start.
-    sends_results = isinstance(runner.node, TakesColumns) and not runner.node._sends_columns
+    sends_results = isinstance(runner.node, TakesColumns) and not runner.facts.passes_fields
     for port, channels in runner.outs.items():
         for channel in channels:
             turns_into_rows = port == "out" and not sends_results and not isinstance(channel, ColumnsChannel)

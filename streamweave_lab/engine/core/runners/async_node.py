@@ -32,9 +32,8 @@ from streamweave_lab.engine.core.interfaces import BLOCKED, BUSY, Activity, Node
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.pending_calls import MOST_ABANDONED, SLOW_SECONDS, Call, CallWatch
 from streamweave_lab.graph.batch import Barrier, Batch, Watermark
+from streamweave_lab.graph.facts import has_own_code
 from streamweave_lab.graph.node import Node
-from streamweave_lab.operators.map import Map, MapAsync
-from streamweave_lab.operators.sinks import ForEach
 
 if TYPE_CHECKING:
     from streamweave_lab.config.tuning import Arguments
@@ -267,7 +266,8 @@ class AsyncRunner(NodeRunner):
         # `batch_size` is None unless the size of batches is fixed.
         if barrier.last or barrier.config is not None or self.core.batch_size is not None:
             return False
-        return len(self.ins) == 1 and type(self.node) in (Map, MapAsync, ForEach)  # subclasses may have state
+        may_have_state = self.facts.depends_on_order or self.facts.postpones or has_own_code(self.node)
+        return len(self.ins) == 1 and not may_have_state
 
     @property
     def taken_behind_barrier(self) -> int:

@@ -28,6 +28,7 @@ from streamweave_lab.engine.core.interfaces import (
 from streamweave_lab.engine.core.long_work import LongWork
 from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
 from streamweave_lab.graph.batch import Batch, Failure
+from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import Node, configure_node
 from streamweave_lab.status.losses import (
     Loss,
@@ -145,6 +146,7 @@ class RunnerBase:
         """Stands for this node in the core's sets of nodes, which are bit masks."""
         self.node = node
         self.kind = node.kind
+        self.facts = facts_of(node)
         self.config: Config | None = None
         self.tuning: Arguments = {}
         """The arguments that the node has in the place of those in the code."""

@@ -20,7 +20,6 @@ from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.connector_base.splits.facts import describe_splits
 from streamweave_lab.connector_base.splits.progress import ShardProgress
-from streamweave_lab.connector_base.splits.source import SplitSource
 from streamweave_lab.engine.core.runners.source import SourceRunner
 from streamweave_lab.graph.batch import Barrier
 
@@ -97,7 +96,7 @@ class SplitsRunner(SourceRunner):
             since = self.core.held_clock.now() - _QUIET_AFTER  # this clock stands still during a pause
             recent_senders = chain.from_iterable(group for at, group in tuple(self._recent_sends) if at > since)
             until = now + _SECONDS_FOR_EACH * max(0, len(splits.all) - _ALWAYS_FRESH)
-            wall = self.core.clock.wall() if isinstance(self.source, SplitSource) and not is_over else None
+            wall = self.core.clock.wall() if self.facts.is_live and not is_over else None
             stands_at = self.promised if self.stands_for else -inf
             self._description = describe_splits(
                 splits, self.source.lag, recent_senders, is_over=is_over, wall=wall, stands_at=stands_at

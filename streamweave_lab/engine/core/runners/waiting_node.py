@@ -15,13 +15,12 @@ arrived on all inputs. `node.holds` is the number of items that wait in the node
 from __future__ import annotations
 
 from math import ceil, inf
-from typing import Any
+from typing import Any, cast
 
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner, _Slot
 from streamweave_lab.engine.core.runners.selective import SelectiveRunner
 from streamweave_lab.graph.batch import Barrier, Batch
-from streamweave_lab.operators.clocked.batches import Batches
-from streamweave_lab.operators.clocked.delay import Delay
+from streamweave_lab.operators.clocked.delay import Delay, WaitingStep
 from streamweave_lab.operators.clocked.retry import Retry
 
 
@@ -63,22 +62,20 @@ class WaitingRunner(SelectiveRunner):
 
     def latency(self, each: float | None) -> float | None:
         """Return how long an item stays in the node: the longest wait of a Delay, and otherwise 0."""
-        return self.node._longest if isinstance(self.node, Delay) else 0.0
+        return cast("Delay[Any]", self.node)._longest if self.facts.seconds_left else 0.0
 
     def under_way(self, since: float) -> int:
         """Return how many items will leave without further input: those in a Delay."""
-        return self.node.holds if isinstance(self.node, Delay) else 0
+        return self.node.holds if self.facts.seconds_left else 0
 
     def needs_for(self, port: str, items: float, gain: float) -> float:
         """Return how many items the node must take to send `items`. `gain` is the items sent for each one taken.
 
         Batches needs whole lists. If the source had to wait in the middle of one, the clock would cut that list short.
         """
-        node = self.node
-        if isinstance(node, Batches) and port == "out" and 0 < items < inf:
-            size = node._list_size  # None if the size varies
-            if size:
-                return ceil(items) * size - node.holds
+        size = cast("WaitingStep[Any, Any]", self.node)._list_size  # None if the size varies
+        if size and port == "out" and 0 < items < inf:
+            return ceil(items) * size - self.node.holds
         return items / gain
 
     # Waiting items

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from streamweave_lab.graph.facts import Read
+from streamweave_lab.graph.facts import ANY_FIELD, Read
 from streamweave_lab.graph.fields.picking import expression_of
 from streamweave_lab.graph.fields.uses import Use
 from streamweave_lab.operators.windows.folds.folds import Fold
@@ -17,17 +17,20 @@ _USE_BY_FOLD = {
 }
 
 
-def reads_of(fold: Fold[Any, Any]) -> Iterator[Read]:
-    """Yield what a fold and its parts read."""
+def reads_of(fold: object) -> Iterator[Read]:
+    """Yield what a fold and its parts read, or what a function does that aggregates in the place of a fold."""
+    if not isinstance(fold, Fold):  # it is not called with one item, so an expression would not name fields of items
+        yield Read(fold) if expression_of(fold) is None else ANY_FIELD
+        return
     for part in (fold.parts or {}).values():
         yield from reads_of(part)
     # `fold.of` picks the value from an item. For these two it picks a pair, whose first part is the order.
     if fold.name in ("first_by", "last_by") and (pair := expression_of(fold.of)) is not None:
         yield Read(pair.operands[0], Use.SKIPS_MISSING | Use.ORDERED)
-    if fold.of is not None:
+    if fold.with_of is not None:
         yield Read(fold.of, Use.SKIPS_MISSING | _USE_BY_FOLD.get(fold.name, Use.NONE))
-    elif not fold.parts and fold.name != "count":  # the user has written the fold, and its `step` gets whole items
-        yield Read(fold.step)
+    elif not fold.parts and fold.name != "count":  # a function of the user's gets whole items
+        yield from reads_of(fold.step if fold.of is None else fold.of)
 
 
 def may_keep_items(fold: Fold[Any, Any]) -> bool:

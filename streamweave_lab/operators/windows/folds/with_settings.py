@@ -13,13 +13,6 @@ from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.operators.windows.folds.several import combined
 
 
-def readers_of(how: object) -> list[object]:
-    """Return the functions with which a fold, or each of its parts, reads an item; none if `how` is no fold."""
-    if not isinstance(how, Fold):
-        return []
-    return [part.of for part in (how.parts or {"": how}).values() if part.with_of is not None]
-
-
 def bound_fold(fold: Fold[Any, Any], values: Values) -> Fold[Any, Any]:
     """Return a fold that reads items with these values for its settings."""
     if fold.parts is not None:

@@ -22,9 +22,7 @@ from streamweave_lab.engine.core.event_time.lateness.gauge import Gauge, Way
 from streamweave_lab.engine.core.event_time.lateness.trail import Trail
 from streamweave_lab.engine.core.runners.node import NodeRunner
 from streamweave_lab.engine.core.runners.source import SourceRunner
-from streamweave_lab.graph.upstream import Upstream, upstream_of
-from streamweave_lab.operators.map import Filter, Map
-from streamweave_lab.operators.reshaping.base import RowStep
+from streamweave_lab.graph.walks import Upstream, nodes_before, upstream_of
 from streamweave_lab.operators.windows.late_rule import late_rule_of
 
 
@@ -68,7 +66,7 @@ def _way_to(runners: Sequence[NodeRunner], channel: Channel, *, by_time_alone: b
     ports = [channel.source]  # the output ports on the way, such as "parse.out"
     while not isinstance(sender := runners[channel.sender], SourceRunner):
         if len(sender.ins) != 1:
-            return _merged_way(runners, [*between, sender])
+            return _merged_way([*between, sender])
         between.append(sender)
         channel = sender.ins[0]
         ports.append(channel.source)
@@ -76,26 +74,22 @@ def _way_to(runners: Sequence[NodeRunner], channel: Channel, *, by_time_alone: b
         return Way(None)
     # A node `keeps_times` if each item leaves it at once or not at all, and with the event time with which it came.
     is_direct = all(each.node.keeps_times for each in between)
-    never_adds_items = all(isinstance(each.node, Map | Filter | RowStep) for each in between)
+    never_adds_items = not any(each.facts.multiplies for each in between)
     uses_main_ports = all(port.endswith(".out") for port in ports)
     # If all this holds, the gauge can find an item in the source's batch by its position.
     keeps_positions = is_direct and never_adds_items and uses_main_ports and by_time_alone
     return Way(sender, tuple(between), is_direct, keeps_positions)
 
 
-def _merged_way(runners: Sequence[NodeRunner], walked: list[NodeRunner]) -> Way:
+def _merged_way(walked: list[NodeRunner]) -> Way:
     """Return the way for items from several inputs. `walked` has the nodes walked so far; its final one merges them."""
-    seen = {runner.node.name: runner for runner in walked}
-    waiting = walked[-1:]
-    while waiting:
-        for channel in waiting.pop().ins:
-            if (sender := runners[channel.sender]).node.name not in seen:
-                seen[sender.node.name] = sender
-                waiting.append(sender)
-    sources = tuple(each for each in seen.values() if isinstance(each, SourceRunner))
+    core = walked[-1].core
+    names = {node.name for node in nodes_before(core.graph, walked[-1].node.name)}
+    before = [*walked, *(runner for runner in core.runners if runner.node.name in names)]
+    sources = tuple(each for each in before if isinstance(each, SourceRunner))
     if any(_is_from_shards(each) or each.source.time is None for each in sources):
         return Way(None)
-    keeps_times = len(sources) > 1 and all(each in sources or each.node.keeps_times for each in seen.values())
+    keeps_times = len(sources) > 1 and all(each in sources or each.node.keeps_times for each in before)
     return Way(None, merged=sources, keeps_times=keeps_times)
 
 
