@@ -27,7 +27,7 @@ from streamweave_lab.cluster.resuming.shard_state import find_head
 from streamweave_lab.cluster.shard.tables import ShardLog
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine import registry
-from streamweave_lab.engine.core.snapshots.own_state import renew_for_shards
+from streamweave_lab.engine.core.snapshots.first_values import renew_for_shards
 from streamweave_lab.engine.events.recording import record_bytes
 from streamweave_lab.engine.events.unseen_failures import show_failure_if_unseen
 from streamweave_lab.engine.loop_monitor import BEAT_SECONDS

@@ -26,7 +26,7 @@ from streamweave_lab.cluster.plan.spread import SpreadPlan, plan_spread
 from streamweave_lab.cluster.shard.writer import ShardWriter
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.interfaces import Timer
-from streamweave_lab.engine.core.snapshots.own_state import renew_for_shards
+from streamweave_lab.engine.core.snapshots.first_values import renew_for_shards
 from streamweave_lab.engine.event_loop import Scheduler, scheduler_of
 from streamweave_lab.engine.execution_parts import Resume
 from streamweave_lab.engine.lifecycle import State

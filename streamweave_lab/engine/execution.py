@@ -40,7 +40,7 @@ from streamweave_lab.engine.core.interfaces import (
 from streamweave_lab.engine.core.opening import open_nodes, take_apart
 from streamweave_lab.engine.core.runners.async_node import AsyncRunner
 from streamweave_lab.engine.core.runners.pending_calls import Hang
-from streamweave_lab.engine.core.snapshots.own_state import note_first_values, renew
+from streamweave_lab.engine.core.snapshots.first_values import note_first_values, renew
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.events.abandoned import describe_drops, describe_progress, report_abandoned
 from streamweave_lab.engine.events.event_log import Events
@@ -64,7 +64,7 @@ from streamweave_lab.engine.readings.read_progress import ProgressReader
 from streamweave_lab.engine.readings.read_servers import Outside
 from streamweave_lab.engine.replacing.succession import Succession
 from streamweave_lab.engine.reports import Checkpointed
-from streamweave_lab.engine.starting.resume_events import announce_resume
+from streamweave_lab.engine.starting.resume_events import announce_resume, warn_of_inherited_state
 from streamweave_lab.errors import AbandonedError, ConfigError, RunFailedError, StateError, user_failure
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.showing import how_many
@@ -100,7 +100,9 @@ class Execution:
 
         # The run works on shallow copies of the nodes. If a node's `__init__` has made a list, the run thus shares it
         # with earlier runs, until `renew_first_values` replaces it. Shards, which have a `cluster_run`, skip this.
-        self._shared_attributes = {node.name: note_first_values(node) for node in graph if graph.cluster_run is None}
+        self._nodes_to_renew = [*graph] if graph.cluster_run is None else []
+        for node in self._nodes_to_renew:
+            note_first_values(node)
         self.core = Core(graph, [copy.copy(node) for node in graph], clock, host, batch_size, config)
 
         # For those who watch the run
@@ -230,13 +232,15 @@ class Execution:
         if self.recording is not None:
             self.recording.open()
         if resume is not None:
-            announce_resume(self, resume, self._shared_attributes)
+            announce_resume(self, resume)
+        else:
+            warn_of_inherited_state(self)
 
     def renew_first_values(self) -> None:
         """Give the nodes the values that their `__init__` had made, without the changes of earlier runs. Acts once."""
-        shared, self._shared_attributes = self._shared_attributes, {}
-        for name, attributes in shared.items():
-            renew(self.graph[name], self.core.by_name[name].node, attributes)
+        while self._nodes_to_renew:
+            drawn = self._nodes_to_renew.pop()
+            renew(drawn, self.core.by_name[drawn.name].node)
 
     def refuse_start(self, error: BaseException) -> NoReturn:
         """Fail the run, because `error` keeps it from beginning. Raises: the errors of `begin`."""

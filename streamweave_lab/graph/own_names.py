@@ -109,6 +109,16 @@ def users_hook(node: object, hooks: Iterable[str]) -> str | None:
     return next((hook for hook in hooks for owner in owners if hook in vars(owner)), None)
 
 
+@lru_cache(maxsize=4096)
+def is_users_name(kind: Any, name: str) -> bool:
+    """Return whether the attribute `name` in the `vars` of a node of this class is the user's, and not ours."""
+    if isinstance(vars(kind).get(name), _TwoMeanings):
+        return True
+    if name.startswith(("_streamweave_", "__", "_abc_")):
+        return False
+    return not any(name in vars(base) or _sets_attribute(base, name) for base in filter(_is_ours, kind.__mro__))
+
+
 def _is_ours(kind: type) -> bool:
     return is_package_module(kind.__module__)
 

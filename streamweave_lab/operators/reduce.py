@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Mapping, Sequence
-from copy import copy, deepcopy
+from copy import deepcopy
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Self, overload
 
@@ -31,7 +31,6 @@ from streamweave_lab.graph.facts import Facts, Read
 from streamweave_lab.graph.fields.picking import Names, expression_of, may_be_mistaken_text, picker
 from streamweave_lab.graph.fields.settings import Values
 from streamweave_lab.graph.fields.uses import Use
-from streamweave_lab.graph.items.copying import CONTAINER_TYPES
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.port import I_contra, O_co
 from streamweave_lab.graph.values.comparing import warn_if_texts_misordered
@@ -44,13 +43,10 @@ from streamweave_lab.operators.keyed.dealing import Deal
 from streamweave_lab.operators.keyed.expiry import ExpiringNode
 from streamweave_lab.operators.values.copies import (
     PIECE,
-    TooLargeError,
     copy_state,
-    copy_to_send,
-    mutable_parts,
     returns_copy,
-    warn_of_shared_value,
 )
+from streamweave_lab.operators.values.sent_copies import SentCopies
 from streamweave_lab.operators.values.tabular import Tabular
 from streamweave_lab.operators.values.value_shapes import SCALARS
 from streamweave_lab.operators.windows.folds.folds import Fold
@@ -85,9 +81,10 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     With a dict of folds in the place of `f` and `initial`, the node sends a flat row for each item: a dict with the
     key's columns and the aggregates so far, as a `Window` does. The column of a single fold is `value`.
 
-    `f` may change the value in place and return it. The node sends a copy of whatever can change in it, which takes
-    longer the more it contains. Objects of ordinary classes are sent as they are. Above about 1,000 entries only an
-    outermost list, dict, set, deque or array is copied; the event `node.value_shared` warns if that is not enough.
+    `f` may change the value in place and return it. The node sends a copy, whatever the value's class, which takes
+    longer the more it contains. The event `node.value_shared` warns of a part that cannot be copied, such as a file,
+    and of values that keep having more than about 5,000 entries. From then on only an outermost list, dict, set, deque
+    or array is copied. With `sw.Fold(initial, f, result)` in the place of `f`, only `result(value)` is copied and sent.
     Checkpoints always have a complete copy. With `config=FlightsConfig` the node calls `f(value, item, config)` with
     the current configuration.
 
@@ -188,8 +185,8 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
         # key, and supplies its initial value.
         self._values: dict[Any, Any] = self._keep_by_key({}, self._fold.save if self._fold else None)
         self._first_values = Accumulators(self._fold.initial if self._fold else self._initial)
-        self._row_maker = self._row_layout and self._row_layout.maker(copies=True)  # None without folds
-        self._has_warned_of_sharing = False
+        self._sent_copies = SentCopies(self, at_any_cost=self._fold is not None)
+        self._row_maker = self._row_layout.maker(copy=self._sent_copies.of) if self._row_layout else None
 
     def made_with(self) -> dict[str, object]:
         """Return the arguments that give the saved values their meaning; none while there are no values."""
@@ -263,7 +260,7 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
                         if type(value) in SCALARS:
                             last_scalar_type = type(value)
                         else:
-                            value = self._copy_to_send(value, previous)
+                            value = self._sent_copies.of(value)
                     out.append(value)
             except user_failure() as error:
                 failed.append((len(out) + len(failed), error))
@@ -302,14 +299,14 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
                 if type(value) is last_tuple_type and len(value) <= PIECE:
                     for part in value:  # for a few parts, this takes half the time of `issuperset`
                         if type(part) not in SCALARS:
-                            value = self._copy_to_send(value, previous)
+                            value = self._sent_copies.of(value)
                             break
                     out.append(value)
                 elif type(value) in SCALARS:
                     last_scalar_type = type(value)
                     out.append(value)
                 else:
-                    sent = self._copy_to_send(value, previous)
+                    sent = self._sent_copies.of(value)
                     out.append(sent)
                     if sent is value and isinstance(value, tuple) and not hasattr(value, "__dict__"):
                         last_tuple_type = type(value)
@@ -342,23 +339,6 @@ class Reduce(Step[I_contra, O_co], FunctionNode, ExpiringNode):
     def _describe_stored(self, stored: Any) -> Held:
         """Describe the value of a key, for users who inspect the state."""
         return so_far(self._fold, stored) if self._fold else Held(stored)
-
-    def _copy_to_send(self, value: Any, previous: Any) -> Any:
-        """Return a copy of a key's new value, or for a large value at most a shallow one.
-
-        Warn once if the result shares mutable parts with the previous value, which shows that `f` changes it in place.
-        """
-        try:
-            return copy_to_send(value)
-        except TooLargeError:
-            is_changed_in_place = value is previous and type(value) in CONTAINER_TYPES
-            sent = copy(value) if is_changed_in_place else value
-        if self._has_warned_of_sharing:
-            return sent
-        if sent is previous or mutable_parts(sent) & mutable_parts(previous):
-            self._has_warned_of_sharing = True
-            warn_of_shared_value(self)
-        return sent
 
 
 def _named_folds(folds: Fold[Any, Any] | Mapping[str, Fold[Any, Any]]) -> Mapping[str, Fold[Any, Any]]:

@@ -141,7 +141,7 @@ class BarrierTracker(FactCollector):
 
     def take_final_snapshot(self, runner: NodeRunner) -> None:
         """Take the snapshot of a node that has met its last barrier."""
-        self.final_snapshots[runner.node.name] = capture(runner)
+        self.final_snapshots[runner.node.name] = capture(runner, is_final=True)
 
     def take_snapshot_before_closing(self, runner: NodeRunner) -> None:
         """Take the snapshot of a node that ends before the others, if a newer run may ask for its state.

@@ -126,6 +126,7 @@ def open_nodes(core: Opened, config: Any, kept: Mapping[str, NodeSnapshot] | Non
             restore(core, runner, kept[runner.node.name])
         if config is not None and runner.config is None:  # `open_early` may have configured it
             _configure(core, runner, config)
+        runner.own_state.watch()
         if runner.is_complete:  # its snapshot says that it had ended
             runner.stay_ended()
 
@@ -216,6 +217,7 @@ def _tune(core: Opened, config: Any) -> None:
 
 
 def _open(core: Opened, runner: NodeRunner) -> None:
+    runner.own_state.begin()
     if not runner.open:
         core.opening = runner.node.name
         runner.node.opened()

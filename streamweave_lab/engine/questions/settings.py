@@ -21,7 +21,7 @@ from functools import lru_cache, partial
 from itertools import islice
 from numbers import Number
 from pathlib import PurePath
-from types import CodeType, FunctionType, MemberDescriptorType, MethodType
+from types import FunctionType, MemberDescriptorType, MethodType
 from typing import TYPE_CHECKING, Any
 
 from pydantic import SecretBytes, SecretStr
@@ -30,6 +30,7 @@ from streamweave_lab.config.secrets import MASK, Secrets
 from streamweave_lab.config.tuning_form import argument_text
 from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.errors import user_failure
+from streamweave_lab.graph.code.instructions import with_inner
 from streamweave_lab.graph.fields.picking import expression_of, names_of
 from streamweave_lab.graph.fields.settings import settings_of as declared_settings
 from streamweave_lab.graph.items.redaction import TELLING_WORDS, is_secret_name, show_item
@@ -255,15 +256,7 @@ def _names_used_by(function: Any, depth: int = 2) -> Iterator[str]:
     if isinstance(function, MethodType):
         function = function.__func__
     if isinstance(function, FunctionType):
-        for name in set(_names_in(function.__code__)):
+        for name in {name for code in with_inner(function.__code__) for name in code.co_names}:
             yield name
             if depth:
                 yield from _names_used_by(function.__globals__.get(name), depth - 1)
-
-
-def _names_in(code: CodeType) -> Iterator[str]:
-    """Yield the global and attribute names in a code object, and in the functions that are nested in it."""
-    yield from code.co_names
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _names_in(constant)

@@ -17,7 +17,6 @@ from numbers import Number
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.questions.own_attributes import own_attributes
 from streamweave_lab.engine.questions.settings import setting_text
 from streamweave_lab.graph.items.redaction import is_secret_name
 from streamweave_lab.operators.contents.facts import Due, Held, Shown
@@ -54,7 +53,7 @@ class StateReader:
         self._secrets = run.secrets
         self._redaction = Shown(name, run.graph.redact)
         """Passes keys and values through the graph's `redact`. It returns the same object if that may be shown."""
-        self._attributes = own_attributes(runner.node, run.graph[name])
+        self._attributes = runner.own_state.attributes()
         """The attributes that the user's own class has set on the running node, by name."""
         self._keyed_node = runner.node if isinstance(runner.node, WithStateViews) else None
         own_dicts = {

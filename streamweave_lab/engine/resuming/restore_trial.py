@@ -16,7 +16,7 @@ from streamweave_lab.clock import SYSTEM_CLOCK, VirtualClock
 from streamweave_lab.config.model import Config
 from streamweave_lab.engine.core.interfaces import NodeSnapshot
 from streamweave_lab.engine.core.snapshots.capture import migrated, restore_logic, seek_source
-from streamweave_lab.engine.core.snapshots.own_state import throwaway_copy
+from streamweave_lab.engine.core.snapshots.first_values import throwaway_copy
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.facts import facts_of, has_own_code
 from streamweave_lab.graph.graph import Graph

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, cast
 from streamweave_lab.clock import VirtualClock
 from streamweave_lab.engine.core.interfaces import NO_ITEM, Fact, ItemsRefused, NodeSnapshot, RunFailed
 from streamweave_lab.engine.core.opening import open_nodes
-from streamweave_lab.engine.core.snapshots.own_state import throwaway_copy
+from streamweave_lab.engine.core.snapshots.first_values import throwaway_copy
 from streamweave_lab.engine.core.turns import Core
 from streamweave_lab.engine.starting.virtual_time import VirtualHost
 from streamweave_lab.errors import user_failure

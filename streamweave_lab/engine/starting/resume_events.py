@@ -8,11 +8,10 @@ longer has. `damaged`, `differs`, `closed` and `changed` are finished texts for 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.snapshots.capture import UNSAVED
-from streamweave_lab.engine.core.snapshots.own_state import lost_state_warning
+from streamweave_lab.engine.core.snapshots.own_state import as_attributes, left_by_earlier_runs
 from streamweave_lab.engine.resuming.describe_changes import OLD_RESULTS, say_under_the_cell, what_changed, what_is_new
 from streamweave_lab.engine.starting.begin_sinks import loss_warnings
 
@@ -21,11 +20,8 @@ if TYPE_CHECKING:
     from streamweave_lab.engine.execution_parts import Resume
 
 
-def announce_resume(run: Execution, resume: Resume, shared_attributes: Mapping[str, list[str]]) -> None:
-    """Add all events about `resume`.
-
-    `shared_attributes` names, for each node, the attributes whose values it shares with an earlier run.
-    """
+def announce_resume(run: Execution, resume: Resume) -> None:
+    """Add all events about `resume`."""
     if resume.damaged:
         run.events.add("checkpoint.damaged", "; ".join(resume.damaged), level="warning")
     if resume.differs:
@@ -35,7 +31,7 @@ def announce_resume(run: Execution, resume: Resume, shared_attributes: Mapping[s
         for runner in run.core.runners:
             runner.was_cut_short = True  # so that a node warns if it continues a window that was sent already
     _announce_effects_on_items(run, resume)
-    _warn_of_lost_state(run, resume, shared_attributes)
+    _warn_of_lost_state(run, resume)
     _announce_changes(run, resume)
 
 
@@ -49,12 +45,28 @@ def _announce_effects_on_items(run: Execution, resume: Resume) -> None:
             run.events.add(event, message, level="warning", node=node)
 
 
-def _warn_of_lost_state(run: Execution, resume: Resume, shared_attributes: Mapping[str, list[str]]) -> None:
+def _warn_of_lost_state(run: Execution, resume: Resume) -> None:
     """Warn of each node that had gathered data in attributes which its snapshot lacks."""
     for name, snapshot in resume.kept.items():
         unsaved = snapshot.marks.get(UNSAVED, [])  # their names, which were noted with the snapshot
-        if warning := lost_state_warning(run.graph[name], unsaved, shared_attributes.get(name, [])):
-            run.events.add("node.state_lost", warning, level="warning", node=name)
+        node = run.core.by_name[name].node
+        if lost := [each for each in unsaved if each not in left_by_earlier_runs(node)]:
+            message = (
+                f"{name} has forgotten {as_attributes(lost)}, because {node.kind} had no "
+                f"snapshot(); define snapshot() and restore(state), or a snapshot() that returns None if it may forget"
+            )
+            run.events.add("node.state_lost", message, level="warning", node=name)
+
+
+def warn_of_inherited_state(run: Execution) -> None:
+    """Warn of each node that could not be given its first values again, although the run begins anew."""
+    for name, runner in run.core.by_name.items():
+        if inherited := left_by_earlier_runs(runner.node):
+            message = (
+                f"{name} begins with what an earlier run or trace has left in {as_attributes(inherited)}, which is too "
+                f"large or impossible to copy; set it up in opened(), not in __init__"
+            )
+            run.events.add("data.state_inherited", message, level="warning", node=name)
 
 
 def _announce_changes(run: Execution, resume: Resume) -> None:

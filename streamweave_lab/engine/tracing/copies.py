@@ -7,7 +7,7 @@ from datetime import date
 from functools import lru_cache
 from typing import Any
 
-from streamweave_lab.engine.core.snapshots.own_state import note_first_values, throwaway_copy
+from streamweave_lab.engine.core.snapshots.first_values import throwaway_copy
 from streamweave_lab.engine.resuming.shadow import sink_stand_in
 from streamweave_lab.graph.fields.picking import names_of
 from streamweave_lab.graph.fields.times import named_time_of
@@ -15,7 +15,7 @@ from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.port import Out
 from streamweave_lab.graph.source import Source, ahead_of, written_options
 from streamweave_lab.operators.replay.replay import Replay
-from streamweave_lab.operators.values.copies import PIECE, TooLargeError, copy_to_send
+from streamweave_lab.operators.values.copies import PIECE, copy_data
 from streamweave_lab.operators.values.value_shapes import SCALARS
 
 
@@ -30,7 +30,6 @@ def copy_of_node(node: Node, inputs: Mapping[str, Any]) -> Node:
         return _replay_for(node, inputs[node.name])
     if is_sink(node):
         return sink_stand_in(node)
-    note_first_values(node)  # so that the copy gets its own of what `__init__` has made
     return throwaway_copy(node)
 
 
@@ -53,10 +52,7 @@ def copy_of_item(item: Any) -> Any:
         return item.copy()  # much quicker than the general way for a row with a Timestamp of pandas
     if type(item) is tuple and len(item) == 2 and type(item[0]) is type(item[1]) is dict:  # the pair of a join
         return copy_of_item(item[0]), copy_of_item(item[1])
-    try:
-        return copy_to_send(item)
-    except TooLargeError:
-        return item
+    return copy_data(item)
 
 
 @lru_cache(maxsize=256)

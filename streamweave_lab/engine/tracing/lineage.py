@@ -291,8 +291,7 @@ class _AtMost(Lineage):
     def __init__(self, node: Any, recording: Recording) -> None:
         super().__init__(node, recording)
         self._memory: list[Step] = []
-        inherits_memory = _RULES[facts_of(node).lineage] not in (Lineage, _AtMost, type(self))
-        self._has_memory = inherits_memory or calls_function_with_memory(node)
+        self._has_memory = _RULES[facts_of(node).lineage] not in (Lineage, _AtMost, type(self))
 
     def opened(self) -> None:
         self._attributes = OwnAttributes(self.node)

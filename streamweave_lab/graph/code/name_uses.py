@@ -36,10 +36,6 @@ class NameUses:
         for member in members:
             self._add_member(member)
 
-    def codes(self) -> Iterable[CodeType]:
-        """Return the code objects of the methods, and of the functions inside them."""
-        return self._self_names.keys()
-
     def names(self) -> set[str]:
         """Return every name that the code may use as an attribute."""
         return {name for code in self._self_names for name in code.co_names}

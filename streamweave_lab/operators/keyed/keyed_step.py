@@ -31,7 +31,7 @@ from streamweave_lab.graph.batch import Batch
 from streamweave_lab.graph.checks.user_functions import ignored_result_error
 from streamweave_lab.graph.facts import Facts
 from streamweave_lab.graph.fields.picking import Names, picker
-from streamweave_lab.graph.items.copying import CONTAINER_TYPES, IMMUTABLE_TYPES, copy_containers
+from streamweave_lab.graph.items.copying import IMMUTABLE_TYPES, copy_containers
 from streamweave_lab.graph.node import Step
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.port import I_contra, O_co, Out
@@ -39,11 +39,7 @@ from streamweave_lab.operators.clocked.timers import TICK
 from streamweave_lab.operators.combining.holding import WAITING, HoldingNode, do_in_turns
 from streamweave_lab.operators.function_base import NOT_VALUES, check_value
 from streamweave_lab.operators.keyed.step_state import KeyedStepState
-from streamweave_lab.operators.values.copies import (
-    TooLargeError,
-    copy_to_send,
-    warn_of_shared_value,
-)
+from streamweave_lab.operators.values.sent_copies import SentCopies
 
 # Bound and default as in graph/port.py: for lambdas of which nothing is known.
 K = TypeVar("K", bound=Any, default=Any)
@@ -262,7 +258,7 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         """Start without keys and timers, and warn of options that were set too late."""
         super().opened()
         self._handed_out = {}
-        self._has_warned_of_sharing = False
+        self._sent_copies = SentCopies(self)
         if self.in_order:
             self._unseen_items_in = ("_waiting", "_arrived", "_reached", "holds")
             options = (as_seconds(self, "every", self.every), self.hold)
@@ -486,10 +482,4 @@ class KeyedStep(Step[I_contra, O_co], KeyedStepState, Generic[K, I_contra, O_co]
         own_values = self._handed_out.values()
         current_item = self._last_subject
         is_kept = id(current_item) in map(id, own_values)
-        try:
-            return copy_to_send(item, None if is_kept else current_item)  # the second argument is not copied
-        except TooLargeError:  # only the outermost containers of the PerKey values are copied
-            if not self._has_warned_of_sharing and not CONTAINER_TYPES.issuperset(map(type, own_values)):
-                self._has_warned_of_sharing = True
-                warn_of_shared_value(self)
-            return copy_containers(item, own_values)
+        return self._sent_copies.of(item, own_values, unchanged=None if is_kept else current_item)

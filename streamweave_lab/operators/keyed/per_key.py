@@ -30,9 +30,9 @@ class PerKey(Generic[V]):
 
     The attribute is that of the key whose item or timer is being processed. A key without a value has `initial`. Each
     key gets its own copy of it, so a list or a dataclass may be changed in place. `emit` sends a copy too: after
-    `self.emit(self.out, self.clicks)` you may call `self.clicks.clear()`. Objects of ordinary classes are not
-    copied. Of a value with more than about 1,000 entries, only the outermost list, dict, set, deque or array is copied;
-    the event `node.value_shared` warns of the usual cases in which that is not enough.
+    `self.emit(self.out, self.clicks)` you may call `self.clicks.clear()`. That holds for values of any class. The
+    event `node.value_shared` warns of one that cannot be copied, or that has more than about 5,000 entries and is sent
+    again and again. From then on only its outermost list, dict, set, deque or array is copied.
 
     Change a key's value only while that key is being processed, and let no two keys share a value that changes.
     Otherwise a checkpoint may miss the change.

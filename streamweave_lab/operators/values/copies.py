@@ -5,7 +5,7 @@ values. So the engine copies every snapshot, whatever the node has copied alread
 
 Unlike `deepcopy`, the copier works within a budget of `PIECE` entries. It first tries to copy a value at once, and
 raises TooLargeError when the budget runs out. A snapshot is then copied in pieces, by a generator that yields between
-them so that the run can go on. For a value that is sent, the node falls back to a shallow copy instead.
+them so that the run can go on. For a value that is sent, `sent_copies.py` sets the budget.
 
 A `Shape` says how to copy a type: `parts` takes a value apart, `build` makes one of other parts, and `shallow` copies
 it with the same parts. `shallow` is None for immutable types. `is_data` is False for objects of ordinary classes, which
@@ -22,21 +22,24 @@ from copy import deepcopy
 from functools import wraps
 from itertools import chain, islice
 from operator import is_
-from typing import Any, TypeVar
+from typing import Any, Literal, TypeVar
 
 from streamweave_lab.graph.node import Node
 from streamweave_lab.operators.keyed.table import HasTables, Table
+from streamweave_lab.operators.values.imprints import Imprint, is_handle
 from streamweave_lab.operators.values.value_shapes import DICTS, SCALARS, Shape, opaque_size, shape_of
 
 T = TypeVar("T")
 N = TypeVar("N", bound=Node)
 
 PIECE = 1000
-"""The budget, in entries: of the work between two pauses in a snapshot, and of the whole copy of a sent item."""
+"""The budget, in entries: of the work between two pauses in a snapshot, and of the whole copy by `copy_data`."""
 _NESTED_COST = 10
-"""A container or object inside another takes as long as this many entries."""
+"""A container or object itself takes as long as this many entries."""
 _CELLS_PER_ENTRY = 100
 """This many cells of an array take as long as one entry."""
+_WORK_PER_ENTRY = 100
+"""This much work of an Imprint takes as long as one entry."""
 _CHUNK = 128
 """How many entries of a large container are taken at a time."""
 
@@ -57,7 +60,7 @@ def copying_state(
     `marks` maps the id of an object to what the copy has in its place. The engine uses this for a table that it has
     stored separately, and puts a reference there.
     """
-    copier = _Copier(is_snapshot=True)
+    copier = Copier("snapshot", PIECE)
     entries_by_id: dict[int, Any] = {}
     copier.copies.update(marks or {})
     for table in tables:
@@ -89,45 +92,11 @@ def at_once(work: Generator[None, None, T]) -> T:
             return result
 
 
-def copy_to_send(value: Any, unchanged: Any = None) -> Any:
-    """Return a copy of the data in `value`. The object `unchanged`, and objects of ordinary classes, are not copied.
-
-    Raises: TooLargeError if it exceeds the budget, because copying a growing value for each item takes quadratic time.
-    """
-    kind: Any = type(value)
-    if value is unchanged:
-        return value
-    if (shape := shape_of(kind)) and shape.is_data:  # most values are flat, and need no _Copier
-        parts = shape.parts(value)
-        if len(parts) <= PIECE and _only_scalars(map(type, parts)):
-            return shape.shallow(value) if shape.shallow else value
-    copier = _Copier(is_snapshot=False)
-    copier.copies[id(unchanged)] = unchanged
-    return copier.at_once(value)
-
-
-def mutable_parts(value: Any) -> set[int]:
-    """Return the ids of the mutable ones among the first few parts of `value`, to see whether two values share any."""
-    kind: Any = type(value)
-    shape = shape_of(kind)
-    parts = [*islice(shape.parts(value), 16)] if shape else []
-    if _only_scalars(map(type, parts)):
-        return set()
-    return {id(part) for part in parts if _can_change(type(part))}
-
-
-def _can_change(kind: Any) -> bool:
-    shape = shape_of(kind)
-    return shape is None or shape.shallow is not None
-
-
-def warn_of_shared_value(node: Node) -> None:
-    """Report that `node` has sent a value of its own without a complete copy."""
-    message = (
-        f"{node.name} sends a value that is too large to copy for each item, so later nodes see what is changed in it "
-        f"afterwards; make a new value instead of changing it in place, or send only what they need from a KeyedStep"
-    )
-    node.tell("node.value_shared", message, "warning")
+def copy_data(value: Any) -> Any:
+    """Return a copy of the data in `value`, without objects of ordinary classes; a large value itself."""
+    with suppress(TooLargeError):
+        return Copier("data", PIECE).at_once(value)
+    return value
 
 
 _UNDECORATED: dict[object, Callable[[Any], Any]] = {}
@@ -158,18 +127,20 @@ def _tables_of(node: Node) -> Iterable[Table]:
     return node._state_tables() if isinstance(node, HasTables) else ()
 
 
-class _Copier:
+class Copier:
     """Makes one copy. A value that occurs twice in the original is one value in the copy too.
 
-    For a snapshot it copies everything that can change. Otherwise it leaves out dict keys and objects of ordinary
-    classes.
+    For a "snapshot" it copies everything that can change. For a value that is "sent" it leaves out dict keys, and
+    handles such as connections. For "data" it also leaves out objects of ordinary classes.
     """
 
-    __slots__ = ("_budget", "_in_progress", "_is_snapshot", "_originals", "copies")
+    __slots__ = ("_in_progress", "_originals", "_purpose", "budget", "copies", "uncopied")
 
-    def __init__(self, *, is_snapshot: bool) -> None:
-        self._is_snapshot = is_snapshot
-        self._budget = PIECE
+    def __init__(self, purpose: Literal["snapshot", "sent", "data"], budget: int) -> None:
+        self._purpose = purpose
+        self.uncopied: list[Any] = []
+        """The handles in a sent value, and what else could not be copied."""
+        self.budget = budget
         """How many more entries may be copied before the next pause."""
         self.copies: dict[int, Any] = {}
         """By the id of the original, as in the memo of `deepcopy`."""
@@ -186,28 +157,34 @@ class _Copier:
         shape = shape_of(kind)
         if shape is None:
             return self._copy_opaque(value)
-        if not (shape.is_data or self._is_snapshot):
-            return value
+        if not shape.is_data and self._purpose != "snapshot" and (self._purpose == "data" or is_handle(kind)):
+            return self._copy_opaque(value)
         parts = shape.parts(value)
-        self._budget -= len(parts)
-        if self._budget < 0:
+        self.budget -= _NESTED_COST + len(parts)
+        if self.budget < 0:
             raise TooLargeError
         # The closer check for nested tuples pays off only if there are many parts.
         if _only_scalars(map(type, parts)) or (len(parts) > _NESTED_COST and self._are_immutable(parts)):
             copied = shape.shallow(value) if shape.shallow else value
         else:
-            nested_count = len(parts) - sum(map(SCALARS.__contains__, map(type, parts)))
-            self._budget -= _NESTED_COST * nested_count
             copies = [part if type(part) in SCALARS else self.at_once(part) for part in parts]
             copied = _rebuilt(shape, value, parts, copies)
         # The parts of a dict are only its values, so its keys are still to be copied.
-        if kind in DICTS and self._is_snapshot and not _only_scalars(map(type, value)):
+        if kind in DICTS and self._purpose == "snapshot" and not _only_scalars(map(type, value)):
             _replace_keys(copied, [self.at_once(key) for key in value])
         return copied if copied is value else self._remember(value, copied)
 
+    def with_cycles(self, value: Any) -> Any:
+        """Do what `at_once` does, also for a value that contains itself."""
+        budget = self.budget
+        with suppress(RecursionError):
+            return self.at_once(value)
+        self.budget = budget
+        return self._copy_by_imprint(value)
+
     def in_pieces(self, value: Any) -> Generator[None, None, Any]:
         """Return a copy of a value of any size. Raises: RecursionError if it contains itself."""
-        self._budget = PIECE
+        self.budget = PIECE
         with suppress(TooLargeError):
             return self.at_once(value)
         if id(value) in self._in_progress:
@@ -260,14 +237,13 @@ class _Copier:
     def _copy_chunk(self, values: list[Any]) -> Generator[None, None, list[Any] | None]:
         """Return copies of a few values; None if none of them needs one."""
         yield
-        self._budget = 2 * PIECE  # checking is cheaper than copying
+        self.budget = 2 * PIECE  # checking is cheaper than copying
         if self._are_immutable(values):
             return None
-        self._budget = PIECE
+        self.budget = PIECE
         copies = []
         for value in values:
-            self._budget -= _NESTED_COST
-            if self._budget > 0:
+            if self.budget > 0:
                 try:
                     copies.append(self.at_once(value))
                     continue
@@ -282,7 +258,7 @@ class _Copier:
 
         Return False if the check exceeds the budget.
         """
-        budget = self._budget
+        budget = self.budget
         while not _only_scalars(kinds := set(map(type, values))):
             if not _only_tuples_and_scalars(kinds):
                 return False
@@ -291,20 +267,35 @@ class _Copier:
             if budget < 0:
                 return False
             values = [*chain.from_iterable(tuples)]
-        self._budget = budget
+        self.budget = budget
         return True
 
     def _copy_opaque(self, value: Any) -> Any:
-        """Copy a value without a shape, in one step. In a sent item, one that is not plain data is shared instead."""
+        """Copy a value without a shape, in one step."""
         size = opaque_size(value)
         cells_per_entry = 1 if isinstance(value, list | dict | set | deque) else _CELLS_PER_ENTRY
-        self._budget -= _NESTED_COST + (size or 0) // cells_per_entry
-        if not self._is_snapshot:
-            if size is None:
-                return value
-            if self._budget < 0:
-                raise TooLargeError
-        return _deepcopy_or_pickle(value, self.copies)
+        self.budget -= _NESTED_COST + (size or 0) // cells_per_entry
+        if self._purpose == "snapshot":
+            return _deepcopy_or_pickle(value, self.copies)
+        if size is None:  # it is not known to be plain data
+            return self._copy_by_imprint(value) if self._purpose == "sent" else value
+        if self.budget < 0:
+            raise TooLargeError
+        copied = _deepcopy_or_pickle(value, self.copies)
+        return self._copy_by_imprint(value) if copied is value else copied
+
+    def _copy_by_imprint(self, value: Any) -> Any:
+        """Copy an object of unknown size. Unlike `deepcopy`, this ends with the budget, and leaves handles alone."""
+        imprint = Imprint(value, max_work=self.budget * _WORK_PER_ENTRY, for_copies=True)
+        self.budget -= imprint.work // _WORK_PER_ENTRY
+        if not imprint.is_complete:
+            raise TooLargeError
+        copied = imprint.copy(otherwise=imprint)
+        if copied is imprint:
+            self.uncopied.append(value)
+            return value
+        self.uncopied += imprint.handles.values()
+        return self._remember(value, copied)
 
     def _remember(self, value: Any, copied: Any) -> Any:
         self.copies[id(value)] = copied

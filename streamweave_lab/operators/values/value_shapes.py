@@ -20,7 +20,7 @@ from fractions import Fraction
 from functools import lru_cache, partial
 from itertools import chain
 from pathlib import PurePath
-from types import MemberDescriptorType
+from types import FunctionType, MemberDescriptorType
 from typing import Any
 from uuid import UUID
 
@@ -32,7 +32,7 @@ SCALARS: frozenset[type] = frozenset(
 DICTS: frozenset[type] = frozenset((dict, defaultdict, OrderedDict, Counter))
 
 # Exceptions count as immutable, because copying one calls its `__init__`, often with the wrong arguments.
-_IMMUTABLE_BASES = (*SCALARS, Enum, Fraction, PurePath, BaseException, dt.tzinfo, type)
+_IMMUTABLE_BASES = (*SCALARS, Enum, Fraction, PurePath, BaseException, dt.tzinfo, type, FunctionType, range)
 _COPY_HOOKS = ("__new__", "__deepcopy__", "__reduce__", "__reduce_ex__", "__getstate__", "__setstate__")
 """A class that overrides one of these may have its own rules for copying."""
 _UNSET = object()

@@ -14,7 +14,6 @@ it may pause, and `do_in_turns` spreads it over several turns of the node. Among
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from copy import deepcopy
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
 from math import inf
@@ -34,6 +33,7 @@ from streamweave_lab.operators.keyed.table import KeyedTable
 from streamweave_lab.operators.reduce import Accumulators
 from streamweave_lab.operators.values.copies import copy_state
 from streamweave_lab.operators.values.exact_time import plus
+from streamweave_lab.operators.values.sent_copies import SentCopies
 from streamweave_lab.operators.windows.folds.folds import Fold, WindowResult
 from streamweave_lab.operators.windows.folds.result_rows import RowLayout, RowMaker
 from streamweave_lab.operators.windows.key_memory import KeyMemory
@@ -106,10 +106,12 @@ class WindowState:
     def __init__(self, node: Node, options: WindowOptions) -> None:
         self.node = node
         self.options = options
+        self.copy_result = SentCopies(node, at_any_cost=True).of if options.resends else None
+        """Copies a value that may change after it was sent. None if each pane is sent once."""
         self.row_maker: RowMaker | None = None
         """Makes the results as flat rows, if `how` has several aggregates."""
         if options.layout is not None:
-            self.row_maker = options.layout.maker(copies=options.resends, zone=_zone_of(options.size))
+            self.row_maker = options.layout.maker(copy=self.copy_result, zone=_zone_of(options.size))
         self.fold, self.make_result = self.choose_fold(options.how)
         node.holds = 0
         self.panes_to_send = 0
@@ -156,7 +158,7 @@ class WindowState:
             return KEEP_ITEMS, _pane_result(how, self.options.resends)
         if self.row_maker:
             return how, self.row_maker.make
-        return how, fold_result(how, self.options.resends)
+        return how, fold_result(how, self.copy_result)
 
     def refused_contents(self, accumulator: Any) -> Any:
         """Return the `items` of a refused Pane. They are a copy, because the window may go on with its accumulator."""
@@ -344,12 +346,12 @@ def _pane_result(how: Callable[[Pane[Any, Any]], Any], resends: bool) -> MakeRes
     return lambda key, start, end, items: how(Pane(key, start, end, items[:]))
 
 
-def fold_result(fold: Fold[Any, Any], resends: bool) -> MakeResult:
-    """Return a function that makes a WindowResult. With `resends` it copies the value, which may change later."""
+def fold_result(fold: Fold[Any, Any], copy: Callable[[Any], Any] | None) -> MakeResult:
+    """Return a function that makes a WindowResult. `copy`, if given, copies a value that may change later."""
     result = fold.result
-    if resends and not fold.plain:  # `plain` accumulators never change in place
+    if copy and not fold.plain:  # `plain` accumulators never change in place
         value_of = result or (lambda value: value)
-        return lambda key, start, end, value: WindowResult(key, start, end, deepcopy(value_of(value)))
+        return lambda key, start, end, value: WindowResult(key, start, end, copy(value_of(value)))
     if result is None:
         return WindowResult
     return lambda key, start, end, value: WindowResult(key, start, end, result(value))

@@ -15,6 +15,7 @@ import pydantic
 import pytest
 
 import streamweave_lab as sw
+from streamweave_lab.operators.values import sent_copies
 from streamweave_lab.operators.values.copies import PIECE, copy_state, copying_state
 from streamweave_lab.operators.windows.folds.folds import Fold
 from streamweave_lab.state.codec import codec
@@ -243,7 +244,11 @@ def test_a_later_node_cannot_change_the_value_of_a_reduce():
 
 
 @pytest.mark.parametrize("counter", [*COUNTERS][:3])
-def test_a_value_that_is_too_large_to_send_as_a_copy_is_reported_once_and_still_saved_exactly(counter, tmp_path):
+@pytest.mark.filterwarnings("ignore:.*too large to copy")
+def test_a_value_that_is_too_large_to_send_as_a_copy_is_reported_once_and_still_saved_exactly(
+    counter, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(sent_copies, "_MAX_CREDIT", PIECE)
     node = COUNTERS[counter](Box([0] * 5 * PIECE))
     assert [event[0] for event in Drive(node).batch([1, 2]).events] == ["node.value_shared"]
     for items in whole_and_resumed(lambda: [numbers() >> node >> sw.Collect("out")], tmp_path):

@@ -14,6 +14,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from streamweave_lab.engine.core.snapshots.changed_keys import plain_copy
+from streamweave_lab.engine.core.snapshots.own_state import as_attributes
 from streamweave_lab.graph.node import Node, Sink, configure_node
 from streamweave_lab.graph.own_names import users_hook
 from streamweave_lab.graph.source import Source
@@ -57,6 +58,7 @@ class Reopening:
         """The attributes with items that no hook has got yet. Going back would lose or repeat those."""
         self._items_held = node.holds
         """How many items the node held when it failed."""
+        self._gathered = state.own_state.before_restart()
 
     def attempt(self, state: NodeRunner, last_step: Callable[[NodeSnapshot | None], None]) -> None:
         """Close, open, restore and configure the node, and then call `last_step`, in which a source seeks its position.
@@ -89,7 +91,21 @@ class Reopening:
                 lost = max(lost, min(self._items_held, forgotten))
             if forgotten > 0 or state.node.holds > self._items_held:
                 _report_going_back(state, max(0, forgotten))
+        if (reset := state.own_state.lost_in_restart(self._gathered)) and not self._goes_back:
+            _report_reset(state, reset)
         state.drop("failure", lost)
+
+
+def _report_reset(state: NodeRunner, attributes: list[str]) -> None:
+    """Warn, the first time, that `opened` has reset attributes which no snapshot has."""
+    message = (
+        f"{state.node.name} has forgotten {as_attributes(attributes)} in a restart, because {state.node.kind} has no "
+        f'snapshot(); use the policy "skip", or define snapshot(), restore(state), and a restart_from(kept) that '
+        f"returns self.snapshot()"
+    )
+    if "forgotten" not in state.dropped_by:
+        state.dropped_by = state.dropped_by | {"forgotten": 0}
+        state.tell("node.state_lost", message, "warning")
 
 
 def _report_going_back(state: NodeRunner, forgotten: int) -> None:

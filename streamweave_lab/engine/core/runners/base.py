@@ -27,6 +27,7 @@ from streamweave_lab.engine.core.interfaces import (
 )
 from streamweave_lab.engine.core.long_work import LongWork
 from streamweave_lab.engine.core.snapshots.changed_keys import StateLog
+from streamweave_lab.engine.core.snapshots.own_state import OwnState
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.facts import facts_of
 from streamweave_lab.graph.node import Node, configure_node
@@ -147,6 +148,7 @@ class RunnerBase:
         self.node = node
         self.kind = node.kind
         self.facts = facts_of(node)
+        self.own_state = OwnState(node, core.graph[node.name])
         self.config: Config | None = None
         self.tuning: Arguments = {}
         """The arguments that the node has in the place of those in the code."""
@@ -229,7 +231,8 @@ class RunnerBase:
         """Work under `config` from now on. A node that is closed for a restart gets it when it opens again."""
         self.config = config
         if is_open:
-            configure_node(self.node, config)
+            with self.own_state.configuring():
+                configure_node(self.node, config)
 
     def changes_for(self, tuning: Arguments) -> Arguments:
         """Return the arguments that `tuning` would change. One that it lacks goes back to the value of the code."""

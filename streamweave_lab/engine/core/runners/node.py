@@ -356,6 +356,7 @@ class NodeRunner(RunnerBase):
             self.reopening = None
             reopening.count_lost(self)
         if not self.open:
+            self.own_state.end()  # `opened` may have failed
             return
         self.open = False
         # `postpone` returns False if no task of the node is still cleaning up.
@@ -374,6 +375,7 @@ class NodeRunner(RunnerBase):
             report(
                 "node.close_failed", f"{name}: {error_text} while closing", level="error", node=name, quotes=error_text
             )
+        self.own_state.end()
 
     # Helpers
 

@@ -27,7 +27,6 @@ from streamweave_lab.engine.core.snapshots.code_marks import CODE, code_at_the_s
 from streamweave_lab.engine.core.snapshots.kept_counts import continue_counts, counts_of
 from streamweave_lab.engine.core.snapshots.made_with import marks_of
 from streamweave_lab.engine.core.snapshots.older_classes import fitted_to_the_items, warn_of_mixed_classes
-from streamweave_lab.engine.core.snapshots.own_state import unsaved_attributes
 from streamweave_lab.errors import StateError, user_failure
 from streamweave_lab.graph.batch import Batch, Watermark
 from streamweave_lab.graph.node import Node
@@ -58,7 +57,7 @@ class Restorable(Protocol):
     progress: Frontier[int]  # the event time that all sinks have reached
 
 
-def capture(runner: NodeRunner) -> NodeSnapshot:
+def capture(runner: NodeRunner, *, is_final: bool = False) -> NodeSnapshot:
     """Return a copy of what the node has now. Encoding is slow, so that is done later, off the event loop."""
     if isinstance(runner, SourceRunner) and runner.reopening is not None and runner.reopening.kept is not None:
         return with_marks(runner, None)  # the source is closed for a restart, and its earlier snapshot still holds
@@ -68,10 +67,10 @@ def capture(runner: NodeRunner) -> NodeSnapshot:
         copied = at_once(runner.taking_snapshot())  # makes the copy in one go
     runner.copied_state = None
     warn_of_mixed_classes(runner, copied)
-    return with_marks(runner, copied)
+    return with_marks(runner, copied, is_final=is_final)
 
 
-def with_marks(runner: NodeRunner, copied: Any) -> NodeSnapshot:
+def with_marks(runner: NodeRunner, copied: Any, *, is_final: bool = False) -> NodeSnapshot:
     """Return a snapshot of `copied`, the node's own state, and of what the engine knows about the node."""
     node = runner.node
     marks: dict[str, Any] = {
@@ -84,7 +83,7 @@ def with_marks(runner: NodeRunner, copied: Any) -> NodeSnapshot:
         **marks_of(node),  # the arguments that give its state a meaning
         **active_until_mark(runner),  # until when it has run, if it has deadlines that wait for items
     }
-    if unsaved := unsaved_attributes(runner.core.graph[node.name], node):
+    if unsaved := runner.own_state.unsaved(is_thorough=is_final or runner.finished):
         marks[UNSAVED] = unsaved
     if runner.core.graph.continues_counts:  # on a shard, the counts of items go on after a resume
         marks["counts"] = counts_of(runner)

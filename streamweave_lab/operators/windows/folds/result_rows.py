@@ -16,7 +16,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from copy import deepcopy
 from datetime import UTC, datetime, timedelta, tzinfo
 from decimal import Decimal
 from functools import lru_cache
@@ -82,12 +81,12 @@ class RowLayout:
                 if column.startswith(f"{name}_"):
                     raise _clash(owner, column, origin, f"a field of the item {show(name, 80)}")
 
-    def maker(self, *, copies: bool, zone: tzinfo = UTC) -> RowMaker:
-        """Return what makes the rows of one run. With `copies`, a row has copies of values that may change later."""
+    def maker(self, *, copy: Callable[[Any], Any] | None, zone: tzinfo = UTC) -> RowMaker:
+        """Return what makes the rows of one run. `copy`, if given, copies the values that may change later."""
         moment = lru_cache(maxsize=64)(lambda seconds: as_datetime(seconds, zone))  # panes share their window's times
         # `names` are the globals of the generated function; the user's column names get into it only through these.
         # `cells` are the source of the row's entries, and `lines` the statements before it.
-        names: dict[str, Any] = {"moment": moment, "deepcopy": deepcopy}
+        names: dict[str, Any] = {"moment": moment, "copy": copy}
         names |= {f"key{n}": name for n, name in enumerate(self.keys)}
         cells = [f"key{n}: key[{n}]" if self._splits_key else f"key{n}: key" for n in range(len(self.keys))]
         if self._timed:
@@ -102,8 +101,8 @@ class RowLayout:
             names[f"result{n}"] = result
             value = f"a{n}" if result is None else f"result{n}(a{n})"
             # This is a user's fold, which may change its value in place. Built-in folds are `plain` or have a `check`.
-            if copies and not part.plain and part.check is None:
-                value = f"deepcopy({value})"
+            if copy and not part.plain and part.check is None:
+                value = f"copy({value})"
             columns = _columns(name, part)
             names |= {f"name{n}_{m}": column for m, column in enumerate(columns)}
             if part.columns is None:  # one column

@@ -24,7 +24,7 @@ from typing import Any
 from streamweave_lab.errors import GraphError
 from streamweave_lab.graph.code.generated import generated_function
 from streamweave_lab.graph.fields.picking import names_of
-from streamweave_lab.operators.values.copies import TooLargeError, copy_to_send
+from streamweave_lab.operators.values.copies import copy_data
 from streamweave_lab.operators.windows.folds.folds import FOLDS, AtOnce, Fold
 from streamweave_lab.operators.windows.folds.quantiles import quantiles
 from streamweave_lab.showing import show
@@ -128,10 +128,7 @@ def _step(folds: list[Fold[Any, Any]]) -> Callable[[Any, Any], Any]:
 
 def _spare_copy(value: Any) -> Any:
     """Return a copy that a step may change: a deep one of plain data, or a shallow one if that is not possible."""
-    try:
-        copied = copy_to_send(value)
-    except TooLargeError:
-        copied = value
+    copied = copy_data(value)
     return copy(value) if copied is value else copied
 
 

@@ -134,7 +134,7 @@ class SessionState(WindowState):
         # There is a `row_maker` if `how` has several aggregates. `pair` is the accumulator of `how`, and the items.
         if row_maker := self.row_maker:
             return fold, lambda key, start, end, pair: row_maker.make(key, start, end, pair[0])
-        return fold, fold_result(fold, self.options.resends)
+        return fold, fold_result(fold, self.copy_result)
 
     def refused_contents(self, accumulator: Any) -> Any:
         """Return the `items` of a refused Pane, without what `choose_fold` has added for merging."""

@@ -16,27 +16,50 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from copy import deepcopy
-from itertools import islice
 from typing import Any, NamedTuple
 
 from streamweave_lab.errors import user_failure
 from streamweave_lab.operators.windows.folds.folds import Fold
-from streamweave_lab.operators.windows.folds.several import compiled, listed
+from streamweave_lab.operators.windows.folds.several import compiled
 from streamweave_lab.operators.windows.slices.slice import Entry
+from streamweave_lab.operators.windows.slices.unions import as_set, union
 
 FAILED = -1
 """If a merge raises, its Entry is `(FAILED, error)`. Later merges pass that on, and the key's result fails."""
+
+# The bodies of the generated functions. {a} and {b} unpack two accumulators into a0, a1, … and b0, b1, …
+_MERGE = """
+if one[0] == {FAILED}:
+    return one
+if other[0] == {FAILED}:
+    return other
+m, {a} = one
+n, {b} = other
+try:
+    return m if m < n else n, {merged}
+except user_failure() as error:
+    return {FAILED}, error
+"""
+_COPY = """
+{a} = one
+return {copied}
+"""
+_CHECK = """
+{a} = one
+{b} = other
+{trials}
+"""
 
 _MAY_CLASH = ("min", "max", "sum", "mean", "first_by", "last_by")
 """The folds that take values of several kinds, but not together: numbers and text, or floats and decimals."""
 
 _INLINE = {
-    "mean": "({a}[0] + {b}[0], {a}[1] + {b}[1]) if type({a}[1]) is type({b}[1]) is float",
-    "max": "({b} if {b} > {a} else {a}) if type({a}) is type({b}) is float",
-    "min": "({b} if {b} < {a} else {a}) if type({a}) is type({b}) is float",
-    "sum": "{a} + {b} if type({a}) is type({b}) is float",
+    "mean": "({a}[0] + {b}[0], {a}[1] + {b}[1]) if type({a}[1]) is type({b}[1]) is float else {call}",
+    "max": "({b} if {b} > {a} else {a}) if type({a}) is type({b}) is float else {call}",
+    "min": "({b} if {b} < {a} else {a}) if type({a}) is type({b}) is float else {call}",
+    "sum": "{a} + {b} if type({a}) is type({b}) is float else {call}",
 }
-"""Source for what the `merge` of these folds does with floats. `_merge_source` adds the `else` for other types.
+"""Source for what the `merge` of these folds does with floats. Other types take the call.
 
 Without the calls, a job with many results is a tenth faster.
 """
@@ -82,33 +105,32 @@ class Merging(NamedTuple):
 def merging_of(fold: Fold[Any, Any]) -> Merging:
     """Return the Merging of a fold for which `merges_slices` is true."""
     parts = _parts(fold)
-    namespace: dict[str, Any] = {"user_failure": user_failure}
+    names: dict[str, Any] = {"user_failure": user_failure}
     for n, part in enumerate(parts):
-        namespace[f"merge{n}"], namespace[f"copy{n}"] = _without_changes(part)
+        names[f"merge{n}"], names[f"copy{n}"] = _without_changes(part)
     numbers = range(len(parts))
-    # `ones` and `others` are the variables that the two accumulators are unpacked into, and `shape` packs the result.
-    if fold.parts is None:  # a single aggregate
-        ones, others = "a0", "b0"
-        shape = "{}"
-    else:  # several, whose accumulator is a tuple
-        ones, others = listed("a", len(parts)), listed("b", len(parts))  # a0, a1, … and b0, b1, …
-        shape = "({},)"
-    merged = shape.format(", ".join(_merge_source(n, part) for n, part in enumerate(parts)))
-    copied = shape.format(", ".join(f"copy{n}(a{n})" for n in numbers))
-    checks = [f"merge{n}(a{n}, b{n})" for n in numbers if parts[n].name in _MAY_CLASH]
-    lines = [
-        f"if one[0] == {FAILED}: return one",
-        f"if other[0] == {FAILED}: return other",
-        f"m, ({ones}) = one",
-        f"n, ({others}) = other",
-        f"try: return m if m < n else n, {merged}",
-        f"except user_failure() as error: return {FAILED}, error",
-    ]
-    # `compiled` makes a function from its parameters, the lines of its body, and its globals.
-    merge = compiled("one, other", lines, namespace)
-    copy = None if fold.plain else compiled("one", [f"{ones} = one", f"return {copied}"], namespace)
-    check = compiled("one, other", [f"{ones} = one", f"{others} = other", *checks], namespace) if checks else None
-    return Merging(merge, copy, check)
+    blanks = {
+        "FAILED": FAILED,
+        "a": _accumulator_source(fold, [f"a{n}" for n in numbers]),
+        "b": _accumulator_source(fold, [f"b{n}" for n in numbers]),
+        "merged": _accumulator_source(fold, [_merge_source(n, parts[n]) for n in numbers]),
+        "copied": _accumulator_source(fold, [f"copy{n}(a{n})" for n in numbers]),
+        "trials": "\n".join(f"merge{n}(a{n}, b{n})" for n in numbers if parts[n].name in _MAY_CLASH),
+    }
+
+    def function(parameters: str, body: str) -> Callable[..., Any]:
+        return compiled(parameters, body.format_map(blanks).splitlines(), names)
+
+    return Merging(
+        merge=function("one, other", _MERGE),
+        copy=None if fold.plain else function("one", _COPY),
+        check=function("one, other", _CHECK) if blanks["trials"] else None,
+    )
+
+
+def _accumulator_source(fold: Fold[Any, Any], members: list[str]) -> str:
+    """Return the source of an accumulator: a tuple for several aggregates, or else the one member."""
+    return members[0] if fold.parts is None else f"({', '.join(members)},)"
 
 
 def _parts(fold: Fold[Any, Any]) -> list[Fold[Any, Any]]:
@@ -119,9 +141,7 @@ def _parts(fold: Fold[Any, Any]) -> list[Fold[Any, Any]]:
 def _merge_source(n: int, part: Fold[Any, Any]) -> str:
     """Return the source of an expression that merges the accumulators of aggregate number `n`."""
     call = f"merge{n}(a{n}, b{n})"
-    if part.name not in _INLINE:
-        return call
-    return f"({_INLINE[part.name].format(a=f'a{n}', b=f'b{n}')} else {call})"
+    return _INLINE.get(part.name, "{call}").format(a=f"a{n}", b=f"b{n}", call=call)
 
 
 def _are_numbers(value: object) -> bool:
@@ -137,43 +157,5 @@ def _without_changes(part: Fold[Any, Any]) -> tuple[Callable[[Any, Any], Any], C
     if part.plain:
         return merge, lambda accumulator: accumulator
     if part.name == "count_distinct":
-        return _union, _as_set
+        return union, as_set
     return lambda one, other: merge(deepcopy(one), deepcopy(other)), deepcopy
-
-
-class _SharedPrefix(NamedTuple):
-    """The distinct values of some slices: the first `size` keys of `shared`.
-
-    The unions of ever more slices share one dict. With a set for each, every value would be kept once for each window.
-    """
-
-    shared: dict[Any, None]
-    size: int
-
-
-def _union(one: set[Any] | _SharedPrefix, other: set[Any] | _SharedPrefix) -> set[Any] | _SharedPrefix:
-    """Return the values of both, for `sw.count_distinct`.
-
-    Extending a `_SharedPrefix` invalidates the unions that were made of it before. That is safe because slices are
-    merged on stacks: those unions have been popped by then.
-    """
-    if isinstance(one, _SharedPrefix):
-        if isinstance(other, set):
-            return _extended(one, other)
-        return _as_set(one) | _as_set(other)
-    if not isinstance(other, _SharedPrefix):
-        other = _SharedPrefix(dict.fromkeys(other), len(other))
-    return _extended(other, one)
-
-
-def _extended(known: _SharedPrefix, values: set[Any]) -> _SharedPrefix:
-    """Return `known` with more values. Whatever was added to the shared dict after `known` is discarded first."""
-    shared = known.shared
-    while len(shared) > known.size:
-        shared.popitem()
-    shared.update(dict.fromkeys(values))
-    return _SharedPrefix(shared, len(shared))
-
-
-def _as_set(values: set[Any] | _SharedPrefix) -> set[Any]:
-    return set(islice(values.shared, values.size) if isinstance(values, _SharedPrefix) else values)
