@@ -20,13 +20,13 @@ if (getattr(sys.modules["__main__"], "__file__", None) or "").endswith("/streamw
     # The imports below take a while, and a signal that arrives during them must not be lost.
     import_module("streamweave_lab.cli.service.early_signals").handle_early_signals()
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from streamweave_lab import connectors, errors, operators
 from streamweave_lab.config.model import Config, live
 from streamweave_lab.graph.batch import Batch, Failure
 from streamweave_lab.graph.completion import complete_nodes as _complete_nodes
-from streamweave_lab.graph.fields.expressions import col
+from streamweave_lab.graph.fields.expressions import Expression, col
 from streamweave_lab.graph.fields.settings import setting
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.graph.node import Node, Sink, Step
@@ -53,10 +53,11 @@ if TYPE_CHECKING:
     from streamweave_lab.connector_base.splits.reader import Chunk, SplitReader
     from streamweave_lab.connector_base.splits.source import SplitSource
     from streamweave_lab.engine.local_run import LocalRun
-    from streamweave_lab.engine.protocol import Run
+    from streamweave_lab.engine.protocol import BasicRun, Run
     from streamweave_lab.engine.queue import Queue
     from streamweave_lab.engine.registry import runs
     from streamweave_lab.engine.resuming.rehearsal import Rehearsal
+    from streamweave_lab.engine.tracing.trace import Trace
     from streamweave_lab.http.client.remote_run import RemoteRun
     from streamweave_lab.http.server.mounted import Endpoints
     from streamweave_lab.jupyter.opened_record import OpenedRecord
@@ -110,6 +111,7 @@ if TYPE_CHECKING:
         std,
         sum,
     )
+    from streamweave_lab.operators.windows.folds.folds import Fold
     from streamweave_lab.ops.logs.logs import Log
     from streamweave_lab.ops.logs.settings import Level, LogSettings, Profile
     from streamweave_lab.recording.reading import Record, read_record
@@ -120,6 +122,8 @@ if TYPE_CHECKING:
     from streamweave_lab.state.stores.postgres.store import PostgresStore
     from streamweave_lab.state.stores.sqlite import SqliteStore
     from streamweave_lab.status.document import Status
+
+    SQLiteStore = SqliteStore
 
 __version__ = _VERSION
 
@@ -144,9 +148,11 @@ __all__ = [
     "DestinationSink",
     "Endpoints",
     "Enrich",
+    "Expression",
     "Failure",
     "Filter",
     "FlatMap",
+    "Fold",
     "FolderStore",
     "ForEach",
     "Graph",
@@ -172,10 +178,12 @@ __all__ = [
     "Queue",
     "Quiet",
     "Reduce",
+    "RemoteRun",
     "Replay",
     "Retry",
     "Route",
     "Run",
+    "SQLiteStore",
     "Sample",
     "Savepoint",
     "Select",
@@ -188,10 +196,12 @@ __all__ = [
     "SqliteStore",
     "Status",
     "Step",
+    "Store",
     "Supervision",
     "Take",
     "Throttle",
     "TopK",
+    "Trace",
     "Tumbling",
     "Wait",
     "Window",
@@ -240,6 +250,7 @@ _MODULES_OF_LAZY_NAMES = {
     "Destination": "streamweave_lab.connector_base.destination",
     "DestinationSink": "streamweave_lab.connector_base.destination_sink",
     "Endpoints": "streamweave_lab.http.server.mounted",
+    "Fold": "streamweave_lab.operators.windows.folds.folds",
     "FolderStore": "streamweave_lab.state.stores.folder",
     "OpenedRecord": "streamweave_lab.jupyter.opened_record",
     "LocalRun": "streamweave_lab.engine.local_run",
@@ -247,12 +258,15 @@ _MODULES_OF_LAZY_NAMES = {
     "Pending": "streamweave_lab.connector_base.destination",
     "PostgresStore": "streamweave_lab.state.stores.postgres.store",
     "Queue": "streamweave_lab.engine.queue",
+    "RemoteRun": "streamweave_lab.http.client.remote_run",
     "Run": "streamweave_lab.engine.protocol",
     "Savepoint": "streamweave_lab.state.savepoints",
     "delete_savepoint": "streamweave_lab.state.savepoints",
     "list_savepoints": "streamweave_lab.state.savepoints",
     "SqliteStore": "streamweave_lab.state.stores.sqlite",
     "Status": "streamweave_lab.status.document",
+    "Store": "streamweave_lab.state.store",
+    "Trace": "streamweave_lab.engine.tracing.trace",
     "Written": "streamweave_lab.connector_base.destination",
     "acting": "streamweave_lab.actor",
     "read_record": "streamweave_lab.recording.reading",
@@ -275,6 +289,8 @@ def __getattr__(name: str) -> Any:
     if name in __all__ and name in operators.__all__:
         globals()[name] = found = getattr(operators, name)  # kept, because a function may use it for each item
         return found
+    if name == "SQLiteStore":  # spelt like SQLiteTable
+        name = "SqliteStore"
     if name in _MODULES_OF_LAZY_NAMES:
         return getattr(import_module(_MODULES_OF_LAZY_NAMES[name]), name)
     if name == "testing":
@@ -302,11 +318,11 @@ def attach(url: str, token: str | None = None, **how: Any) -> RemoteRun:
     return attach(url, token, **how)
 
 
-def console(run: Run) -> Any:
+def console(run: BasicRun) -> Any:
     """Return the live console of a run, which shows itself in a notebook cell. Needs the extra `console`."""
     from streamweave_lab.jupyter.display import console
 
-    return console(run)
+    return console(cast("Run", run))  # it does without the members that a user's own Run lacks
 
 
 def open_record(

@@ -1,6 +1,6 @@
 """The click options and option types that several subcommands share.
 
-The functions that end in `_option`, `_options` or `_argument` are decorators for a click command. Commands that act on
+The names that end in `_option`, `_options` or `_argument` are decorators for a click command. Commands that act on
 a run in another process take `process_options`, and pass their values to `remote_run` or `get_json` to reach it over
 HTTP.
 
@@ -89,19 +89,30 @@ def assignment(word: str, example: str, given: Container[str]) -> tuple[str, str
     return name, text
 
 
-def graph_argument(command: F) -> F:
-    """Add the argument GRAPH, which the command gets as `spec`."""
-    return click.argument("spec", metavar="GRAPH")(command)
+def stacked(*options: Callable[[Any], Any]) -> Callable[[F], F]:
+    """Return one decorator that adds all these options. `--help` shows them in this order."""
+
+    def add(command: F) -> F:
+        for option in reversed(options):
+            command = option(command)
+        return command
+
+    return add
 
 
-def config_options(command: F) -> F:
-    """Add --config, which the command gets as `file`, and --config-class."""
-    command = click.option(
-        "--config-class", metavar="NAME", help="The Config class; default: the one that the graph's nodes ask for."
-    )(command)
-    return click.option(
+graph_argument = click.argument("spec", metavar="GRAPH")
+"""Adds the argument GRAPH, which the command gets as `spec`."""
+
+
+config_options = stacked(
+    click.option(
         "--config", "file", type=click.Path(path_type=Path), metavar="FILE", help="TOML or JSON file with the settings."
-    )(command)
+    ),
+    click.option(
+        "--config-class", metavar="NAME", help="The Config class; default: the one that the graph's nodes ask for."
+    ),
+)
+"""Adds --config, which the command gets as `file`, and --config-class."""
 
 
 def address_option(help_text: str) -> Callable[[F], F]:
@@ -124,60 +135,53 @@ def chosen_on_term() -> str | None:
     return None if is_left_out else str(context.params["on_term"])
 
 
-def json_option(command: F) -> F:
-    """Add --json, which the command gets as `as_json`."""
-    return click.option("--json", "as_json", is_flag=True, help="Print JSON, for scripts.")(command)
+json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON, for scripts.")
+"""Adds --json, which the command gets as `as_json`."""
 
 
-def verify_option(command: F) -> F:
-    """Add --verify."""
-    return click.option(
-        "--verify",
-        type=Seconds(min=0),
-        default=None,
-        metavar="SECONDS",
-        help="Watch the run for this long after a change of its configuration, and roll back if it does worse. "
-        "The value given to `run` is the default for all later changes.",
-    )(command)
+verify_option = click.option(
+    "--verify",
+    type=Seconds(min=0),
+    default=None,
+    metavar="SECONDS",
+    help="Watch the run for this long after a change of its configuration, and roll back if it does worse. "
+    "The value given to `run` is the default for all later changes.",
+)
+"""Adds --verify."""
 
 
-def why_option(command: F) -> F:
-    """Add --why."""
-    return click.option(
-        "--why", default="", metavar="TEXT", help="The reason, saved in the run's events and configuration history."
-    )(command)
+why_option = click.option(
+    "--why", default="", metavar="TEXT", help="The reason, saved in the run's events and configuration history."
+)
+"""Adds --why."""
 
 
-def change_options(command: F) -> F:
-    """Add the options of a command that changes the configuration of a run in another process."""
-    return process_options(why_option(verify_option(json_option(command))))
+process_options = stacked(
+    click.option(
+        "--url",
+        envvar="STREAMWEAVE_URL",
+        metavar="URL",
+        help="Where the run is served, such as http://127.0.0.1:8080; default: STREAMWEAVE_URL.",
+    ),
+    click.option(
+        "--token-file",
+        type=click.Path(path_type=Path),
+        metavar="FILE",
+        help="File with the run's token; default: STREAMWEAVE_TOKEN_FILE or STREAMWEAVE_TOKEN.",
+    ),
+    click.option(
+        "--ca",
+        type=click.Path(path_type=Path),
+        metavar="FILE",
+        envvar="WEAVE_CA_FILE",  # with the prefix STREAMWEAVE_ it would be read as a setting of the graph
+        help="Certificates to trust (PEM); default: WEAVE_CA_FILE.",
+    ),
+)
+"""Adds --url, --token-file and --ca, which name a run in another process."""
 
 
-def process_options(command: F) -> F:
-    """Add --url, --token-file and --ca, which name a run in another process."""
-    for option in (
-        click.option(
-            "--ca",
-            type=click.Path(path_type=Path),
-            metavar="FILE",
-            envvar="WEAVE_CA_FILE",  # with the prefix STREAMWEAVE_ it would be read as a setting of the graph
-            help="Certificates to trust (PEM); default: WEAVE_CA_FILE.",
-        ),
-        click.option(
-            "--token-file",
-            type=click.Path(path_type=Path),
-            metavar="FILE",
-            help="File with the run's token; default: STREAMWEAVE_TOKEN_FILE or STREAMWEAVE_TOKEN.",
-        ),
-        click.option(
-            "--url",
-            envvar="STREAMWEAVE_URL",
-            metavar="URL",
-            help="Where the run is served, such as http://127.0.0.1:8080; default: STREAMWEAVE_URL.",
-        ),
-    ):
-        command = option(command)
-    return command
+change_options = stacked(process_options, why_option, verify_option, json_option)
+"""Adds the options of a command that changes the configuration of a run in another process."""
 
 
 def remote_run(url: str | None, token_file: Path | None, ca: Path | None) -> RemoteRun:
@@ -233,22 +237,3 @@ def _parsed_address(_: click.Context, param: click.Parameter, value: str | None)
         return None if value is None else parse_address(value)
     except ValueError as error:
         raise click.BadParameter(str(error), param=param) from None
-
-
-__all__ = [
-    "SPEC",
-    "F",
-    "address_option",
-    "assignment",
-    "change_options",
-    "chosen_on_term",
-    "config_options",
-    "get_json",
-    "graph_argument",
-    "json_option",
-    "on_term_option",
-    "process_options",
-    "remote_run",
-    "verify_option",
-    "why_option",
-]

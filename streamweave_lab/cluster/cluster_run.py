@@ -30,13 +30,13 @@ from streamweave_lab.engine import registry
 from streamweave_lab.engine.base_run import REPLACED_SECONDS, BaseRun
 from streamweave_lab.engine.events.event_log import Observing
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.protocol import Verb, check_verb
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reconfigure.changes import Changes
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
 from streamweave_lab.engine.step import Stepped
-from streamweave_lab.engine.verb_decorators import on_own_loop
-from streamweave_lab.errors import IllegalMoveError, NotHereError, RemoteError, RunFailedError, StateError
+from streamweave_lab.engine.verbs.decorators import on_own_loop
+from streamweave_lab.engine.verbs.table import Verb, row_of
+from streamweave_lab.errors import IllegalMoveError, NotHereError, RemoteError, RunFailedError
 from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.graph.node import Node, Sink
 from streamweave_lab.graph.source import Source
@@ -44,7 +44,7 @@ from streamweave_lab.operators.values.tabular import from_run
 from streamweave_lab.state.savepoints import Savepoint, check_name
 from streamweave_lab.status.diagnosis.trouble import trouble_of
 from streamweave_lab.status.document import Status
-from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of
+from streamweave_lab.status.ending import error_of, failure_of
 from streamweave_lab.status.losses import Loss, losses_text
 
 if TYPE_CHECKING:
@@ -157,11 +157,6 @@ class ClusterRun(BaseRun):
         return self._cluster.workers.address
 
     @property
-    def dropped(self) -> dict[str, int]:
-        """Items dropped at the end of the run, by edge and by node."""
-        return dropped_at_end(self.status())
-
-    @property
     def failure(self) -> RunFailedError | None:
         """Why the run has failed; None if it has not. An error in a worker is known only as text."""
         failed = failure_of(self.status())
@@ -200,8 +195,7 @@ class ClusterRun(BaseRun):
 
     def ask(self, verb: Verb, /, *args: Any, **kwargs: Any) -> Future[Any]:
         """Call a verb from any thread. Returns: a future of its report. Raises: ValueError for an unknown verb."""
-        check_verb(verb)
-        return asyncio.run_coroutine_threadsafe(getattr(self, verb)(*args, **kwargs), self.loop)
+        return asyncio.run_coroutine_threadsafe(getattr(self, row_of(verb).name)(*args, **kwargs), self.loop)
 
     @on_own_loop
     async def started(self) -> None:
@@ -245,8 +239,7 @@ class ClusterRun(BaseRun):
         timeout = seconds_if_duration("suspend", "timeout", timeout)
         cluster = self._cluster
         began = SYSTEM_CLOCK.now()
-        if not self._has_store:
-            raise StateError(f"run {self.name!r} cannot suspend: it was started without a store; pass store= to start")
+        self._check_store("suspend")
         await self._state_after_start()
         if cluster.lifecycle.state is not State.SUSPENDING and cluster.orders.wanted != "suspend":
             self._change_state(State.SUSPENDING, "suspend", "run.suspending", f"suspending, at most {timeout:g} s")
@@ -277,10 +270,7 @@ class ClusterRun(BaseRun):
         Raises: StateError if the name is invalid or taken, the run has no store, or the state cannot be written;
         IllegalMoveError unless the run is running or paused.
         """
-        if not self._has_store:
-            raise StateError(
-                f"run {self.name!r} cannot savepoint: it was started without a store; pass store= to start"
-            )
+        self._check_store("savepoint")
         check_name(name)
         if (state := await self._state_after_start()) not in (State.RUNNING, State.PAUSED):
             raise IllegalMoveError(self.name, "savepoint", state.value)
@@ -330,8 +320,7 @@ class ClusterRun(BaseRun):
     async def _until_started(self) -> None:
         await self._state_after_start()
 
-    async def _until_over(self) -> None:
-        await self.over()
+    _until_over = over
 
     @property
     def _recording(self) -> Recording | None:

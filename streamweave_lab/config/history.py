@@ -87,8 +87,8 @@ class History:
     `str()` returns a line for each version, without times.
     """
 
-    def __init__(self) -> None:
-        self.versions: tuple[Version, ...] = ()
+    def __init__(self, versions: tuple[Version, ...] = ()) -> None:
+        self.versions = versions
         """The newest first. It is always replaced as a whole, so readers need no lock."""
         self.keeper: Callable[[Version], None] | None = None
         """Writes a version to the journal, when it is proposed and when its outcome is known. It may block."""
@@ -96,6 +96,10 @@ class History:
         """The path of the journal; None without one."""
         self._configs: dict[int, Config] = {}
         """The real configurations, with their secrets, by `Version.id`. Only this process's versions have one."""
+
+    async def __call__(self) -> History:
+        """Return the versions so far. So `await run.history()` works on every run, as it must on an attached one."""
+        return History(self.versions)
 
     def __iter__(self) -> Iterator[Version]:
         return iter(self.versions)

@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from os import PathLike
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.config.diff import Plan
@@ -23,38 +22,41 @@ from streamweave_lab.config.history import History
 from streamweave_lab.config.model import Config
 from streamweave_lab.config.tuning import arguments_by_node
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.engine.any_run import AnyRun
+from streamweave_lab.engine.any_run import AnyRun, take_verify
 from streamweave_lab.engine.ended_run import EndedRun, without_frames
 from streamweave_lab.engine.lifecycle import State
 from streamweave_lab.engine.readings.read_losses import has_no_viewer, warn_of_losses
 from streamweave_lab.engine.reconfigure.changes import Changes, RunParts
 from streamweave_lab.engine.reconfigure.fitting import tunable_arguments
-from streamweave_lab.engine.reconfigure.requests import request_change, request_reload, request_tuning
+from streamweave_lab.engine.reconfigure.requests import (
+    RELOAD,
+    has_field,
+    request_change,
+    request_tuning,
+)
 from streamweave_lab.engine.reports import Reloaded
-from streamweave_lab.engine.verb_decorators import awaiting, on_own_loop
-from streamweave_lab.errors import IllegalMoveError, RunFailedError
+from streamweave_lab.engine.verbs.decorators import awaiting, on_own_loop
+from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.recording.past import Past, recent_past_in
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import Loss
-from streamweave_lab.tracebacks.debugger import debug
-from streamweave_lab.views.display import run_bundle, write_report
+from streamweave_lab.views.display import run_bundle
 
 if TYPE_CHECKING:
     from streamweave_lab.engine.events.recording import Recording
-    from streamweave_lab.engine.protocol import Run
+    from streamweave_lab.engine.protocol import BasicRun
     from streamweave_lab.launch.types import Export, Limits, Server, Watch
-    from streamweave_lab.status.explain import Explained
 else:
     # Type checkers make sure that subclasses have every method of the protocol. At run time the protocol is no base,
     # because its empty methods would hide a missing one.
-    Run = object
+    BasicRun = object
 
 REPLACED_SECONDS = 10.0
 """The time that a run gets to end when a newer one of its name has been started."""
 
 
-class BaseRun(AnyRun, Run):
+class BaseRun(AnyRun, BasicRun):
     """A run that this process has started. Its subclasses add the verbs that depend on where the nodes are."""
 
     _has_warned = False
@@ -99,26 +101,9 @@ class BaseRun(AnyRun, Run):
         return self._parts.events.newest
 
     @property
-    @abstractmethod
-    def failure(self) -> RunFailedError | None:
-        """Why the run has failed; None if it has not."""
-
-    @property
-    @abstractmethod
-    def dropped(self) -> dict[str, int]:
-        """Items dropped at the end of the run, by edge and by node."""
-
-    @property
     def settled(self) -> bool:
         """Whether the run has ended, and its losses are counted. Then no verb has anything left to do."""
         return self.lifecycle.over
-
-    if not TYPE_CHECKING:  # type checkers shall refuse `await run` too
-
-        def __await__(self) -> Any:
-            raise TypeError(
-                f"a run cannot be awaited itself: write `await run.done()` to wait until {self.name!r} has ended"
-            )
 
     def __dir__(self) -> list[str]:
         """List what users need, for completion, and leave out what the engine keeps here."""
@@ -139,24 +124,6 @@ class BaseRun(AnyRun, Run):
     @abstractmethod
     def heartbeat(self) -> float:
         """Return when the run last showed that it is alive, in seconds of the system's monotonic clock."""
-
-    def explain(self) -> Explained:
-        """Explain why event time (the frontier) does not move, what slows the run, and why it is not ready."""
-        from streamweave_lab.status.explain import explain
-
-        return explain(self.status())
-
-    def report(self, path: str | PathLike[str]) -> Path:
-        """Write the run as it is now, or as it ended, to one HTML file that needs no network. An old file is replaced.
-
-        The report has the drawing, charts, the counts of every node and edge, the settings with their history,
-        failures, refused items and the last 200 events, in about 1.3 MB. Secrets are masked, and the graph's `redact`
-        decides what is shown of items. Charts need the extra `console`; they show rates over time if a console has
-        shown the run. This blocks until the file is written, and can be called from any thread.
-
-        Returns: the path. Raises: OSError if the file cannot be written.
-        """
-        return write_report(self, path)
 
     def serve(
         self,
@@ -234,30 +201,14 @@ class BaseRun(AnyRun, Run):
             warn_of_losses(self.name, status.losses)
         return status
 
-    @abstractmethod
-    def raise_failure(self) -> None:
-        """Raise RunFailedError if a node failed, or if the last checkpoint of the run was not written."""
-
-    def debug(self) -> None:
-        """After a failure, open the debugger in the failing call of your function, with its item and local variables.
-
-        That is IPython's debugger in a notebook, and else pdb; `q` leaves it. The run cannot continue from there.
-
-        - If the function ran in another process (`start(workers=…)`, `Map(workers=…)`, an attached run), call
-          `graph.run_to_end()`, which uses no workers, and then `%debug`.
-        - If a `sw.col`, a built-in aggregate or a function such as `int` has failed, look at `run.failure.item` and
-          `run.failure.error`.
-        - For an item that has left by an `error` port, call `pdb.post_mortem(failure.error.__traceback__)`.
-
-        Raises: StreamweaveError if the run has not failed, or not in a Python function of yours in this process.
-        """
-        debug(self.name, self.failure)
-
     # --- The configuration ---
 
     @property
     def history(self) -> History:
-        """The configuration versions of this run, newest first: who asked for each, when, why, and with what result."""
+        """The configuration versions of this run, newest first: who asked for each, when, why, and with what result.
+
+        `await run.history()` returns the same, and works on an attached run too.
+        """
         return self.changes.history
 
     def keep_history(self, path: str | PathLike[str]) -> None:
@@ -308,9 +259,12 @@ class BaseRun(AnyRun, Run):
         item is processed under exactly one version. A configuration that cannot be applied is refused as a whole, and
         the old one stays. On workers each shard has a barrier of its own; if one refuses the change, all roll back.
 
-        `verify` is as in `reload`. Pass it by position, as in `configure({"speed": 60}, 5.0)`: as a keyword it would be
-        a field of that name. What `tune` has changed stays, also under a whole new configuration.
+        `verify` is as in `reload`. If the configuration has a field of that name, the keyword sets the field; then pass
+        the time by position, as in `configure({"speed": 60}, 5.0)`. What `tune` has changed stays, also under a whole
+        new configuration.
         """
+        if "verify" in changes and not has_field(self.config, "verify"):
+            verify = take_verify(changes, verify)
         verify = seconds_if_duration("configure", "verify", verify)
         await self._until_started()
         report = await self.changes.carry_out(request_change(config, changes), verify)
@@ -359,7 +313,7 @@ class BaseRun(AnyRun, Run):
         """
         verify = seconds_if_duration("reload", "verify", verify)
         await self._until_started()
-        return await self.changes.carry_out(request_reload(), verify)
+        return await self.changes.carry_out(RELOAD, verify)
 
     @on_own_loop
     async def rollback(self, version: int | None = None, *, verify: Duration = 0.0) -> Reloaded:
@@ -383,6 +337,11 @@ class BaseRun(AnyRun, Run):
             yield
         finally:
             self._awaited_by.pop()
+
+    def _check_store(self, verb: str) -> None:
+        """Raise a StateError that names `verb` if the run has no store."""
+        if not self._has_store:
+            raise StateError(f"run {self.name!r} cannot {verb}: it was started without a store; pass store= to start")
 
     def _raise(self, failure: BaseException | None) -> None:
         """Raise `failure` if there is one, without the frames of earlier callers that have got it."""
@@ -422,6 +381,7 @@ class BaseRun(AnyRun, Run):
         """Fill in the summary that outlives the ended run. `shown` returns the text of the error of a failure."""
         if (record := self.record) is not None:
             record.dropped = self.dropped
+            record.history = History(self.history.versions)  # without the configurations and their secrets
             record.replaced_by = self._parts.events.replaced_by
             if (failure := self.failure) is not None:
                 record.failure = without_frames(failure, shown(failure))
@@ -453,7 +413,5 @@ class BaseRun(AnyRun, Run):
 
     async def _fetch_past(self) -> Past:
         """Return what is recorded of earlier runs in the same store, and of the last minutes of this one."""
-        return await asyncio.to_thread(self._read_past)
-
-    def _read_past(self) -> Past:
-        return recent_past_in(None if self._recording is None else self._recording.past())
+        recording = self._recording
+        return await asyncio.to_thread(lambda: recent_past_in(None if recording is None else recording.past()))

@@ -8,19 +8,18 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from concurrent.futures import Future
-from os import PathLike
-from pathlib import Path
-from typing import Any, NoReturn, cast
+from typing import Any, NoReturn
 
+from streamweave_lab.config.history import History
 from streamweave_lab.durations import Duration
 from streamweave_lab.engine.any_run import AnyRun
 from streamweave_lab.engine.lifecycle import Lifecycle
-from streamweave_lab.engine.protocol import Run, Verb, check_verb
 from streamweave_lab.engine.reports import Drained, Stopped, drained_after_end
+from streamweave_lab.engine.verbs.decorators import run_without_loop
+from streamweave_lab.engine.verbs.table import Verb, row_of
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StreamweaveError
 from streamweave_lab.graph.graph import Graph
 from streamweave_lab.status.document import EventStatus, Status
-from streamweave_lab.views.display import write_report
 
 
 class EndedRun(AnyRun):
@@ -31,6 +30,10 @@ class EndedRun(AnyRun):
     config = None
     checkpoints = None
     waits_for = None
+    # The run replaces these when it ends.
+    dropped: dict[str, int] = {}  # noqa: RUF012 - never changed in place
+    failure: RunFailedError | None = None
+    history: History = History()
 
     def __init__(self, run: Any) -> None:
         self.active_run: Any = run
@@ -38,10 +41,8 @@ class EndedRun(AnyRun):
         self.name: str = run.name
         self.graph: Graph = run.graph
         self.lifecycle: Lifecycle = run.lifecycle
-        self.dropped: dict[str, int] = {}
         self.replaced_by = ""
         """The text "replaced by a newer run of …" if that is why the run ended."""
-        self.failure: RunFailedError | None = None
         self.last_status: Status
         """Set when the run ends. Nobody gets this object before."""
 
@@ -55,24 +56,9 @@ class EndedRun(AnyRun):
             f"keep it in a variable, as in run = graph.start()"
         )
 
-    @property
-    def events(self) -> tuple[EventStatus, ...]:
-        """The last events, newest first."""
-        return self.last_status.events
-
     def status(self) -> Status:
         """Return the run as it was at its end."""
         return self.last_status
-
-    def report(self, path: str | PathLike[str]) -> Path:
-        """Write the run as it ended to one HTML file, and return its path. The history of the settings is missing."""
-        return write_report(cast("Run", self), path)
-
-    def explain(self) -> Any:
-        """Explain the last Status in sentences."""
-        from streamweave_lab.status.explain import explain
-
-        return explain(self.last_status)
 
     def debug(self) -> NoReturn:
         """Raises: StreamweaveError, because the failing call is gone."""
@@ -97,33 +83,23 @@ class EndedRun(AnyRun):
 
     async def drain(self, timeout: Duration = 0.0) -> Drained:
         """Return what the run dropped at its end, as the report of a drain."""
-        return self._drain_report()
+        has_failed = self.failure is not None
+        return drained_after_end(self.dropped, self.last_status.losses, self.replaced_by, has_failed=has_failed)
 
     async def stop(self) -> Stopped:
         """Return what the run dropped at its end, as the report of a stop."""
-        return self._stop_report()
+        return Stopped(0.0, self.dropped, self.replaced_by, self.last_status.losses)
 
-    def ask(self, verb: Verb, /, **_: Any) -> Future[Any]:
+    def ask(self, verb: Verb, /, *_args: Any, **_kwargs: Any) -> Future[Any]:
         """Return a finished future: the report for "drain" and "stop", and an IllegalMoveError for other verbs.
 
         Raises: ValueError for a word that is not a verb.
         """
-        check_verb(verb)
+        if row_of(verb).name in ("drain", "stop"):
+            return run_without_loop(getattr(self, verb)())
         answer: Future[Any] = Future()
-        if verb == "stop":
-            answer.set_result(self._stop_report())
-        elif verb == "drain":
-            answer.set_result(self._drain_report())
-        else:
-            answer.set_exception(IllegalMoveError(self.name, verb, self.last_status.state))
+        answer.set_exception(IllegalMoveError(self.name, verb, self.last_status.state))
         return answer
-
-    def _drain_report(self) -> Drained:
-        has_failed = self.failure is not None
-        return drained_after_end(self.dropped, self.last_status.losses, self.replaced_by, has_failed=has_failed)
-
-    def _stop_report(self) -> Stopped:
-        return Stopped(0.0, self.dropped, self.replaced_by, self.last_status.losses)
 
 
 def without_frames(failure: RunFailedError, shown: str) -> RunFailedError:

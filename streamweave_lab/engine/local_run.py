@@ -13,7 +13,7 @@ a *runner* for each node, and its `requested_end` is the Drain or Suspend that w
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from concurrent.futures import Future
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
@@ -28,7 +28,6 @@ from streamweave_lab.engine.drain import Drain, Suspend
 from streamweave_lab.engine.execution import Execution
 from streamweave_lab.engine.former_names import former_attribute
 from streamweave_lab.engine.lifecycle import State
-from streamweave_lab.engine.protocol import Verb, check_verb
 from streamweave_lab.engine.questions.routing import LocalInsight
 from streamweave_lab.engine.questions.tap import Tapped, tap
 from streamweave_lab.engine.readings.build_status import build_status
@@ -37,7 +36,8 @@ from streamweave_lab.engine.reconfigure.changes import Changes
 from streamweave_lab.engine.reconfigure.target import BarrierTarget
 from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped, drained_after_end
 from streamweave_lab.engine.step import Pause, Stepped, Stepper
-from streamweave_lab.engine.verb_decorators import on_own_loop
+from streamweave_lab.engine.verbs.decorators import on_own_loop, run_without_loop
+from streamweave_lab.engine.verbs.table import Verb, row_of
 from streamweave_lab.errors import IllegalMoveError, RunFailedError, StateError
 from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.operators.values.tabular import from_run
@@ -230,7 +230,7 @@ class LocalRun(BaseRun):
         Raises: StateError if the run was started without `store=`; IllegalMoveError if it is not running.
         """
         timeout = seconds_if_duration("suspend", "timeout", timeout)
-        self._require_store("suspend")
+        self._check_store("suspend")
         await self._until_started()
         was_active = not self.lifecycle.over
         under_way = self.execution.requested_end
@@ -321,10 +321,9 @@ class LocalRun(BaseRun):
 
         Returns: a future of the verb's report. Raises: ValueError for an unknown verb.
         """
-        check_verb(verb)
-        loop, method = self.loop, getattr(self, verb)
+        loop, method = self.loop, getattr(self, row_of(verb).name)
         if self.settled and not self.core.clean_ups.under_way:  # nothing is left to wait for, and the loop may be gone
-            return _run_without_loop(method(*args, **kwargs))
+            return run_without_loop(method(*args, **kwargs))
         if loop is None or loop.is_closed():
             raise IllegalMoveError(self.name, verb, self.lifecycle.state.value)
         return asyncio.run_coroutine_threadsafe(method(*args, **kwargs), loop)
@@ -377,18 +376,5 @@ class LocalRun(BaseRun):
 
     def _require_store(self, verb: str) -> CheckpointScheduler:
         """Return the scheduler of checkpoints. Raises: StateError, which names `verb`, if the run has no store."""
-        if self.checkpointer is None:
-            raise StateError(f"run {self.name!r} cannot {verb}: it was started without a store; pass store= to start")
-        return self.checkpointer
-
-
-def _run_without_loop(verb: Coroutine[Any, Any, Any]) -> Future[Any]:
-    """Run the coroutine of a verb in one step, and return its outcome. The run has ended, so it awaits nothing."""
-    answer: Future[Any] = Future()
-    try:
-        verb.send(None)
-    except StopIteration as finished:
-        answer.set_result(finished.value)
-    except Exception as error:
-        answer.set_exception(error)
-    return answer
+        self._check_store(verb)
+        return cast("CheckpointScheduler", self.checkpointer)

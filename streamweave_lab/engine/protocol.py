@@ -7,51 +7,27 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, Literal, Protocol, get_args, runtime_checkable
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from streamweave_lab.config.diff import Plan
 from streamweave_lab.durations import Duration
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
+from streamweave_lab.engine.verbs.table import Verb
 from streamweave_lab.status.document import EventStatus, Status
 
 if TYPE_CHECKING:
     from streamweave_lab.config.model import Config
+    from streamweave_lab.engine.any_run import SharedMembers
+else:
 
-Verb = Literal[
-    "drain",
-    "suspend",
-    "stop",
-    "reload",
-    "configure",
-    "plan",
-    "checkpoint",
-    "pause",
-    "step",
-    "resume",
-    "tap",
-    "rollback",
-    "savepoint",
-    "tune",
-]
-VERBS: tuple[Verb, ...] = get_args(Verb)
-"""The methods of a run that act. They can be called from outside its event loop."""
+    class SharedMembers(Protocol):
+        """Empty at run time, so that a user's own Run neither needs these members nor collides with them."""
 
 
-def check_verb(verb: str) -> None:
-    """Raises: ValueError for a word that is not a verb."""
-    if verb not in VERBS:
-        raise ValueError(f"{verb!r} is not a verb of a run; use one of {', '.join(VERBS)}")
-
-
-@runtime_checkable
-class Run(Protocol):
-    """One execution of a graph. A LocalRun is in this process; a RemoteRun is reached over HTTP.
-
-    `status()` describes the run. Methods that act are verbs: coroutines that return a frozen report. `ask(verb)` does
-    the same from any thread, and returns a future of the report.
-    """
+class BasicRun(Protocol):
+    """What a class of your own needs in order to be a `Run`, and to be given to a console or a server."""
 
     name: str
 
@@ -88,13 +64,6 @@ class Run(Protocol):
     async def reload(self, verify: Duration = 0.0) -> Reloaded:
         """Read the configuration's file and environment again, and apply all changes or none."""
 
-    if TYPE_CHECKING:  # so that a class written for an earlier release is still a Run to `isinstance`
-
-        async def tune(
-            self, /, node: str | Mapping[str, Mapping[str, Any]], *, verify: Duration = 0.0, **arguments: Any
-        ) -> Reloaded:
-            """Change arguments of nodes while they run."""
-
     async def rollback(self, version: int | None = None, *, verify: Duration = 0.0) -> Reloaded:
         """Restore the values of an earlier configuration version."""
 
@@ -120,4 +89,17 @@ class Run(Protocol):
         """Wait until the run has ended, and return its last Status."""
 
 
-__all__ = ["VERBS", "Run", "Verb", "check_verb"]
+@runtime_checkable
+class Run(BasicRun, SharedMembers, Protocol):
+    """One execution of a graph. A LocalRun is in this process; a RemoteRun is reached over HTTP.
+
+    `status()` describes the run. Methods that act are verbs: coroutines that return a frozen report. `ask(verb)` does
+    the same from any thread, and returns a future of the report.
+
+    Every run of this package also has `advice`, `debug`, `dropped`, `events`, `explain`, `failure`, `history`,
+    `lateness`, `profile`, `raise_failure`, `report`, `savepoint`, `state_of`, `try_advice`, `tune` and `run["node"]`,
+    as `LocalRun` describes them. Type checkers see these here, but a class of your own needs none of them.
+    """
+
+
+__all__ = ["BasicRun", "Run", "Verb"]

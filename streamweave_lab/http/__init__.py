@@ -1,4 +1,4 @@
 """The HTTP API of a run. `server/` offers it for `run.serve()`, and `client/` uses it for `sw.attach(url)`.
 
-`models.py` has the JSON bodies, and `problems.py` the error answers. Read `models.py` first.
+`models.py` has the JSON answers, and `problems.py` those for errors. Read `models.py` first.
 """

@@ -12,6 +12,7 @@ from dataclasses import asdict, is_dataclass
 from typing import TYPE_CHECKING, Any
 
 from streamweave_lab.actor import acting
+from streamweave_lab.engine.verbs.table import VERBS, VerbRow
 from streamweave_lab.errors import ConfigError, IllegalMoveError, StreamweaveError
 from streamweave_lab.jupyter.findings import USUAL_TIMEOUT
 from streamweave_lab.jupyter.frames import text
@@ -54,15 +55,10 @@ class Controls:
         self._handled_ids.add(press_id)
         self._answer({"answer": press_id, "verb": verb, "stage": "queued"})
         match verb:
-            case "drain" | "suspend":
-                timeout = max(0.0, float(message.get("timeout", USUAL_TIMEOUT)))
-                self._ask(press_id, verb, self._send_result, timeout=timeout)
-            case "step":
-                self._ask(press_id, verb, self._send_result, items=1)
-            case "stop" | "pause" | "resume" | "checkpoint":
-                self._ask(press_id, verb, self._send_result)
-            case "savepoint" if hasattr(self._run, "savepoint"):  # a user's own Run may lack it
-                self._ask(press_id, verb, self._send_result, name=str(message.get("name", "")))
+            case "savepoint" if not hasattr(self._run, "savepoint"):  # a user's own Run may lack it
+                self._refuse(press_id, verb, f"there is no control {verb!r}")
+            case "drain" | "suspend" | "stop" | "pause" | "step" | "resume" | "checkpoint" | "savepoint":
+                self._ask(press_id, verb, self._send_result, **_arguments(VERBS[verb], message))
             case "reload-plan":
                 self._ask(press_id, "plan", self._show_plan)
             case "reload-apply":
@@ -120,6 +116,13 @@ class Controls:
 
     def _refuse(self, press_id: str, verb: str, reason: str) -> None:
         self._answer({"answer": press_id, "verb": verb, "stage": "refused", "reason": reason})
+
+
+def _arguments(verb: VerbRow, message: dict[str, Any]) -> dict[str, Any]:
+    """Return those arguments of a press that the verb takes."""
+    timeout = max(0.0, float(message.get("timeout", USUAL_TIMEOUT)))
+    offered = {"timeout": timeout, "items": 1, "name": str(message.get("name", ""))}
+    return {name: value for name, value in offered.items() if verb.takes(name)}
 
 
 def to_jsonable(report: Any) -> Any:

@@ -26,6 +26,7 @@ from streamweave_lab.durations import parse_duration
 from streamweave_lab.engine.base_run import BaseRun
 from streamweave_lab.engine.local_run import LocalRun
 from streamweave_lab.engine.registry import runs
+from streamweave_lab.engine.verbs import table as verbs
 from streamweave_lab.errors import StreamweaveError
 from streamweave_lab.http.client.attached import attached
 from streamweave_lab.jupyter.findings import USUAL_TIMEOUT, drain_warning, findings, marks
@@ -92,7 +93,7 @@ def _carry_out(command: Command) -> Asked | Explained | Table:
         options["node"] = command.tuning
     warning = drain_warning(run.status(), options.get("timeout", USUAL_TIMEOUT)) if command.verb == "drain" else None
     with acting("magic"):  # the run's events say who has asked
-        future = run.ask(command.verb, **options)  # type: ignore[arg-type]  # `parse` has checked the verb
+        future = run.ask(verbs.row_of(command.verb).name, **options)
     return Asked(command.verb, run.name, future, warning)
 
 
@@ -137,7 +138,7 @@ def _reason_to_refuse(verb: str, run: LocalRun | AttachedRun) -> str | None:
 
 VERBS = ("runs", "status", "explain", "drain", "suspend", "checkpoint", "savepoint", "reload", "tune", "stop")
 
-_VERBS_WITH_TIMEOUT = ("drain", "suspend")
+_VERBS_WITH_TIMEOUT = [name for name, verb in verbs.VERBS.items() if verb.takes("timeout")]
 """The verbs that take --timeout."""
 _LINE = re.compile(r"^\s*(?:\w[\w, ]*=\s*)?%?weave\s+(.*)$")
 """Matches a line such as `%weave drain` or `report = %weave drain`, and captures the words after `weave`."""

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import streamweave_lab as sw
 from streamweave_lab import Count, Graph, LocalRun, Map, Replay, Sink, Status
-from streamweave_lab.engine.protocol import VERBS
+from streamweave_lab.engine.verbs.table import VERBS
 from streamweave_lab.status.document import EventStatus
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import wording

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 import streamweave_lab as sw
-from streamweave_lab.config.history import History
 from streamweave_lab.http.server.access import Limits
 
 KINDS = ("local", "remote", "cluster")
@@ -121,8 +120,3 @@ async def until(run: sw.Run, what: Callable[[sw.Status], Any]) -> Any:
         while not (found := what(run.status())):  # noqa: ASYNC110 - a Status has no event
             await asyncio.sleep(0.01)
     return found
-
-
-async def history_of(run: Any) -> History:
-    """Return the history, for which a remote run has to ask its process."""
-    return await run.history() if callable(run.history) else run.history

@@ -17,7 +17,7 @@ from streamweave_lab.cluster import messages
 from streamweave_lab.cluster.local_workers import LocalWorkers
 from streamweave_lab.engine import registry
 from streamweave_lab.engine.base_run import BaseRun
-from streamweave_lab.engine.protocol import VERBS
+from streamweave_lab.engine.verbs.table import VERBS
 from streamweave_lab.errors import (
     ConfigError,
     GraphError,
@@ -27,7 +27,7 @@ from streamweave_lab.errors import (
     StreamweaveError,
 )
 from streamweave_lab.jupyter.extension import end_runs
-from tests.verbs.counting import KINDS, PATIENCE, Starter, arrived, history_of, until
+from tests.verbs.counting import KINDS, PATIENCE, Starter, arrived, until
 
 
 def on_a_loop(test: Callable[..., Any]) -> Callable[..., None]:
@@ -207,7 +207,7 @@ async def test_a_change_is_applied_once_and_the_history_says_who_asked_and_why(r
     assert list(map(str, first.changes + second.changes)) == ["limit: 10 → 40"]
     assert settings_of(run) == (number + 1, {"limit": 40, "mode": "well", "place": "here"})
     assert {shard.config_version for shard in run.status().shards} <= {number + 1}
-    newest = (await history_of(run)).versions[0]
+    newest = (await run.history()).versions[0]
     assert (newest.version, newest.outcome, newest.why) == (number + 1, "applied", "too tight")
     assert newest.who in ("anna", "http")
 
@@ -227,7 +227,7 @@ async def test_a_configuration_that_does_not_fit_is_refused_as_a_whole(run, chan
     assert (report.applied, report.rolled_back, report.version) == (False, False, before[0])
     assert why in report.refused[0]
     assert (settings_of(run), run.status().config.reloads["rejected"]) == (before, rejected + 1)
-    assert (await history_of(run)).versions[0].outcome == "refused"
+    assert (await run.history()).versions[0].outcome == "refused"
 
 
 @on_a_loop
@@ -255,7 +255,7 @@ async def test_each_rollback_goes_one_version_further_back_under_a_new_number(ru
     await run.configure(limit=30)
     assert [str((await run.rollback()).changes[0]) for _ in range(2)] == ["limit: 30 → 20", "limit: 20 → 10"]
     assert (await run.rollback(number + 2)).version == number + 5
-    assert (await history_of(run)).versions[0].restores == number + 2
+    assert (await run.history()).versions[0].restores == number + 2
     assert "9999" in (await run.rollback(9999)).refused[0]
     assert settings_of(run)[1]["limit"] == 30
 
@@ -279,7 +279,7 @@ async def test_a_watched_change_stays_unless_the_run_does_worse(run):
     assert (report.applied, report.rolled_back, report.version) == (False, True, number + 2)
     assert "check refuses" in report.refused[0]
     assert settings_of(run) == (number + 2, values)
-    assert (await history_of(run)).of(number + 1).outcome == "rolled_back"
+    assert (await run.history()).of(number + 1).outcome == "rolled_back"
     assert not run.status().config.last_reload_successful
 
 

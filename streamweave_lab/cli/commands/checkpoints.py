@@ -11,15 +11,15 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
-from collections.abc import Iterable, Iterator
-from contextlib import closing, contextmanager
+from collections.abc import Iterable
+from contextlib import closing
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from streamweave_lab.cli.commands.savepoints import delete, restore, save
+from streamweave_lab.cli.commands.savepoints import delete, restore, save, store_argument
 from streamweave_lab.cli.errors import as_cli_options
 from streamweave_lab.cli.exit_codes import Exit
 from streamweave_lab.cli.find_store import PLACES, existing_store, graphs_in, only_graph, whole_graphs
@@ -40,20 +40,19 @@ FACTS = ("graph", "id", "epoch", "reason", "taken_at", "config", "config_sha256"
 _Verified = tuple[str, int | str, tuple[str, ...]]
 """A graph, the id of a checkpoint or the name of a savepoint, and its problems; none if it is intact."""
 
-_store_argument = click.argument("path", metavar="STORE")
 _graph_option = click.option(
     "--graph", "name", metavar="NAME", help="The graph's name; default: the only one in the store."
 )
 _id_argument = click.argument("number", metavar="[ID]", type=int, required=False)
 
 
-@click.group(cls=LazyGroup, help=f"""Look at checkpoints and savepoints, and rehearse them. STORE is {PLACES}.""")
+@click.group(
+    cls=LazyGroup,
+    commands=[save, restore, delete],
+    help=f"""Look at checkpoints and savepoints, and rehearse them. STORE is {PLACES}.""",
+)
 def checkpoints() -> None:
     """Look into a store."""  # `--help` shows the text above
-
-
-for _command in (save, restore, delete):
-    checkpoints.add_command(_command)
 
 
 @checkpoints.command("list")
@@ -67,7 +66,7 @@ def list_(path: str | None, named: str | None, name: str | None, only_savepoints
     path = path or named
     if path is None:
         raise click.UsageError("Missing argument 'STORE'.")
-    with _opened(path) as store:
+    with closing(existing_store(path)) as store:
         graphs = [name] if name else graphs_in(store, path)
         listed = [] if only_savepoints else [(graph, info) for graph in graphs for info in store.list(graph)]
         lists_savepoints = only_savepoints or not as_json  # one JSON list has only one kind of entry
@@ -98,13 +97,13 @@ def list_(path: str | None, named: str | None, name: str | None, only_savepoints
 
 
 @checkpoints.command()
-@_store_argument
+@store_argument
 @_id_argument
 @_graph_option
 @json_option
 def show(path: str, number: int | None, name: str | None, as_json: bool) -> None:
     """Show one checkpoint, by default the newest intact one: time, reason, configuration, and each node's state."""
-    with _opened(path) as store:
+    with closing(existing_store(path)) as store:
         checkpoint = _read_checkpoint(store, path, name, number)
     if as_json:
         put_json({fact: getattr(checkpoint, fact) for fact in FACTS} | {"nodes": _node_facts(checkpoint)})
@@ -129,7 +128,7 @@ def show(path: str, number: int | None, name: str | None, as_json: bool) -> None
 
 
 @checkpoints.command()
-@_store_argument
+@store_argument
 @_id_argument
 @_graph_option
 @json_option
@@ -138,18 +137,18 @@ def verify(path: str, number: int | None, name: str | None, as_json: bool) -> No
 
     Exit codes: 0 everything is intact, 70 something is damaged.
     """
-    with _opened(path) as store:
+    with closing(existing_store(path)) as store:
         results = _verify_state(store, path, name, number)
     if as_json:
         put_json([{"graph": graph, "id": id_, "problems": problems} for graph, id_, problems in results])
     else:
         for graph, id_, problems in results:
-            say(f"{graph} {id_}: {'; '.join(problems) or 'intact'}")
+            say(f"{graph} {id_}: {_integrity_text(problems)}")
     sys.exit(Exit.FAILED if any(problems for *_, problems in results) else Exit.DRAINED)
 
 
 @checkpoints.command()
-@_store_argument
+@store_argument
 @click.argument("spec", metavar="GRAPH")
 @click.option(
     "--resume",
@@ -201,7 +200,7 @@ def rehearse(
     target = load(spec, config_class)
     config = target.config_class(config_class, file=file).load(file)
     graph = target.graph(config)
-    with _opened(path) as store:
+    with closing(existing_store(path)) as store:
         checkpoint, label = _to_rehearse(store, path, graph.name, number)
         # The rehearsal takes a checkpoint, or looks one up itself: a savepoint by its name, or the newest for None.
         chosen = checkpoint if isinstance(number, int) else number
@@ -268,12 +267,6 @@ def _put_shadow(shadow: Shadow) -> None:
     put_table(("node", "what", "items", ""), rows, right=("items",))
 
 
-@contextmanager
-def _opened(path: str) -> Iterator[Store]:
-    with closing(existing_store(path)) as store:
-        yield store
-
-
 def _read_checkpoint(store: Store, path: str, name: str | None, number: int | None) -> Checkpoint:
     """Return the checkpoint with the id `number`, or the newest intact one. Raises: StateError."""
     graph = name or only_graph(store, path)
@@ -303,7 +296,8 @@ def _savepoints_of(store: Store, graphs: Iterable[str]) -> list[Savepoint]:
 
 
 def _no_checkpoint_error(store: Store, path: str, graph: str) -> StateError:
-    return StateError(f"{path} has no checkpoint of graph {graph!r}, only of {_quoted_names(graphs_in(store, path))}")
+    others = ", ".join(map(repr, graphs_in(store, path)))
+    return StateError(f"{path} has no checkpoint of graph {graph!r}, only of {others}")
 
 
 def _node_facts(checkpoint: Checkpoint) -> dict[str, Any]:
@@ -317,10 +311,6 @@ def _node_facts(checkpoint: Checkpoint) -> dict[str, Any]:
         }
         for node, state in checkpoint.nodes.items()
     }
-
-
-def _quoted_names(graphs: tuple[str, ...]) -> str:
-    return ", ".join(map(repr, graphs))
 
 
 def _checkpoint_row(graph: str, info: Info) -> tuple[Any, ...]:

@@ -13,12 +13,12 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from streamweave_lab.cli.options import F, WholeSeconds
+from streamweave_lab.cli.options import WholeSeconds, stacked
 from streamweave_lab.errors import ConfigError
 from streamweave_lab.ops.deploy.kubernetes.cluster import Cluster
 
 _DEFAULT = Cluster()
-_OPTIONS = (
+cluster_options = stacked(
     click.option(
         "--cluster",
         is_flag=True,
@@ -72,13 +72,6 @@ _ONLY_ONE_POD = {
     "storage_class": _NO_VOLUME,
 }
 """The command's other options that make no sense with --cluster, each with its error message."""
-
-
-def cluster_options(command: F) -> F:
-    """Add --cluster, and the options that need it."""
-    for option in reversed(_OPTIONS):  # like stacked decorators, so that `--help` keeps their order
-        command = option(command)
-    return command
 
 
 def take_cluster(options: dict[str, Any]) -> Cluster | None:

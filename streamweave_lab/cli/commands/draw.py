@@ -2,26 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from operator import methodcaller
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from streamweave_lab.cli.options import SPEC, config_options, graph_argument
 from streamweave_lab.cli.output import say
+from streamweave_lab.graph.graph import Graph
 
-if TYPE_CHECKING:
-    from streamweave_lab.graph.graph import Graph
-
-
-FORMS = ("text", "mermaid", "svg")
+DRAW_BY_FORM: dict[str, Callable[[Graph], str]] = {
+    "text": str,
+    "mermaid": methodcaller("mermaid"),
+    "svg": methodcaller("svg"),
+}
 FORM_BY_SUFFIX = {".svg": "svg", ".mmd": "mermaid", ".mermaid": "mermaid", ".txt": "text"}
 
 
 @click.command(help=f"""Draw a graph to stdout, or to a file. {SPEC}""")
 @graph_argument
 @config_options
-@click.option("--as", "form", type=click.Choice(FORMS), help="Default: as the file's name ends, or text.")
+@click.option("--as", "form", type=click.Choice(list(DRAW_BY_FORM)), help="Default: as the file's name ends, or text.")
 @click.option(
     "-o", "--output", type=click.Path(path_type=Path), metavar="FILE", help="Write to this file: .svg, .mmd or .txt."
 )
@@ -42,16 +44,8 @@ def draw(spec: str, file: Path | None, config_class: str | None, form: str | Non
     if form is None:
         suffix = output.suffix.lower() if output else ""
         form = FORM_BY_SUFFIX.get(suffix, "text")
-    drawing = _render(graph, form)
+    drawing = DRAW_BY_FORM[form](graph)
     if output is None:
         say(drawing)
     else:
         output.write_text(drawing.rstrip("\n") + "\n", encoding="utf-8")
-
-
-def _render(graph: Graph, form: str) -> str:
-    if form == "mermaid":
-        return graph.mermaid()
-    if form == "svg":
-        return graph.svg()
-    return str(graph)

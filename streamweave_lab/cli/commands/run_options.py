@@ -14,16 +14,16 @@ import click
 
 from streamweave_lab.cli.find_store import KEEP, PLACES
 from streamweave_lab.cli.options import (
-    F,
     IdOrName,
     Seconds,
     address_option,
     on_term_option,
+    stacked,
     verify_option,
 )
 from streamweave_lab.errors import ConfigError
 
-_OPTIONS = (
+run_options = stacked(
     click.option(
         "--checkpoint", metavar="PATH", help=f"Save state here, and resume from the newest checkpoint: {PLACES}."
     ),
@@ -131,13 +131,6 @@ _OPTIONS = (
         help="Exit with 75 instead of 0 if the run ends before its sources do. For jobs that must be repeated then.",
     ),
 )
-
-
-def run_options(command: F) -> F:
-    """Add all options of `run`."""
-    for option in reversed(_OPTIONS):
-        command = option(command)
-    return command
 
 
 def check_options(options: dict[str, Any]) -> None:

@@ -18,13 +18,13 @@ from streamweave_lab.cli.output import say, size, when
 if TYPE_CHECKING:
     from streamweave_lab.state.store import Store
 
-_store_argument = click.argument("path", metavar="STORE")
+store_argument = click.argument("path", metavar="STORE")
 _name_argument = click.argument("name", metavar="NAME")
 _graph_option = click.option("--graph", metavar="NAME", help="The graph's name; default: the only one in the store.")
 
 
 @click.command()
-@_store_argument
+@store_argument
 @_name_argument
 @_graph_option
 def save(path: str, name: str, graph: str | None) -> None:
@@ -44,7 +44,7 @@ def save(path: str, name: str, graph: str | None) -> None:
 
 
 @click.command()
-@_store_argument
+@store_argument
 @_name_argument
 @_graph_option
 @click.option("--allow-changed", is_flag=True, help="Accept a savepoint of work that an earlier return has given up.")
@@ -62,7 +62,7 @@ def restore(path: str, name: str, graph: str | None, allow_changed: bool) -> Non
 
 
 @click.command()
-@_store_argument
+@store_argument
 @_name_argument
 @_graph_option
 def delete(path: str, name: str, graph: str | None) -> None:

@@ -6,11 +6,12 @@ They need only the run's `status` and `tune`. What is offered, and how its effec
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from streamweave_lab.actor import acting, actor
 from streamweave_lab.durations import Duration, as_seconds
-from streamweave_lab.engine.verb_decorators import awaiting
+from streamweave_lab.engine.questions.asking import Asking
+from streamweave_lab.engine.verbs.decorators import awaiting
 from streamweave_lab.errors import ConfigError, IllegalMoveError
 from streamweave_lab.showing import show
 
@@ -23,13 +24,8 @@ _SECONDS_TO_FIRST_LOOK = 0.05
 _SECONDS_BETWEEN_LOOKS = 0.5
 
 
-class Advising:
+class Advising(Asking, Protocol):
     """The changes that a run suggests for itself: in this process, on workers, or in another process."""
-
-    if TYPE_CHECKING:
-
-        def status(self) -> Status:
-            """Return the run as it is now."""
 
     def advice(self) -> tuple[Advice, ...]:
         """Return the changes that should cure what the run suffers from now, each with its price. Nothing changes.

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import asyncio
 from enum import Enum
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from streamweave_lab.durations import Duration, as_seconds
 from streamweave_lab.engine.questions.base import NodeQuestion
 from streamweave_lab.engine.questions.profile import ProfileQuestion
-from streamweave_lab.engine.questions.routing import Insight, ask_run
+from streamweave_lab.engine.questions.routing import ask_run
 from streamweave_lab.engine.questions.state import StateQuestion
 from streamweave_lab.operators.contents.key_texts import key_text
 from streamweave_lab.status.lateness.advice import lateness_in
@@ -27,13 +27,11 @@ if TYPE_CHECKING:
 A = TypeVar("A")
 
 
-class Asking:
+class Asking(Protocol):
     """The questions that a run answers: in this process, on workers, or in another process."""
 
-    if TYPE_CHECKING:
-
-        def status(self) -> Status:
-            """Return the run as it is now."""
+    def status(self) -> Status:
+        """Return the run as it is now."""
 
     async def state_of(self, node: str, key: Any = ...) -> NodeContents:
         """Return what a node holds: how many keys, and the largest; or the value, open windows and timers of `key`.
@@ -66,7 +64,7 @@ class Asking:
         if isinstance(key, Enum) and isinstance(key, str | int):  # it equals its value, which the node may have instead
             key = key.value
         key_as_text = None if key is ... else key_text(key)  # the default is `...`, because None can be a key
-        contents = await self._answer(StateQuestion(node, key_as_text))
+        contents = await _answer(self, StateQuestion(node, key_as_text))
         if contents.has_ended:
             raise ValueError(contents.summary)
         return contents
@@ -102,16 +100,10 @@ class Asking:
 
         Raises: KeyError for an unknown node; ValueError for a wrong number of seconds.
         """
-        return await self._answer(ProfileQuestion(node, as_seconds("profile", "seconds", seconds)))
+        return await _answer(self, ProfileQuestion(node, as_seconds("profile", "seconds", seconds)))
 
-    def _insight(self) -> Insight | None:
-        """Return the object that carries questions to the run's nodes.
 
-        A run that can reach its nodes overrides this. With None, questions are answered from the run's Status.
-        """
-        return None
-
-    async def _answer(self, question: NodeQuestion[A]) -> A:
-        """Ask the node, and await its answer. Raises: KeyError for an unknown node; ValueError if it cannot answer."""
-        self.status().node(question.node)  # only for its KeyError, which lists the nodes
-        return await asyncio.wrap_future(ask_run(self, question))
+async def _answer(run: Asking, question: NodeQuestion[A]) -> A:
+    """Ask the node, and await its answer. Raises: KeyError for an unknown node; ValueError if it cannot answer."""
+    run.status().node(question.node)  # only for its KeyError, which lists the nodes
+    return await asyncio.wrap_future(ask_run(run, question))

@@ -106,9 +106,5 @@ class NodeQuestion(Question[A]):
         raise ValueError(f"run {status.graph!r} has ended, and its node {self.node!r} cannot be asked any more")
 
 
-_cached_adapter: Callable[[type], TypeAdapter[Any]] = cache(TypeAdapter)
-
-
-def adapter(kind: type) -> TypeAdapter[Any]:
-    """Return the pydantic adapter that converts a question or an answer of this class from and to plain values."""
-    return _cached_adapter(kind)
+adapter: Callable[[type], TypeAdapter[Any]] = cache(TypeAdapter)
+"""Returns the pydantic adapter that converts a question or an answer of a class from and to plain values."""

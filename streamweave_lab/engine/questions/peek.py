@@ -113,7 +113,7 @@ class Peek(Question[Peeked]):
 
     def answer_at_once(self, run: Execution) -> Future[Peeked] | None:
         """Return a finished future if the caller is on the run's loop or the run has ended; else None, for `answer`."""
-        if _is_running_here(run.loop):
+        if run.loop is not None and run.loop is asyncio._get_running_loop():
             return outcome_of(lambda: run.peeks.take(self))
         if run.loop is None or run.lifecycle.over:  # its loop may be gone
             return outcome_of(lambda: run.peeks.take_remaining(self))
@@ -138,13 +138,6 @@ class Peek(Question[Peeked]):
     def without_nodes(self, status: Status) -> Peeked:
         """Answer for an ended run whose nodes are gone: no items pass any more."""
         return Peeked()
-
-
-def _is_running_here(loop: asyncio.AbstractEventLoop | None) -> bool:
-    try:
-        return loop is asyncio.get_running_loop()
-    except RuntimeError:  # this thread has no loop
-        return False
 
 
 class Budget:

@@ -61,9 +61,8 @@ class LocalInsight:
         if run.loop is not None and not run.lifecycle.over:
             return on_loop(run.loop, question.answer(run))
         # The loop of an ended run may be gone, so use that of the caller, or a new one.
-        try:
-            callers_loop = asyncio.get_running_loop()
-        except RuntimeError:
+        callers_loop = asyncio._get_running_loop()
+        if callers_loop is None:
             return outcome_of(lambda: asyncio.run(question.answer(run)))
         return on_loop(callers_loop, question.answer(run))
 

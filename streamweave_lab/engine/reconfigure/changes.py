@@ -87,8 +87,8 @@ class Changes:
         """The task of the last of these requests."""
         self._unjudged: _Before | None = None
         """The run before a change that was not watched to the end, because the next one was waiting."""
-        self._stop_awaiting_resume: Callable[[], None] | None = None
-        """Drops the reload that was postponed until a pause ends; None before the first such reload."""
+        self._drop_postponed_reload: Callable[[], None] = lambda: None
+        """Drops the reload that was postponed until a pause ends, if there is one."""
         self._postponed_reload: asyncio.Future[Reloaded] | None = None
         """Kept here because the event loop refers to its tasks only weakly."""
         self._health_at_last_change = Health()
@@ -247,11 +247,7 @@ class Changes:
                 self._postponed_reload = asyncio.create_task(self.carry_out(request, verify), context=context)
 
         self._drop_postponed_reload()
-        self._stop_awaiting_resume = self._run.events.observe(repeat)
-
-    def _drop_postponed_reload(self) -> None:
-        if self._stop_awaiting_resume is not None:
-            self._stop_awaiting_resume()
+        self._drop_postponed_reload = self._run.events.observe(repeat)
 
     @asynccontextmanager
     async def _in_turn(self) -> AsyncIterator[None]:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from streamweave_lab.config.aliases import by_name
 from streamweave_lab.config.history import History, Version, restore_version
 from streamweave_lab.config.model import Config, NoSettings, untuned
 from streamweave_lab.config.tuning import DEFAULT, dotted, is_tuning, tuned_values
@@ -29,6 +30,10 @@ class ConfigRequest:
     """Whether it reads the files again. A paused run postpones this: the sender of SIGHUP would not see a refusal."""
     only_tunes: bool = False
     """Whether it changes only arguments of nodes, which a run without a configuration can do too."""
+
+
+RELOAD = ConfigRequest(lambda present: present.reread(), is_reload=True)
+"""Requests what the file and the environment say now."""
 
 
 def request_change(config: Config | Mapping[str, Any] | None, changes: Mapping[str, Any]) -> ConfigRequest:
@@ -61,9 +66,11 @@ def request_tuning(
     return ConfigRequest(tuned, only_tunes=True)
 
 
-def request_reload() -> ConfigRequest:
-    """Request what the file and the environment say now."""
-    return ConfigRequest(lambda present: present.reread(), is_reload=True)
+def has_field(config: Config | None, name: str) -> bool:
+    """Return whether `name` is a field of the configuration, or the alias of one."""
+    if config is None:
+        return False
+    return name in type(config).model_fields or name not in by_name(type(config), {name: None})
 
 
 def _with_tuning_of(present: Config, new: Config) -> Config:

@@ -20,8 +20,6 @@ from streamweave_lab.views.display import hook_this_kernel
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from streamweave_lab.status.explain import Explained
-
 
 class AttachedRun(Run, Protocol):
     """The local handle of a run whose nodes are in other processes."""
@@ -31,9 +29,6 @@ class AttachedRun(Run, Protocol):
     @property
     def detached(self) -> bool:
         """Whether this process has stopped polling the run."""
-
-    def explain(self) -> Explained:
-        """Explain how far the run has come, what slows it down, and why it is not ready."""
 
 
 _ATTACHED: WeakValueDictionary[str, AttachedRun] = WeakValueDictionary()

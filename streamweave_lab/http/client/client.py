@@ -27,8 +27,12 @@ from streamweave_lab.connector_base.http_rules import retry_after
 from streamweave_lab.errors import NotAllowedError, RemoteError, UnreachableError
 from streamweave_lab.extras import needing
 
-with needing("attach()", "remote"):
+# `from streamweave_lab import *` imports this module, and must work without httpx. Its use raises MissingExtraError.
+try:
     import httpx
+    from httpx import Auth
+except ModuleNotFoundError:
+    Auth = object  # type: ignore[assignment, misc]  # only to define Bearer
 
 CONNECT_SECONDS = 10.0
 _DEFAULT_RETRY_SECONDS = 1.0
@@ -72,6 +76,8 @@ class HttpClient:
     """Sends requests to one process. Use it on one event loop only, since its connections belong to that loop."""
 
     def __init__(self, url: str, bearer: Bearer, trusted: Trusted) -> None:
+        with needing("attach()", "remote"):
+            from httpx import AsyncClient
         self.url = url
         self._bearer = bearer
         self._trusted = trusted
@@ -79,7 +85,7 @@ class HttpClient:
             # No TLS is needed. An empty context saves the time for loading the system's certificates.
             trusted = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         # trust_env=False: no proxy of the environment may see the token, and no .netrc may replace it.
-        self._client = httpx.AsyncClient(
+        self._client = AsyncClient(
             base_url=url, auth=bearer, verify=trusted, trust_env=False, headers={"Accept": "application/json"}
         )
 
@@ -144,7 +150,7 @@ class HttpClient:
         if answer.status_code == HTTPStatus.UNAUTHORIZED:
             return NotAllowedError(
                 f"the run at {self.url} needs a token: give it as token=, or name its file in STREAMWEAVE_TOKEN_FILE"
-                if self._bearer.has_no_token
+                if self._bearer._token is None
                 else f"the run at {self.url} refuses the token: it is not the token of its server"
             )
         if refused.kind == "host":  # the Host header has none of the names that the server allows
@@ -206,17 +212,12 @@ _TOKEN_VARIABLE = "STREAMWEAVE_TOKEN"  # noqa: S105 - the name of a variable
 _TOKEN_FILE_VARIABLE = "STREAMWEAVE_TOKEN_FILE"  # noqa: S105 - the name of a variable
 
 
-class Bearer(httpx.Auth):
+class Bearer(Auth):
     """Sends a token. If the token comes from a file and is refused, the file is read again: it may have a new one."""
 
     def __init__(self, token: SecretStr | None, file: Path | None = None) -> None:
         self._token = token
         self._file = file
-
-    @property
-    def has_no_token(self) -> bool:
-        """Return whether there is no token."""
-        return self._token is None
 
     def auth_flow(self, request: httpx.Request) -> Generator[httpx.Request, httpx.Response, None]:
         """Send the request with the token. httpx calls this."""
@@ -286,11 +287,13 @@ def address(url: str) -> str:
 
     Raises: ValueError, which never repeats what could be a secret.
     """
+    with needing("attach()", "remote"):
+        from httpx import URL
     try:
         text = url.strip()
         if text and "://" not in text:
             text = f"http://{text}"
-        parsed = httpx.URL(text)
+        parsed = URL(text)
     except (httpx.InvalidURL, TypeError, AttributeError):
         raise ValueError("the address of a run looks like http://127.0.0.1:8080") from None
     if parsed.userinfo or parsed.query or parsed.fragment:

@@ -1,6 +1,6 @@
 """Turn the JSON answers of a run's HTTP server into the objects and errors that a run in this process gives.
 
-Each public function is named after what it returns, and is called as `decoding.status(…)` or `decoding.report(…)`.
+Most functions are named after what they return, and are called as `decoding.status(…)` or `decoding.report(…)`.
 A verb is a command such as "drain", and its report is the dataclass that the run's method of that name returns. The
 server may have an older release, so missing fields are filled in where that is possible.
 
@@ -10,51 +10,32 @@ server may have an older release, so missing fields are filled in where that is 
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import cache
-from typing import Any
+from typing import Any, TypeVar, cast
 
-from pydantic import SecretBytes, SecretStr, TypeAdapter, ValidationError
+from pydantic import SecretBytes, SecretStr, ValidationError
 
-from streamweave_lab.config.diff import Plan
-from streamweave_lab.config.form import Form
 from streamweave_lab.config.history import History, Version
-from streamweave_lab.engine.protocol import VERBS
-from streamweave_lab.engine.questions.tap import Tapped
-from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
-from streamweave_lab.engine.step import Stepped
+from streamweave_lab.engine.questions.base import adapter
+from streamweave_lab.engine.reports import Checkpointed, Drained, Stopped
+from streamweave_lab.engine.verbs.table import VERBS
 from streamweave_lab.errors import ConfigError, IllegalMoveError, RemoteError, StateError, UnreachableError
 from streamweave_lab.http.client.client import RefusedRequest
 from streamweave_lab.http.client.older_status import with_causes, with_diagnosis
 from streamweave_lab.installation import VERSION
 from streamweave_lab.recording.past import Past
-from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import EventStatus, Status
 from streamweave_lab.status.losses import Loss
 
-_REPORT_TYPE_BY_VERB: dict[str, type] = {
-    "drain": Drained,
-    "suspend": Checkpointed,
-    "checkpoint": Checkpointed,
-    "savepoint": Savepoint,
-    "stop": Stopped,
-    "reload": Reloaded,
-    "configure": Reloaded,
-    "tune": Reloaded,
-    "rollback": Reloaded,
-    "plan": Plan,
-    "step": Stepped,
-    "tap": Tapped,
-}
-"""The type of each verb's report. Other verbs have no report."""
+T = TypeVar("T")
 
 
 def report(verb: str, result: Any) -> Any:
     """Return the report of a verb. Raises: RemoteError if it cannot be read."""
-    kind = _REPORT_TYPE_BY_VERB.get(verb)
+    kind = VERBS[verb].report
     if kind is None:
         return None
     try:
-        decoded = _adapter(kind).validate_python(result)
+        decoded = adapter(kind).validate_python(result)
     except ValidationError as error:
         raise RemoteError(
             f"the report of {verb} cannot be read: {_first_problem(error)}; do both processes have the same version?"
@@ -69,30 +50,19 @@ def report(verb: str, result: Any) -> Any:
 
 def history(document: Any) -> History:
     """Return the configuration versions. Raises: RemoteError if they cannot be read."""
-    try:
-        versions = _adapter(tuple[Version, ...]).validate_python(document["versions"])
-    except (ValidationError, KeyError, TypeError):
-        raise RemoteError("the history cannot be read; do both processes have the same version?") from None
-    decoded = History()
-    decoded.versions = versions
-    return decoded
-
-
-def form(document: Any) -> Form:
-    """Return the description of the settings, for an input form. Raises: RemoteError if it cannot be read."""
-    decoded: Form = _validate(Form, document, "the form of the settings")
-    return decoded
+    versions = document.get("versions") if isinstance(document, dict) else None
+    return History(read(tuple[Version, ...], versions, "the history"))
 
 
 def past(document: Any) -> Past:
     """Return the recorded history of a run. Raises: RemoteError if it cannot be read."""
-    decoded: Past = _validate(Past, document, "the past")
-    return decoded
+    return read(Past, document, "the past")
 
 
-def _validate(kind: Any, document: Any, what: str) -> Any:
+def read(kind: type[T], document: Any, what: str) -> T:
+    """Return the document as a `kind`. Raises: RemoteError, which calls it `what`, if it cannot be read."""
     try:
-        return _adapter(kind).validate_python(document)
+        return cast("T", adapter(kind).validate_python(document))
     except ValidationError:
         raise RemoteError(f"{what} cannot be read; do both processes have the same version?") from None
 
@@ -167,11 +137,3 @@ def unmasked(value: Any) -> Any:
             return [unmasked(each) for each in value]
         case _:
             return value
-
-
-@cache
-def _adapter(kind: Any) -> TypeAdapter[Any]:
-    return TypeAdapter(kind)
-
-
-__all__ = ["error", "form", "history", "report", "status", "unmasked"]

@@ -13,7 +13,6 @@ import asyncio
 import random
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Protocol
 
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.engine.events.event_log import Observing
@@ -39,45 +38,18 @@ FIRST_RETRY = 0.25
 LONGEST_RETRY = 5.0
 
 
-class StatusSource(Protocol):
-    """Where a Status comes from."""
-
-    url: str
-
-    async def status(self, before: Status) -> Status:
-        """Return the present Status. Events that were in `before` are the same objects again. Raises: RemoteError."""
-
-    async def close(self) -> None:
-        """Close the connections."""
-
-
-class HttpStatusSource:
-    """The Status of a run that a process serves over HTTP."""
-
-    def __init__(self, client: HttpClient) -> None:
-        self.url = client.url
-        self._client = client
-
-    async def status(self, before: Status) -> Status:
-        """Return the present Status. Raises: RemoteError, RefusedRequest."""
-        return decoding.status(await self._client.get("/status"), self.url, before)
-
-    async def close(self) -> None:
-        """Close the connections."""
-        await self._client.close()
-
-
 class StatusPoller:
     """Asks for the Status of one run, in a task on the background loop."""
 
-    def __init__(self, source: StatusSource, first: Status, loop: asyncio.AbstractEventLoop) -> None:
-        self._source = source
+    def __init__(self, client: HttpClient, first: Status, loop: asyncio.AbstractEventLoop) -> None:
+        self._client = client
         self._loop = loop
         self.closed = False
         self.settled = first.state in ENDED
         """Whether the run has ended, so that the last Status is final."""
 
-        self._last = first
+        self.last = first
+        """The latest Status as it was received."""
         self._received_at = SYSTEM_CLOCK.now()
         self._last_error: str | None = None
         """Why the latest request failed; None if it succeeded."""
@@ -112,8 +84,8 @@ class StatusPoller:
             self._loop.call_soon_threadsafe(self._wake.set)
         why = self.why_stale
         if why is None:
-            return self._last
-        return self._last.model_copy(
+            return self.last
+        return self.last.model_copy(
             update={
                 "stale_seconds": now - self._received_at,
                 "ready": False,
@@ -121,11 +93,6 @@ class StatusPoller:
                 "causes": ("no_news",),
             }
         )
-
-    @property
-    def last(self) -> Status:
-        """Return the latest Status as it was received."""
-        return self._last
 
     @property
     def why_stale(self) -> str | None:
@@ -136,7 +103,7 @@ class StatusPoller:
         if self.closed:
             return "it has been detached"
         if self._last_error is None and silent_seconds > self._poll_interval() + SILENT_SECONDS:
-            return f"the process at {self._source.url} does not answer"
+            return f"the process at {self._client.url} does not answer"
         return self._last_error
 
     def observe(self, observer: Callable[[EventStatus], None]) -> Callable[[], None]:
@@ -182,13 +149,9 @@ class StatusPoller:
         """Ask for the Status now. Raises: RemoteError, RefusedRequest."""
         async with self._request_lock:
             if not self.settled:
-                self._accept(await self._source.status(self._last))
-            return self._last
-
-    def set_final_status(self, status: Status) -> None:
-        """Accept a Status that the caller has made up, because the process ended before it could send its last one."""
-        if not self.settled:
-            self._accept(status)
+                document = await self._client.get("/status")
+                self.accept(decoding.status(document, self._client.url, self.last))
+            return self.last
 
     def _start_task(self) -> None:
         self._task = self._loop.create_task(self._poll())
@@ -196,7 +159,7 @@ class StatusPoller:
     def _stop_task(self) -> None:
         self._task.cancel()
         self._finished.set()
-        self._closing = self._loop.create_task(self._source.close())  # kept, so that it is not garbage collected
+        self._closing = self._loop.create_task(self._client.close())  # kept, so that it is not garbage collected
 
     async def _poll(self) -> None:
         try:
@@ -235,17 +198,17 @@ class StatusPoller:
             async with asyncio.timeout(seconds):
                 await self._wake.wait()
 
-    def _accept(self, status: Status) -> None:
+    def accept(self, status: Status) -> None:
         """Make `status` the latest, and notify observers. Raises: UnreachableError if it is that of another graph."""
-        before = self._last
+        before = self.last
         is_restarted = status.graph == before.graph and status.started_at != before.started_at
         # A restart of the same graph may bring other nodes. Any other change of shape means another graph.
         if not is_restarted and _graph_shape(status) != _graph_shape(before):
             raise UnreachableError(
-                f"another graph runs at {self._source.url} now, {status.graph!r} of "
+                f"another graph runs at {self._client.url} now, {status.graph!r} of "
                 f"{how_many(len(status.nodes), 'node')}: attach to it again"
             )
-        self._last = status
+        self.last = status
         self._received_at = SYSTEM_CLOCK.now()
         self._last_error = None
         self._failures_in_a_row = 0
@@ -262,7 +225,7 @@ class StatusPoller:
     def _report_events(self, before: Status, status: Status) -> None:
         if not self._observers:
             return
-        # The source returns known events as the same objects, and the newest first.
+        # `decoding` returns known events as the same objects, and the newest first.
         known_ids = {id(event) for event in before.events}
         new_events = [event for event in status.events if id(event) not in known_ids]
         for event in reversed(new_events):
@@ -277,6 +240,3 @@ def _graph_shape(status: Status) -> tuple[object, ...]:
         tuple((node.name, node.role, tuple(node.items_in), tuple(node.items_out)) for node in status.nodes),
         tuple((edge.source, edge.target) for edge in status.edges),
     )
-
-
-__all__ = ["HttpStatusSource", "StatusPoller", "StatusSource"]

@@ -19,7 +19,6 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from math import isfinite
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from streamweave_lab.actor import actor
@@ -28,33 +27,29 @@ from streamweave_lab.config.diff import Plan
 from streamweave_lab.config.history import History
 from streamweave_lab.config.tuning import arguments_by_node, checked_value
 from streamweave_lab.durations import Duration, seconds_if_duration
-from streamweave_lab.engine.any_run import AnyRun
-from streamweave_lab.engine.base_run import BaseRun
-from streamweave_lab.engine.protocol import Verb, check_verb
+from streamweave_lab.engine.any_run import AnyRun, take_verify
 from streamweave_lab.engine.questions.tap import Tapped
 from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
 from streamweave_lab.engine.step import Stepped
-from streamweave_lab.errors import RemoteError, RunFailedError, StateError, UnreachableError
+from streamweave_lab.engine.verbs.table import Verb, row_of
+from streamweave_lab.errors import RemoteError, UnreachableError
 from streamweave_lab.graph.drawing.shape import size_text
 from streamweave_lab.http.client import client, decoding
 from streamweave_lab.http.client.attached import background_loop, register
 from streamweave_lab.http.client.client import HttpClient, LostError, RefusedRequest
-from streamweave_lab.http.client.polling import HttpStatusSource, StatusPoller
+from streamweave_lab.http.client.polling import StatusPoller
 from streamweave_lab.http.client.remote_questions import RemoteInsight
 from streamweave_lab.http.client.remote_tables import RemoteNode, RemoteRows
 from streamweave_lab.http.client.verb_caller import VerbCaller
+from streamweave_lab.recording.past import Past
 from streamweave_lab.showing import show
 from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import EventStatus, Status
-from streamweave_lab.status.ending import dropped_at_end, error_of, failure_of
-from streamweave_lab.status.explain import Explained, explain
-from streamweave_lab.tracebacks.debugger import debug
-from streamweave_lab.views.display import run_bundle, write_report
+from streamweave_lab.views.display import run_bundle
 
 if TYPE_CHECKING:
     from streamweave_lab.config.form import Form
     from streamweave_lab.config.model import Config
-    from streamweave_lab.recording.past import Past
 
 T = TypeVar("T")
 
@@ -100,44 +95,31 @@ def attach(
     bearer = client.bearer(token, token_file)
     del token  # some tracebacks show the values of variables
     loop = background_loop()
-    http, first = asyncio.run_coroutine_threadsafe(_connect(address, bearer, trusted, timeout), loop).result()
-    run = RemoteRun(http, first, loop)
+    first = asyncio.run_coroutine_threadsafe(read_status(address, bearer, trusted, timeout), loop).result()
+    run = RemoteRun(HttpClient(address, bearer, trusted), first, loop)
     register(run)
     return run
 
 
 async def read_status(url: str, bearer: client.Bearer, trusted: client.Trusted, timeout: float = 10.0) -> Status:
     """Ask a run for its Status once, without following it. Raises: as `attach`."""
-    http, status = await _connect(url, bearer, trusted, timeout)
-    await http.close()
-    return status
-
-
-async def _connect(
-    url: str, bearer: client.Bearer, trusted: client.Trusted, timeout: float
-) -> tuple[HttpClient, Status]:
-    """Return a client for the run at `url`, and the run's first Status."""
     http = HttpClient(url, bearer, trusted)
     try:
         async with asyncio.timeout(timeout):
-            return http, decoding.status(await http.get("/status"), url, before=None)
+            return decoding.status(await http.get("/status"), url, before=None)
     except TimeoutError:
-        await http.close()
         raise UnreachableError(f"nothing answers at {url} within {timeout:g} s") from None
     except RefusedRequest as refused:
-        await http.close()
         raise UnreachableError(
             f"what answers at {url} is not a run: /status gave HTTP status {refused.status}"
         ) from None
     except LostError as error:
-        await http.close()
         message = str(error)
         if error.sent and url.startswith("http:"):  # a TLS server accepts the connection, and then cuts it
             message += "; if it is served with TLS, the address begins with https"
         raise UnreachableError(message) from None
-    except RemoteError:
+    finally:
         await http.close()
-        raise
 
 
 class RemoteRun(AnyRun):
@@ -159,7 +141,7 @@ class RemoteRun(AnyRun):
         self.loop = loop
         """The loop that sends all requests. Observers are called on it, in its thread."""
         self._http = http
-        self._poller = StatusPoller(HttpStatusSource(http), first, loop)
+        self._poller = StatusPoller(http, first, loop)
         self._caller = VerbCaller(self.name, http, self._poller)
         self._rows_by_node: dict[str, RemoteRows] = {}
         # Polling stops when nothing refers to this object any more.
@@ -195,8 +177,6 @@ class RemoteRun(AnyRun):
                 raise AttributeError(f"run {self.name!r} is in another process, so it has no {name!r}; {advice}")
             raise AttributeError(f"a run has no {name!r}")
 
-        __await__ = BaseRun.__await__  # raises a TypeError that says to write `await run.done()`
-
     def _repr_mimebundle_(self, **_: Any) -> Any:
         return run_bundle(self)
 
@@ -211,31 +191,6 @@ class RemoteRun(AnyRun):
     def detached(self) -> bool:
         """Return whether `detach` was called."""
         return self._poller.closed
-
-    @property
-    def events(self) -> tuple[EventStatus, ...]:
-        """The last 200 events of the latest Status, newest first."""
-        return self.status().events
-
-    @property
-    def dropped(self) -> dict[str, int]:
-        """Items dropped at the end of the run, by edge and by node."""
-        return dropped_at_end(self.status())
-
-    @property
-    def failure(self) -> RunFailedError | None:
-        """Why the run has failed; None if it has not. Its error is known only as text."""
-        status = self.status()
-        return _failure(status) if status.state == "failed" else None
-
-    def debug(self) -> None:
-        """Raises: StreamweaveError, because a debugger cannot reach the functions of another process."""
-        debug(self.name, self.failure)
-
-    def raise_failure(self) -> None:
-        """Raise RunFailedError if a node failed, or if the last checkpoint of the run was not written."""
-        if self.settled and (failure := _failure(self._poller.last)):
-            raise failure
 
     def _insight(self) -> RemoteInsight:
         """Return the object through which inherited methods such as `state_of` ask their questions."""
@@ -259,14 +214,6 @@ class RemoteRun(AnyRun):
         """Call `callback` in another thread when the run has ended."""
         self._poller.on_end(callback)
 
-    def explain(self) -> Explained:
-        """Explain the progress in event time, the bottleneck, and why the run is not ready, by the latest Status."""
-        return explain(self.status())
-
-    def report(self, path: str | os.PathLike[str]) -> Path:
-        """Write a report to a file on this machine. This waits up to 10 s for the history of the settings."""
-        return write_report(self, path)
-
     def detach(self) -> None:
         """Stop following the run, which continues. A console keeps its last view."""
         self._poller.close()
@@ -278,11 +225,9 @@ class RemoteRun(AnyRun):
 
         Raises: ValueError for an unknown verb.
         """
-        check_verb(verb)
-        if args or verb == "tune":  # the verb's method gives these arguments the names that a request needs
+        if row_of(verb).has_free_keywords or args:  # the verb's method gives these the names that a request needs
             return asyncio.run_coroutine_threadsafe(getattr(self, verb)(*args, **kwargs), self.loop)
-        # The keywords of `configure` are the names of settings, so its request wraps them.
-        return self._send_verb(verb, {"changes": kwargs} if verb == "configure" else kwargs)
+        return self._send_verb(verb, kwargs)
 
     async def drain(self, timeout: Duration = 30.0) -> Drained:
         """Take in nothing new, finish everything in flight, close windows, and end."""
@@ -302,9 +247,15 @@ class RemoteRun(AnyRun):
         """Change some fields of the configuration. Raises: TypeError if it is given a whole configuration.
 
         The run is then watched for `verify` seconds, and the change is rolled back if it does worse. With 0, the
-        server's default applies. `reload` and `rollback` take `verify` in the same way.
+        server's default applies. `reload` and `rollback` take `verify` in the same way. If the configuration has a
+        field `verify`, that keyword sets the field.
         """
-        body = {"changes": _merge_changes(config, changes), "verify": verify or None}  # None: the server's default
+        if config is not None and not isinstance(config, Mapping):  # its secrets would be sent as masks
+            raise TypeError("a remote run takes only the fields that change, such as run.configure(limit=3)")
+        in_force = self._poller.last.config
+        if "verify" in changes and (in_force is None or "verify" not in in_force.values):
+            verify = take_verify(changes, verify)
+        body = {"changes": {**(config or {}), **changes}, "verify": verify or None}  # None: the server's default
         return await self._await_report(Reloaded, self._send_verb("configure", body))
 
     async def tune(
@@ -334,12 +285,11 @@ class RemoteRun(AnyRun):
         return await self._await_report(Plan, self.ask("plan"))
 
     async def history(self) -> History:
-        """Return the configuration versions, newest first. This asks the process; in a LocalRun it is a property.
+        """Return the configuration versions, newest first. This asks the process.
 
         Raises: UnreachableError, RemoteError.
         """
-        future = asyncio.run_coroutine_threadsafe(self._caller.history(), self.loop)
-        return await asyncio.wrap_future(future)
+        return await self._on_own_loop(self._caller.history())
 
     async def checkpoint(self) -> Checkpointed:
         """Save the state of the whole graph in the run's store."""
@@ -371,7 +321,7 @@ class RemoteRun(AnyRun):
         Raises: RunFailedError if a node failed, or if the last checkpoint was not written; UnreachableError if the run
         is detached first.
         """
-        await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(self._poller.wait_until_finished(), self.loop))
+        await self._on_own_loop(self._poller.wait_until_finished())
         if not self.settled:
             raise UnreachableError(f"run {self.name!r} was detached before it ended")
         self.raise_failure()
@@ -383,11 +333,8 @@ class RemoteRun(AnyRun):
 
     async def _fetch_past(self) -> Past:
         """Ask the process for the run's recorded history, for a console that has just attached."""
-
-        async def request() -> Past:
-            return decoding.past(await self._http.get("/past", seconds=_PAST_TIMEOUT_SECONDS))
-
-        return await self._on_own_loop(request())
+        document = await self._on_own_loop(self._http.get("/past", seconds=_PAST_TIMEOUT_SECONDS))
+        return await asyncio.to_thread(decoding.past, document)
 
     def _next_process(self, last: Status) -> Awaitable[RemoteRun | None]:
         """Wait for a new run at this address, after this one has ended with `last`. A console then shows it."""
@@ -458,28 +405,6 @@ def _sendable(argument: str, value: Any) -> Any:
         value = checked_value(argument, value)
     is_json = value is None or isinstance(value, str | int) or (isinstance(value, float) and isfinite(value))
     return value if is_json else show(value, 80)
-
-
-def _merge_changes(config: Any, named: dict[str, Any]) -> dict[str, Any]:
-    """Return the changes for `configure`. Raises: TypeError for a whole configuration, whose secrets are masked."""
-    if config is not None and not isinstance(config, Mapping):
-        raise TypeError("a remote run takes only the fields that change, such as run.configure(limit=3)")
-    return {**(config or {}), **named}
-
-
-def _failure(status: Status) -> RunFailedError | None:
-    """Return the failure as an error made from the Status; None if the run ended well."""
-    if status.state != "failed":
-        stopped = any(event.cause == "stopped" for event in status.events)
-        # A run that was stopped was not meant to write a last checkpoint.
-        if stopped or status.checkpoint is None or not status.checkpoint.problem:
-            return None
-        problem = f"everything was finished, but its last checkpoint was not written: {status.checkpoint.problem}"
-        return RunFailedError(status.graph, node="", item=None, error=StateError(problem), error_shown=problem)
-    failure_event = failure_of(status)
-    node_of_event = None if failure_event is None else failure_event.node
-    node = next((node.name for node in status.nodes if node.state == "failed"), node_of_event)
-    return RunFailedError(status.graph, node=node or "unknown", item=None, error=RemoteError(error_of(status)))
 
 
 __all__ = ["RemoteRun", "attach"]

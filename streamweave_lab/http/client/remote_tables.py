@@ -130,7 +130,7 @@ class RemoteRows:
         Raises: RemoteError; NotHereError if the node has no table.
         """
         poller = self._poller
-        waits_briefly = not patient and _is_on_a_loop()
+        waits_briefly = not patient and asyncio._get_running_loop() is not None
         timeout_message = f"the process at {self._http.url} does not answer in time"
         why_stale = poller.why_stale
         if why_stale and poller.closed:
@@ -184,11 +184,3 @@ class RemoteRows:
                 f"upgrade it there, or see the items with await run.tap({self.name + '.*'!r})"
             )
         return RemoteError(str(refused))
-
-
-def _is_on_a_loop() -> bool:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True

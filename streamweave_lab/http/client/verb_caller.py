@@ -20,6 +20,7 @@ from uuid import uuid4
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.form import Form
 from streamweave_lab.config.history import History
+from streamweave_lab.engine.verbs.table import VERBS
 from streamweave_lab.errors import NotAllowedError, RemoteError, UnreachableError
 from streamweave_lab.http.client import decoding
 from streamweave_lab.http.client.client import BusyError, HttpClient, LostError, RefusedRequest
@@ -34,7 +35,6 @@ WAIT_SECONDS = 20.0
 """The same for each later poll of the operation."""
 PLAN_SECONDS = 15.0
 """The longest time for the verb "plan". It changes nothing, so it is a plain GET without an operation."""
-_ENDING_VERBS = {"drain", "suspend", "stop"}
 
 
 class VerbCaller:
@@ -51,14 +51,14 @@ class VerbCaller:
         if self._poller.closed:
             raise UnreachableError(f"run {self._run_name!r} has been detached: it was not asked to {verb}")
         try:
-            result = await (self._plan() if verb == "plan" else self._carry_out(verb, body))
+            if VERBS[verb].method == "GET":
+                return decoding.report(verb, await self._client.get(f"/{verb}", seconds=PLAN_SECONDS))
+            report = decoding.report(verb, await self._carry_out(verb, body))
         except LostError as error:
             raise UnreachableError(f"run {self._run_name!r} could not be asked to {verb}: {error}") from None
         except RefusedRequest as refused:
             raise decoding.error(refused, self._run_name, verb) from None
-        report = decoding.report(verb, result)
-        if verb != "plan":
-            await self._refresh_status(verb, report)
+        await self._refresh_status(verb, report)
         return report
 
     async def history(self) -> History:
@@ -75,14 +75,11 @@ class VerbCaller:
         if self._poller.closed:
             raise UnreachableError(f"run {self._run_name!r} has been detached")
         try:
-            return decoding.form(await self._client.get("/config/form"))
+            return decoding.read(Form, await self._client.get("/config/form"), "the form of the settings")
         except RefusedRequest as refused:
             if refused.status == 404:
                 return None
             raise decoding.error(refused, self._run_name, "describe its settings") from None
-
-    async def _plan(self) -> Any:
-        return await self._client.get("/plan", seconds=PLAN_SECONDS)
 
     async def _carry_out(self, verb: str, body: dict[str, Any]) -> Any:
         """Begin the operation, and return its result when it has ended."""
@@ -157,9 +154,10 @@ class VerbCaller:
         except (RemoteError, RefusedRequest):
             # After a verb that ends the run, the process may have exited already. Then the report proves the end,
             # unless it is that of a suspend whose checkpoint was not written. Only a suspend's report has `committed`.
-            if verb in _ENDING_VERBS and getattr(report, "committed", True):
+            if VERBS[verb].ends_run and getattr(report, "committed", True):
                 state = {"state": "stopped", "ready": False, "reasons": ("stopped",), "causes": ("state",)}
-                self._poller.set_final_status(self._poller.last.model_copy(update=state))
+                if not self._poller.settled:
+                    self._poller.accept(self._poller.last.model_copy(update=state))
 
 
 __all__ = ["VerbCaller"]

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from streamweave_lab.errors import ConfigError
-from streamweave_lab.http.server.tokens import EmitEvent, FileStamp
+from streamweave_lab.http.server.tokens import EmitEvent, FileStamp, file_stamp
 
 File = str | os.PathLike[str]
 
@@ -58,7 +58,7 @@ class Certificate:
             emit_event("tls.renewed", f"new connections use the new certificate in {_file_names(*self.files)}", "info")
 
     def _stamps(self) -> tuple[FileStamp | None, ...]:
-        return tuple(_file_stamp(file) for file in self.files if file is not None)
+        return tuple(file_stamp(Path(file)) for file in self.files if file is not None)
 
 
 def tls_context(certfile: File, keyfile: File | None) -> ssl.SSLContext:
@@ -88,14 +88,6 @@ def _file_names(*files: File | None) -> str:
 def _refuse_password() -> str:
     """Refuse an encrypted key, because OpenSSL would ask for the password at the terminal."""
     raise ConfigError("TLS", ("the key is encrypted with a password; save it without one",))
-
-
-def _file_stamp(file: File) -> FileStamp | None:
-    try:
-        stat = Path(file).stat()
-    except OSError:
-        return None
-    return stat.st_ino, stat.st_mtime_ns, stat.st_size
 
 
 __all__ = ["Certificate", "certificate_of"]

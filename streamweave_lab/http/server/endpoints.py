@@ -14,12 +14,13 @@ import html
 import json
 import re
 from collections.abc import Awaitable, Callable, Mapping
+from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from difflib import get_close_matches
 from math import inf
-from typing import Any, NamedTuple
+from typing import Any
 from urllib.parse import quote
 
 from prometheus_client import CollectorRegistry
@@ -31,8 +32,10 @@ from starlette.responses import HTMLResponse, Response, StreamingResponse
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
 from streamweave_lab.config.form import Form, form_of
-from streamweave_lab.engine.protocol import Verb
-from streamweave_lab.http.models import Body, ClusterDocument
+from streamweave_lab.engine.questions.base import adapter
+from streamweave_lab.engine.verbs.requests import Body
+from streamweave_lab.engine.verbs.table import VerbRow
+from streamweave_lab.http.models import CheckDocument, ClusterDocument
 from streamweave_lab.http.problems import Problem, problem_of, to_json
 from streamweave_lab.http.server.access import Limits, RateLimiter, has_token, read_body, request_id
 from streamweave_lab.http.server.event_stream import EventFeed
@@ -104,20 +107,12 @@ def _json_response(document: Any, status: int = 200, headers: Mapping[str, str] 
 # --- Probes, metrics and the index: open to everybody ---
 
 
-class _Check(NamedTuple):
-    """One line of a probe's answer to `?verbose`."""
-
-    name: str
-    ok: bool
-    detail: str
-
-
 async def live(api: Api, request: Request) -> Response:
     """GET /live: 503 if the run's event loop has been blocked for so long that a restart would help."""
     status = api.run.status()
     silent_seconds = max(0.0, SYSTEM_CLOCK.now() - api.run.heartbeat())
     verdict = health.live(status, silent_seconds, api.limits.silent)  # the last is the longest silence allowed
-    checks = [_Check("event loop", verdict.ok, f"last heartbeat {silent_seconds:.1f} s ago")]
+    checks = [CheckDocument(name="event loop", ok=verdict.ok, detail=f"last heartbeat {silent_seconds:.1f} s ago")]
     return _probe_response("live", verdict, status, request, checks)
 
 
@@ -130,19 +125,19 @@ async def ready(api: Api, request: Request) -> Response:
     has_quorum = status.cluster is None or status.cluster.quorum_healthy  # more than half of the shards work
 
     if status.state != "running":
-        run_check = _Check("run", ok=False, detail=f"it is {status.state}")
+        run_check = CheckDocument(name="run", ok=False, detail=f"it is {status.state}")
     elif verdict.ok or not flow.ok or not has_quorum:  # all is well, or one of the checks below shows what is not
-        run_check = _Check("run", ok=True, detail=f"it is {status.state}")
+        run_check = CheckDocument(name="run", ok=True, detail=f"it is {status.state}")
     else:
-        run_check = _Check("run", ok=False, detail="; ".join(verdict.reasons))
+        run_check = CheckDocument(name="run", ok=False, detail="; ".join(verdict.reasons))
     loop_detail = f"silent for {stalled_seconds:.1f} s" if stalled_seconds else "it answers"
     checks = [
         run_check,
-        _Check("event loop", not stalled_seconds, loop_detail),
-        _Check("flow", flow.ok, "; ".join(flow.reasons) or "items can move"),
+        CheckDocument(name="event loop", ok=not stalled_seconds, detail=loop_detail),
+        CheckDocument(name="flow", ok=flow.ok, detail="; ".join(flow.reasons) or "items can move"),
     ]
     if status.cluster is not None:
-        checks.append(_Check("quorum", has_quorum, health_text(status.cluster)))
+        checks.append(CheckDocument(name="quorum", ok=has_quorum, detail=health_text(status.cluster)))
     return _probe_response("ready", verdict, status, request, checks)
 
 
@@ -153,8 +148,8 @@ async def startup(api: Api, request: Request) -> Response:
     resumed_from = status.checkpoint.resumed_from if status.checkpoint is not None else None
     restored = "nothing to restore" if resumed_from is None else f"from checkpoint {resumed_from}"
     checks = [
-        _Check("restored", verdict.ok, restored if verdict.ok else "not yet"),
-        _Check("started", verdict.ok, f"the run is {status.state}"),
+        CheckDocument(name="restored", ok=verdict.ok, detail=restored if verdict.ok else "not yet"),
+        CheckDocument(name="started", ok=verdict.ok, detail=f"the run is {status.state}"),
     ]
     return _probe_response("started", verdict, status, request, checks)
 
@@ -167,7 +162,7 @@ def _hide_private_reasons(verdict: health.Health, status: Status, api: Api, requ
 
 
 def _probe_response(
-    ok_word: str, verdict: health.Health, status: Status, request: Request, checks: list[_Check]
+    ok_word: str, verdict: health.Health, status: Status, request: Request, checks: list[CheckDocument]
 ) -> Response:
     """Return the answer to a probe. Its status is `ok_word`, such as "ready", or "not ready"."""
     body: dict[str, Any] = {
@@ -176,8 +171,7 @@ def _probe_response(
         "since": None if verdict.since is None else _rfc3339(verdict.since),
     }
     if "verbose" in request.query_params:
-        details = [{"name": name, "ok": ok, "detail": detail} for name, ok, detail in checks]
-        body |= {"graph": status.graph, "state": status.state, "checks": details}
+        body |= {"graph": status.graph, "state": status.state, "checks": checks}
     return _json_response(body, 200 if verdict.ok else 503)
 
 
@@ -237,9 +231,15 @@ async def cluster(api: Api, _: Request) -> Response:
     return _model_response(ClusterDocument(**dict(status.cluster), shards=status.shards))
 
 
-def _model_response(document: BaseModel) -> Response:
+async def past(api: Api, _: Request) -> Response:
+    """GET /past: the last minutes of this run, and how earlier runs ended."""
+    async with api.past_lock:  # one at a time, because each reads the whole history
+        return await asyncio.to_thread(_model_response, await api.fetch_past())
+
+
+def _model_response(document: BaseModel | Past) -> Response:
     try:
-        text = document.model_dump_json().encode()
+        text = adapter(type(document)).dump_json(document)
     except ValueError:  # it has text that cannot be encoded, such as half a surrogate pair in an event
         text = to_json(document)
     return Response(text, media_type="application/json")
@@ -264,17 +264,22 @@ async def events(api: Api, request: Request) -> Response:
     )
 
 
+async def answer_from_loop(future: Future[Any], more_seconds: float = 0.0) -> Response:
+    """Return what the run's loop answers, as JSON. Raises: Problem 409 if it does not answer in time."""
+    try:
+        return _json_response(await asyncio.wait_for(asyncio.wrap_future(future), LOOP_SECONDS + more_seconds))
+    except TimeoutError:
+        detail = f"the run's event loop has not answered for {LOOP_SECONDS:g} s; see GET /ready?verbose"
+        raise Problem(409, "silent", detail) from None
+
+
 async def plan(api: Api, request: Request) -> Response:
     """GET /plan: the changes that a reload of the configuration would make."""
     with acting("http", request_id=request_id(request)):  # tells the run who asks
         try:
-            future = api.run.ask("plan")  # is answered on the run's loop
-            return _json_response(await asyncio.wait_for(asyncio.wrap_future(future), LOOP_SECONDS))
-        except TimeoutError:
-            detail = f"the run's event loop has not answered for {LOOP_SECONDS:g} s; see GET /ready?verbose"
-            raise Problem(409, "silent", detail) from None
+            return await answer_from_loop(api.run.ask("plan"))
         except Exception as error:
-            raise problem_of(error, "plan") from error
+            raise problem_of(error, "plan") from None
 
 
 async def config(api: Api, _: Request) -> Response:
@@ -336,22 +341,18 @@ REFUSAL_SECONDS = 0.25
 _IDEMPOTENCY_KEY = re.compile(r"[!-~]{1,255}")
 
 
-def verb_endpoint(verb: Verb, body: type[Body]) -> Answer:
-    """Return the endpoint for POST /`verb`."""
-
-    async def answer(api: Api, request: Request) -> Response:
-        wait = _wait_seconds(request)
-        key = _idempotency_key(request)
-        parsed = _parse_body(body, await read_body(request, api.limits.body))
-        arguments = parsed.arguments(api.default_verify)
-        operation = api.operations.begin(verb, arguments, why=parsed.why, request_id=request_id(request), key=key)
-        has_ended = await operation.wait(max(REFUSAL_SECONDS, wait))
-        if operation.problem is not None:
-            raise _with_operation(request, operation, operation.problem)
-        # A client that did not ask to wait always gets 202, however fast the operation was.
-        return _operation_response(api, request, operation, 200 if has_ended and wait > 0 else 202)
-
-    return answer
+async def begin_verb(verb: VerbRow, api: Api, request: Request) -> Response:
+    """POST /<verb>."""
+    wait = _wait_seconds(request)
+    key = _idempotency_key(request)
+    parsed = _parse_body(verb.request, await read_body(request, api.limits.body))
+    arguments = parsed.arguments(api.default_verify)
+    operation = api.operations.begin(verb.name, arguments, why=parsed.why, request_id=request_id(request), key=key)
+    has_ended = await operation.wait(max(REFUSAL_SECONDS, wait))
+    if operation.problem is not None:
+        raise _with_operation(request, operation, operation.problem)
+    # A client that did not ask to wait always gets 202, however fast the operation was.
+    return _operation_response(api, request, operation, 200 if has_ended and wait > 0 else 202)
 
 
 def _operation_response(api: Api, request: Request, operation: Operation, status: int) -> Response:

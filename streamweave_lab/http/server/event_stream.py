@@ -16,7 +16,7 @@ from contextlib import suppress
 from math import inf
 
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.protocol import Run
+from streamweave_lab.engine.protocol import BasicRun
 from streamweave_lab.http.problems import to_json
 from streamweave_lab.status.document import EventStatus
 
@@ -31,7 +31,7 @@ KEEP_ALIVE_SECONDS = 15.0
 class EventFeed:
     """The newest events of one run. Numbers rise by one and are higher than those of any earlier server."""
 
-    def __init__(self, run: Run) -> None:
+    def __init__(self, run: BasicRun) -> None:
         self._next_number = int(SYSTEM_CLOCK.wall() * 1e6)  # microseconds, so that a later server counts from higher up
         self._numbered_events: deque[tuple[int, EventStatus]] = deque(maxlen=MAX_KEPT_EVENTS)
         self._wakeups: set[asyncio.Event] = set()

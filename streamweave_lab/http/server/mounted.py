@@ -105,7 +105,7 @@ class Endpoints:
         api.stream_seconds = STREAM_SECONDS
         self._token.emit_event = internals._tell  # a renewed or broken token file becomes an event of the run
         self._app = application(api, self._hosts, exposed=True)
-        checks = [self._token.check_file] if self._token.is_from_file else []  # picks up a renewed token
+        checks = [self._token.check_file] if self._token.path else []  # picks up a renewed token
         checking = asyncio.create_task(check_regularly(checks))
         try:
             yield run

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -20,8 +20,8 @@ from typing import Any, NamedTuple, Protocol
 
 from streamweave_lab.actor import acting
 from streamweave_lab.clock import SYSTEM_CLOCK
-from streamweave_lab.engine.protocol import Run, Verb
-from streamweave_lab.http.models import Arguments
+from streamweave_lab.engine.protocol import BasicRun, Verb
+from streamweave_lab.engine.verbs.requests import Arguments
 from streamweave_lab.http.problems import Problem, problem_of, to_jsonable
 from streamweave_lab.status.document import Status
 
@@ -35,7 +35,7 @@ STRANDED_SECONDS = 5.0
 """Seconds that an ended run has to answer a verb. After that, its loop is taken to be gone."""
 
 
-class ServableRun(Run, Protocol):
+class ServableRun(BasicRun, Protocol):
     """What a server needs of a run. Every method may be called from any thread."""
 
     def heartbeat(self) -> float:
@@ -90,11 +90,6 @@ class Operation:
     def _report(self) -> Any:
         return to_jsonable(self.future.result())
 
-    @property
-    def result(self) -> Any:
-        """Return the report, ready for JSON; None unless the operation is done."""
-        return self._report if self.state == "done" else None
-
     def document(self, status: Status) -> dict[str, Any]:
         """Return the operation as clients see it. Its progress is read from `status`."""
         return {
@@ -104,7 +99,7 @@ class Operation:
             "asked_at": self.asked_at,
             "ended_at": self.ended_at,
             "progress": None if self.has_ended else _progress(status, SYSTEM_CLOCK.wall() - self.asked_at),
-            "result": self.result,
+            "result": self._report if self.state == "done" else None,
             "problem": None if self.problem is None else self.problem.document(),
         }
 
@@ -179,7 +174,7 @@ class Operations:
         operation = Operation(secrets.token_hex(8), verb, asked_at, future)
         self._by_id[operation.id] = operation
         loop = asyncio.get_running_loop()
-        future.add_done_callback(_callback_on(loop, lambda: operation.end(_problem_if_failed(operation))))
+        future.add_done_callback(lambda _: _end_on(loop, operation))
         if verb == "tap":
             loop.call_later(MAX_TAP_SECONDS, future.cancel)
         return operation
@@ -208,14 +203,10 @@ class Operations:
         self._by_key = {key: first for key, first in self._by_key.items() if first.operation_id in self._by_id}
 
 
-def _callback_on(loop: asyncio.AbstractEventLoop, call: Callable[[], None]) -> Callable[[Future[Any]], None]:
-    """Return a done-callback, safe in any thread, that has `loop` run `call`."""
-
-    def done(_: Future[Any]) -> None:
-        with suppress(RuntimeError):  # the server has been closed
-            loop.call_soon_threadsafe(call)
-
-    return done
+def _end_on(loop: asyncio.AbstractEventLoop, operation: Operation) -> None:
+    """Have the server's `loop` end an operation that the run has answered. Any thread may call this."""
+    with suppress(RuntimeError):  # the server has been closed
+        loop.call_soon_threadsafe(operation.end, _problem_if_failed(operation))
 
 
 def _problem_if_failed(operation: Operation) -> Problem | None:

@@ -13,9 +13,9 @@ from __future__ import annotations
 
 import inspect
 import logging
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, partial
 from typing import Any
 
 from pydantic import TypeAdapter
@@ -28,33 +28,21 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from streamweave_lab.config.form import Form
-from streamweave_lab.engine.protocol import Verb
 from streamweave_lab.engine.questions import QUESTIONS
 from streamweave_lab.engine.questions.base import Question, adapter
 from streamweave_lab.engine.questions.peek import LONGEST_TEXT, Peeked
 from streamweave_lab.engine.questions.settings import NodeSettings, SettingsQuestion
-from streamweave_lab.engine.questions.tap import Tapped
-from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
-from streamweave_lab.engine.step import Stepped
+from streamweave_lab.engine.verbs.requests import Body
+from streamweave_lab.engine.verbs.table import VERBS, Verb, VerbRow
 from streamweave_lab.http.models import (
-    Body,
     ClusterDocument,
-    ConfigureBody,
-    EmptyBody,
     HealthDocument,
     HistoryDocument,
     OperationDocument,
     OperationsDocument,
     PlanDocument,
     ProblemDocument,
-    ReloadBody,
-    RollbackBody,
-    SavepointBody,
-    StepBody,
-    TapBody,
-    TimeoutBody,
     TopologyDocument,
-    TuneBody,
 )
 from streamweave_lab.http.problems import Problem, problem_of, problem_response, to_json
 from streamweave_lab.http.server import endpoints, question_endpoints, table_endpoints
@@ -62,7 +50,6 @@ from streamweave_lab.http.server.access import PROBES, Guard, demand_token
 from streamweave_lab.http.server.endpoints import Answer, Api
 from streamweave_lab.installation import VERSION
 from streamweave_lab.recording.past import Past
-from streamweave_lab.state.savepoints import Savepoint
 from streamweave_lab.status.document import ConfigStatus, Status
 
 
@@ -145,9 +132,8 @@ def _probe_row(path: str, answer: Answer, summary: str, description: str) -> End
     )
 
 
-def _get_row(path: str, answer: Answer, summary: str, description: str, result: Any, **fields: Any) -> Endpoint:
-    """Return the row of a GET that needs the token. `fields` are further fields of Endpoint."""
-    return Endpoint("GET", path, answer, summary, description, result, **fields)
+_get_row = partial(Endpoint, "GET")
+"""Returns the row of a GET that needs the token."""
 
 
 def _question_row(kind: type[Question[Any]]) -> Endpoint:
@@ -160,7 +146,7 @@ def _question_row(kind: type[Question[Any]]) -> Endpoint:
     )
     return _get_row(
         f"/{kind.name}",
-        question_endpoints.question_endpoint(kind),
+        partial(question_endpoints.ask_node, kind),
         summary.rstrip("."),
         description.strip() or summary,
         kind.answer_type,
@@ -175,11 +161,8 @@ def _table_row(path: str, answer: Answer, summary: str, description: str) -> End
     return _get_row(path, answer, summary, description, dict[str, Any], parameters=parameters, problems=(404, 409, 422))
 
 
-def _verb_row(verb: Verb, body: type[Body], summary: str, result: Any, *problems: int) -> Endpoint:
-    """Return the row of POST /`verb`. `result` is the type of the report that the finished operation carries.
-
-    `problems` are error statuses besides those of every verb.
-    """
+def _verb_row(verb: VerbRow) -> Endpoint:
+    """Return the row of a verb's POST. The finished operation carries its report."""
     statuses = {200: "The operation ended within `wait`.", 202: "The operation has begun and continues."}
     description = (
         "Answers with the operation, and with its address in `Location`. With `wait`, answers when it has ended. "
@@ -187,21 +170,20 @@ def _verb_row(verb: Verb, body: type[Body], summary: str, result: Any, *problems
     )
     return Endpoint(
         "POST",
-        f"/{verb}",
-        endpoints.verb_endpoint(verb, body),
-        summary,
+        f"/{verb.name}",
+        partial(endpoints.begin_verb, verb),
+        verb.summary,
         description,
-        OperationDocument[result],
-        body=body,
-        verb=verb,
+        OperationDocument[verb.report],  # type: ignore[name-defined]  # pydantic makes this class at run time
+        body=verb.request,
+        verb=verb.name,
         parameters=(WAIT, IDEMPOTENCY_KEY),
         statuses=statuses,
-        problems=(400, 409, 413, 422, *problems),
+        problems=(400, 409, 413, 422),
     )
 
 
-# The columns are: path, handler, summary, description, and the type of the answer. Those of a verb are: its name, the
-# model of the request, summary, and the type of its report.
+# The columns are: path, handler, summary, description, and the type of the answer.
 TABLE: tuple[Endpoint, ...] = (
     _open_row("/", endpoints.index, "Index", "A page with links.", None, "text/html"),
     _probe_row("/live", endpoints.live, "Is the run's event loop alive?",
@@ -218,7 +200,7 @@ TABLE: tuple[Endpoint, ...] = (
         "Server-Sent Events: `id` is a rising number, `event` the event's name, `data` an EventStatus. Without "
         "Last-Event-ID, only new events. A comment every 15 s.",
         None, media=("text/event-stream",), parameters=(LAST_EVENT_ID,), problems=(422,)),
-    _get_row("/plan", endpoints.plan, "What a reload would change", "Reads the sources again, and changes nothing.",
+    _get_row("/plan", endpoints.plan, VERBS["plan"].summary, "Reads the sources again, and changes nothing.",
         PlanDocument, problems=(409, 422)),
     _get_row("/config", endpoints.config, "The configuration in force", "Secrets are masked.", ConfigStatus,
         problems=(404,)),
@@ -230,9 +212,9 @@ TABLE: tuple[Endpoint, ...] = (
     _get_row("/items", question_endpoints.items, "The latest items of a port, as text",
         "What has passed since this reader last asked. A reader that does not ask for 3 s is forgotten.", Peeked,
         parameters=(READER, PORT, TEXT), problems=(404, 409, 422)),
-    _get_row("/arguments", question_endpoints.question_endpoint(SettingsQuestion), "What a node was made with",
+    _get_row("/arguments", partial(question_endpoints.ask_node, SettingsQuestion), "What a node was made with",
         "Secrets are masked.", NodeSettings, parameters=(NODE,), problems=(404,)),
-    _get_row("/past", question_endpoints.past, "The last ten minutes, and the runs before this one",
+    _get_row("/past", endpoints.past, "The last ten minutes, and the runs before this one",
         "Oldest first: how each run ended, its last Status, and some earlier ones. Earlier runs need a store.", Past),
     *map(_question_row, QUESTIONS.values()),
     _table_row("/table", table_endpoints.page, "One page of a node's table, as text",
@@ -249,19 +231,7 @@ TABLE: tuple[Endpoint, ...] = (
     _get_row("/operations/{id}", endpoints.operation, "How far an operation has come",
         "With `wait`, answers when it has ended.", OperationDocument[Any], parameters=(ID, WAIT),
         problems=(404, 422)),
-    _verb_row("drain", TimeoutBody, "Take in nothing new, finish everything, and stop", Drained),
-    _verb_row("suspend", TimeoutBody, "Save everything in a checkpoint, and stop", Checkpointed),
-    _verb_row("stop", EmptyBody, "Stop now; items in flight are dropped and counted", Stopped),
-    _verb_row("reload", ReloadBody, "Read the configuration's sources again, and apply the changes", Reloaded),
-    _verb_row("configure", ConfigureBody, "Change values of the configuration, on a barrier", Reloaded),
-    _verb_row("tune", TuneBody, "Change arguments of nodes, such as a concurrency or a lag", Reloaded),
-    _verb_row("rollback", RollbackBody, "Go back to an earlier configuration version", Reloaded),
-    _verb_row("checkpoint", EmptyBody, "Save the state of the whole graph", Checkpointed),
-    _verb_row("savepoint", SavepointBody, "Save the state of the whole graph under a name, and keep it", Savepoint),
-    _verb_row("pause", EmptyBody, "Pause the run", None),
-    _verb_row("resume", EmptyBody, "Resume a paused run", None),
-    _verb_row("step", StepBody, "Let a paused run process some items", Stepped),
-    _verb_row("tap", TapBody, "Show items that pass some ports", Tapped),
+    *(_verb_row(verb) for verb in VERBS.values() if verb.method == "POST"),
 )  # fmt: skip
 
 
@@ -285,7 +255,7 @@ def application(api: Api, hosts: frozenset[str], *, exposed: bool) -> Starlette:
     info = document["info"] | {"title": f"Run {api.run.name}"}
     api.openapi = to_json(document | {"info": info})
     app = Starlette(
-        routes=[Route(each.path, _guarded_handler(api, each), methods=[each.method]) for each in TABLE],
+        routes=[Route(each.path, partial(_answer, api, each), methods=[each.method]) for each in TABLE],
         # Guard checks each request against the hosts and the limits, before any handler sees it.
         middleware=[Middleware(Guard, hosts=hosts, limits=api.limits, exposed=exposed)],
         exception_handlers={Problem: _on_problem, HTTPException: _on_no_route},
@@ -294,25 +264,21 @@ def application(api: Api, hosts: frozenset[str], *, exposed: bool) -> Starlette:
     return app
 
 
-def _guarded_handler(api: Api, endpoint: Endpoint) -> Callable[[Request], Awaitable[Response]]:
-    """Return the endpoint's handler for Starlette: it first checks the token, and turns every error into a Problem."""
-
-    async def answer(request: Request) -> Response:
-        if endpoint.path not in PROBES:
-            await api.wait_for_turn()  # a queue that probes skip, so that they stay fast under load
-        if not endpoint.open:
-            demand_token(api.token, api.wrong_tokens, request)
-        try:
-            return await endpoint.answer(api, request)
-        except Problem:
-            raise
-        except ClientDisconnect:
-            return Response(status_code=400)  # nobody reads it
-        except Exception as error:
-            LOG.exception("%s %s", endpoint.method, endpoint.path)
-            raise problem_of(error, endpoint.path) from error
-
-    return answer
+async def _answer(api: Api, endpoint: Endpoint, request: Request) -> Response:
+    """Check the token, call the endpoint's handler, and turn every error into a Problem."""
+    if endpoint.path not in PROBES:
+        await api.wait_for_turn()  # a queue that probes skip, so that they stay fast under load
+    if not endpoint.open:
+        demand_token(api.token, api.wrong_tokens, request)
+    try:
+        return await endpoint.answer(api, request)
+    except Problem:
+        raise
+    except ClientDisconnect:
+        return Response(status_code=400)  # nobody reads it
+    except Exception as error:
+        LOG.exception("%s %s", endpoint.method, endpoint.path)
+        raise problem_of(error, endpoint.path) from error
 
 
 async def _on_problem(_: Request, problem: Exception) -> Response:

@@ -99,7 +99,7 @@ def serve(
     is_loopback = _is_loopback(host)
     server_token = token_for(run.name, host, token, token_file)
     certificate = certificate_of(certfile, keyfile)
-    for earlier in [each for each in _servers if (each.port, each.name) == (port, run.name)]:
+    for earlier in [each for each in _servers if (each.port, each.run_name) == (port, run.name)]:
         earlier.close(CLOSE_SECONDS)
     checks_host = is_loopback or bool(hosts)
     allowed_hosts = {*map(bracketed, hosts), *LOOPBACK, bracketed(host)} if checks_host else {ANY_HOST}
@@ -159,7 +159,7 @@ class Server:
         self._thread = thread
 
     def __repr__(self) -> str:
-        return f"<Server of run {self.run.name!r} at {self.url}{'' if self._thread.is_alive else ', closed'}>"
+        return f"<Server of run {self.run.name!r} at {self.url}{'' if self._thread.is_alive() else ', closed'}>"
 
     def __enter__(self) -> Server:
         return self
@@ -185,7 +185,7 @@ class Server:
 # --- The server's thread ---
 
 
-class _ServerThread:
+class _ServerThread(threading.Thread):
     """The thread that answers. It holds the run by a RunLink, so that it does not keep an ended run in memory."""
 
     def __init__(
@@ -200,7 +200,8 @@ class _ServerThread:
         limits: Limits,
         verify: float,
     ) -> None:
-        self.name = run.name
+        super().__init__(name=f"serve {run.name}", daemon=True)
+        self.run_name = run.name
         self.port = int(listening.getsockname()[1])
         self.token = token
         self._certificate = certificate
@@ -226,16 +227,10 @@ class _ServerThread:
                 ssl_keyfile=keyfile,
             )
         )
-        self._thread = threading.Thread(target=self._serve, name=f"serve {run.name}", daemon=True)
-        self._thread.start()
+        self.start()
         self._stop_with_run = weakref.finalize(run, self.stop)
         """Stops the server when the run is garbage collected."""
         self._stop_with_run.atexit = False
-
-    @property
-    def is_alive(self) -> bool:
-        """Return whether the thread still runs."""
-        return self._thread.is_alive()
 
     def stop(self) -> None:
         """Begin to end, without waiting. May be called from any thread."""
@@ -246,9 +241,9 @@ class _ServerThread:
         """End, and free the port."""
         self._stop_with_run.detach()
         self.stop()
-        self._thread.join(timeout)
+        self.join(timeout)
 
-    def _serve(self) -> None:
+    def run(self) -> None:
         # A loop of its own, whatever policy Jupyter has set. In this thread, uvicorn installs no signal handlers.
         with asyncio.Runner(loop_factory=_ServerLoop) as runner, self._listener:
             self._api.loop = runner.get_loop()
@@ -264,14 +259,14 @@ class _ServerThread:
         if certificate is not None and config.ssl is not None:
             certificate.use_in(config.ssl)
             checks.append(partial(certificate.check_files, emit))
-        if self.token.is_from_file:
+        if self.token.path is not None:
             self.token.emit_event = emit
             checks.append(self.token.check_file)
         checking = asyncio.create_task(check_regularly(checks))
         await self._uvicorn.serve(sockets=[self._listener])
         checking.cancel()
         loop = asyncio.get_running_loop()
-        assert isinstance(loop, _ServerLoop)  # noqa: S101 - `_serve` has made it
+        assert isinstance(loop, _ServerLoop)  # noqa: S101 - `run` has made it
         await loop.abort_connections()
 
 

@@ -14,7 +14,7 @@ import json
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 import msgspec
 from starlette.requests import Request
@@ -97,16 +97,13 @@ async def chart(api: Api, request: Request) -> Response:
     key = (node_name, json.dumps([query.get("reader"), query.get("chart")]))  # "reader" identifies the client's chart
     cached = api.table_threads.take_chart(key)  # remembers what that client has got; None at its first request
 
-    def fetch_node() -> Any:
-        return api.run[node_name]  # type: ignore[index]  # `_find_table_node` has checked it
-
     def read(node: Any, origin: Origin) -> Any:
         charts = _import_charts()
         chart_request = _convert(query, charts.Request)
         served = cached or charts.ServedChart(node, origin, chart_request.chart)
-        return served, served.answer(fetch_node, chart_request)
+        return served, served.answer(lambda: cast("Any", api.run)[node_name], chart_request)
 
-    # A cached chart calls `fetch_node` itself when it needs new rows, so the node is not looked up for it here. On
+    # A cached chart fetches the node itself when it needs new rows, so the node is not looked up for it here. On
     # workers, each look-up decodes the node's whole state.
     cached_origin = cached.origin if cached else None
     served, answer = await _read_in_thread(api, request, read, cached_origin)

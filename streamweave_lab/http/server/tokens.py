@@ -43,9 +43,10 @@ class Token:
         """Whether the token is a random one, because the user gave none."""
         self.emit_event: EmitEvent = lambda _event, _message, _level: None
         """Set this to report a new token, and a file without a usable one."""
-        self._path = path
+        self.path = path
+        """The file that `check_file` checks; None if the token is not from a file."""
         self._exposed = exposed
-        self._loaded_stamp = _file_stamp(path)
+        self._loaded_stamp = file_stamp(path)
         """The stamp of the file when `text` was read from it."""
         self._checked_stamp = self._loaded_stamp
         """The stamp that the previous `check_file` saw."""
@@ -55,14 +56,9 @@ class Token:
     def __repr__(self) -> str:
         return "Token(**********)"
 
-    @property
-    def is_from_file(self) -> bool:
-        """Return whether `check_file` has a file to check."""
-        return self._path is not None
-
     def fits(self, candidate: str) -> bool:
         """Return whether `candidate` is the token. Takes the same time for every text."""
-        stamp = _file_stamp(self._path)
+        stamp = file_stamp(self.path)
         if stamp is not None and stamp != self._loaded_stamp:
             self._reload(stamp)
         # Digests are compared, because comparing the texts would reveal the length of the token.
@@ -70,7 +66,7 @@ class Token:
 
     def check_file(self) -> None:
         """Read the file if it has changed, and report what is wrong with it. Call this every few seconds."""
-        stamp = _file_stamp(self._path)
+        stamp = file_stamp(self.path)
         is_being_written = stamp != self._checked_stamp
         self._checked_stamp = stamp
         if is_being_written:  # judge the file only once it has stayed the same for two checks
@@ -78,14 +74,15 @@ class Token:
         is_missing = stamp is None
         if is_missing or stamp != self._loaded_stamp or self._reported_problem is not None:
             problem = self._reload(stamp)
-            if problem:
-                self._report_once(problem)
+            if problem and problem != self._reported_problem:
+                self._reported_problem = problem
+                self.emit_event("token.refused", f"{problem}; until then the old token stays valid", "warning")
 
     def _reload(self, stamp: FileStamp | None) -> str | None:
         """Use the token in the file. Return what is wrong with it, if anything; then the old token stays valid."""
-        assert self._path is not None  # noqa: S101 - only a token from a file is read again
+        assert self.path is not None  # noqa: S101 - only a token from a file is read again
         try:
-            text = _read_token(self._path, self._exposed)
+            text = _read_token(self.path, self._exposed)
         except ConfigError as error:
             return str(error)
         is_new = text != self.text
@@ -94,15 +91,10 @@ class Token:
         self._loaded_stamp = stamp
         self._reported_problem = None
         if is_new:
-            self.emit_event("token.renewed", f"token file {self._path}: the server now expects the new token", "info")
+            self.emit_event("token.renewed", f"token file {self.path}: the server now expects the new token", "info")
         elif was_unusable:
-            self.emit_event("token.renewed", f"token file {self._path}: it holds the token again", "info")
+            self.emit_event("token.renewed", f"token file {self.path}: it holds the token again", "info")
         return None
-
-    def _report_once(self, problem: str) -> None:
-        if problem != self._reported_problem:
-            self._reported_problem = problem
-            self.emit_event("token.refused", f"{problem}; until then the old token stays valid", "warning")
 
 
 def find_token(
@@ -154,7 +146,7 @@ def _validated(text: str, source: str, exposed: bool) -> str:
     return text
 
 
-def _file_stamp(path: Path | None) -> FileStamp | None:
+def file_stamp(path: Path | None) -> FileStamp | None:
     """Return the stamp of the file; None if there is no path, or the file cannot be found."""
     if path is None:
         return None

@@ -18,6 +18,7 @@ from pydantic import SecretStr
 
 import streamweave_lab as sw
 from streamweave_lab.engine.questions import state
+from streamweave_lab.engine.questions.routing import ask_run
 from streamweave_lab.engine.questions.state import StateQuestion
 from streamweave_lab.http.client.remote_run import attach
 from streamweave_lab.operators.contents import slices, survey
@@ -63,7 +64,7 @@ def counted(keys: list[Any], **options: Any) -> Any:
 
 
 def ask(run: Any, key: str | None = None) -> NodeContents:
-    return asyncio.run(run._answer(StateQuestion("n", key)))
+    return ask_run(run, StateQuestion("n", key)).result()
 
 
 def means() -> Any:

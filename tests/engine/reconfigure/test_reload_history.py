@@ -8,7 +8,7 @@ import pytest
 from pydantic import BaseModel, SecretStr, model_validator
 
 from streamweave_lab import Collect, Config, Graph, Map, Replay, Wait, acting, live
-from streamweave_lab.engine.protocol import VERBS
+from streamweave_lab.engine.verbs.table import VERBS
 from streamweave_lab.testing.loop import run_virtual
 from tests.messages import mentions, wording
 

@@ -13,7 +13,7 @@ from hypothesis import HealthCheck, Phase, given, settings
 from schemathesis import GenerationMode
 from schemathesis.specs.openapi.checks import negative_data_rejection, positive_data_acceptance
 
-from streamweave_lab.engine.protocol import VERBS
+from streamweave_lab.engine.verbs.table import VERBS
 from streamweave_lab.http.server.access import Limits
 from streamweave_lab.http.server.routes import TABLE
 from streamweave_lab.http.server.server import Server, serve

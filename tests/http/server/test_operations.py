@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from streamweave_lab import ForEach, Graph, LocalRun, Replay, Status
-from streamweave_lab.http.models import ConfigureBody, ReloadBody, RollbackBody
+from streamweave_lab.engine.verbs.requests import ConfigureBody, ReloadBody, RollbackBody
 from streamweave_lab.http.server.access import Limits
 from streamweave_lab.http.server.server import serve
 from tests.http.helpers import TOKEN

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Generator
+from concurrent.futures import Future
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, cast
 
@@ -78,3 +79,15 @@ def on_own_loop(
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(coroutine, run.loop))
 
     return call_on_loop
+
+
+def run_without_loop(verb: Coroutine[Any, Any, Any]) -> Future[Any]:
+    """Run the coroutine of a verb in one step, and return its outcome. The run has ended, so it awaits nothing."""
+    answer: Future[Any] = Future()
+    try:
+        verb.send(None)
+    except StopIteration as finished:
+        answer.set_result(finished.value)
+    except Exception as error:
+        answer.set_exception(error)
+    return answer

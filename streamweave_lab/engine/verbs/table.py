@@ -1,0 +1,97 @@
+"""The table of verbs. One row gives a verb's request, its report and its route.
+
+`ask`, the HTTP server and its client, the console's buttons, `%weave` and the commands read it. A new verb needs its
+name and its row here, and a typed method on each kind of run.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from streamweave_lab.config.diff import Plan
+from streamweave_lab.engine.questions.tap import Tapped
+from streamweave_lab.engine.reports import Checkpointed, Drained, Reloaded, Stopped
+from streamweave_lab.engine.step import Stepped
+from streamweave_lab.engine.verbs.requests import (
+    Body,
+    ConfigureBody,
+    EmptyBody,
+    ReloadBody,
+    RollbackBody,
+    SavepointBody,
+    StepBody,
+    TapBody,
+    TimeoutBody,
+    TuneBody,
+)
+from streamweave_lab.state.savepoints import Savepoint
+
+Verb = Literal[
+    "drain",
+    "suspend",
+    "stop",
+    "reload",
+    "configure",
+    "plan",
+    "checkpoint",
+    "pause",
+    "step",
+    "resume",
+    "tap",
+    "rollback",
+    "savepoint",
+    "tune",
+]
+"""The names in the table, for type checkers."""
+
+
+@dataclass(frozen=True)
+class VerbRow:
+    """What is the same of a verb on every kind of run."""
+
+    name: Verb
+    """The name of its method. Its route is /<name>."""
+    request: type[Body]
+    report: Any
+    """The class of what its method returns; None if it returns nothing."""
+    summary: str
+    method: Literal["POST", "GET"] = "POST"
+    """A POST begins an operation, which the client can poll. A GET changes nothing, and answers with the report."""
+    ends_run: bool = False
+    has_free_keywords: bool = False
+    """Whether its method takes the user's own names as keywords, which its request holds in one member."""
+
+    def takes(self, member: str) -> bool:
+        """Return whether its request has this member, such as "timeout"."""
+        return member in self.request.model_fields
+
+
+_ROWS = (
+    VerbRow("drain", TimeoutBody, Drained, "Take in nothing new, finish everything, and stop", ends_run=True),
+    VerbRow("suspend", TimeoutBody, Checkpointed, "Save everything in a checkpoint, and stop", ends_run=True),
+    VerbRow("stop", EmptyBody, Stopped, "Stop now; items in flight are dropped and counted", ends_run=True),
+    VerbRow("plan", EmptyBody, Plan, "What a reload would change", method="GET"),
+    VerbRow("reload", ReloadBody, Reloaded, "Read the configuration's sources again, and apply the changes"),
+    VerbRow(
+        "configure", ConfigureBody, Reloaded, "Change values of the configuration, on a barrier", has_free_keywords=True
+    ),
+    VerbRow(
+        "tune", TuneBody, Reloaded, "Change arguments of nodes, such as a concurrency or a lag", has_free_keywords=True
+    ),
+    VerbRow("rollback", RollbackBody, Reloaded, "Go back to an earlier configuration version"),
+    VerbRow("checkpoint", EmptyBody, Checkpointed, "Save the state of the whole graph"),
+    VerbRow("savepoint", SavepointBody, Savepoint, "Save the state of the whole graph under a name, and keep it"),
+    VerbRow("pause", EmptyBody, None, "Pause the run"),
+    VerbRow("resume", EmptyBody, None, "Resume a paused run"),
+    VerbRow("step", StepBody, Stepped, "Let a paused run process some items"),
+    VerbRow("tap", TapBody, Tapped, "Show items that pass some ports"),
+)
+VERBS: dict[str, VerbRow] = {row.name: row for row in _ROWS}
+
+
+def row_of(verb: object) -> VerbRow:
+    """Return the row of a verb. Raises: ValueError for a word that is not a verb."""
+    if not isinstance(verb, str) or verb not in VERBS:
+        raise ValueError(f"{verb!r} is not a verb of a run; use one of {', '.join(VERBS)}")
+    return VERBS[verb]
